@@ -89,7 +89,24 @@ import Testing
             _ = try await test.node.questions(about: "wallet").erase("alice", key: "first")
             try await test.add(to: "alice")
             _ = try await test.wallets["alice"].erase()
+            // Each page of entries is a piece, and the archiver fails between an erasure's keys and the erasure.
+            let failing = WatchedStore(test.path) { (operation, name) throws(OperationFailure) in
+                if operation == .put, name.hasPrefix("erasures/") { throw .storeUnavailable("refused") }
+            }
+            let oneByOne = WatchedCluster(node: test.node) { [node = test.node] request in
+                guard case .cluster(.replica(var inquiry)) = request,
+                    case .entries(let from, let through) = inquiry.request
+                else { return nil }
+                inquiry.request = .entries(
+                    from: from, through: through - from > 8 ? LogIndex(through.rawValue - 8) : from)
+                return await node.perform(.cluster(.replica(inquiry)), timeout: .seconds(10))
+            }
+            #expect(
+                await failureCode { try await test.archiver(of: oneByOne, to: failing) { $0.pieceBytes = 1 }.round() }
+                    != nil)
+            #expect(try await test.objects("keys/").isEmpty == (count == 2))
             try await archiver.round()
+            #expect(try await test.objects("keys/") == [])
 
             let (node, wallets) = try await ArchivedNode.start(try await test.restore(until: before))
             #expect(await countErased(in: wallets) == count)

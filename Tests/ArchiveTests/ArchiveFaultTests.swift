@@ -37,6 +37,7 @@ import Testing
                     try FileManager.default.copyItem(atPath: start, toPath: test.path)
                     let steps = Atomic(0)
                     let store = WatchedStore(test.path) { (operation, _) throws(OperationFailure) in
+                        guard operation != .list else { return }
                         guard operation == .afterPut || operation == .delete || steps.load(ordering: .relaxed) > limit,
                             steps.add(1, ordering: .relaxed).newValue > limit
                         else { return }
@@ -122,8 +123,12 @@ import Testing
                     if let damaged { try damaged.write(to: file) } else { try FileManager.default.removeItem(at: file) }
                     let isHarmless = name.hasPrefix("ends/")
                     #expect(await failureCode { try await test.restore() } == (isHarmless ? nil : "corrupt"), "\(name)")
-                    #expect(
-                        await failureCode { try await test.hasFetched(3) } == (isHarmless ? nil : "corrupt"), "\(name)")
+                    // A fetch needs no snapshot of shards that are not trimmed.
+                    if isHarmless || name.hasPrefix("parts/") || name.hasPrefix("snapshots/") {
+                        #expect(try await test.hasFetched(3), "\(name)")
+                    } else {
+                        #expect(await failureCode { try await test.hasFetched(3) } == "corrupt", "\(name)")
+                    }
                     #expect(((try? await test.archive.verify().problems) == []) == isHarmless, "\(name)")
                 }
                 if name.hasPrefix("erasures/") { #expect(try await test.partlyRestored(["a", "alice"]) == [3, 0]) }

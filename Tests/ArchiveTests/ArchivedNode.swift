@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -43,7 +44,7 @@ struct Wallet: Entity {
 
 /// A folder store that counts its operations, and calls a hook before each.
 final class WatchedStore: ObjectStore {
-    enum Operation: Equatable { case put, afterPut, get, delete }
+    enum Operation: Equatable { case put, afterPut, get, list, delete }
     typealias Hook = @Sendable (Operation, _ name: String) async throws(OperationFailure) -> Void
 
     private let folder: FolderStore
@@ -56,24 +57,27 @@ final class WatchedStore: ObjectStore {
 
     func names(_ operation: Operation) -> [String] { log.withLock { $0.filter { $0.0 == operation }.map(\.1) } }
 
+    var requests: Int { log.withLock { $0.count { $0.0 != .afterPut } } }
+
     private func note(_ operation: Operation, _ name: String) async throws(OperationFailure) {
         try await hook(operation, name)
         log.withLock { $0.append((operation, name)) }
     }
 
-    func put(_ name: String, from file: String) async throws(OperationFailure) {
+    func put(_ name: String, bytes: [UInt8]) async throws(OperationFailure) {
         try await note(.put, name)
-        try await folder.put(name, from: file)
+        try await folder.put(name, bytes: bytes)
         try await note(.afterPut, name)
     }
 
-    func get(_ name: String, to file: String) async throws(OperationFailure) -> Bool {
+    func get(_ name: String) async throws(OperationFailure) -> [UInt8]? {
         try await note(.get, name)
-        return try await folder.get(name, to: file)
+        return try await folder.get(name)
     }
 
     func list(_ prefix: String, after: String?, limit: Int) async throws(OperationFailure) -> [StoredObject] {
-        try await folder.list(prefix, after: after, limit: limit)
+        try await note(.list, prefix)
+        return try await folder.list(prefix, after: after, limit: limit)
     }
 
     func delete(_ name: String) async throws(OperationFailure) {
@@ -97,11 +101,24 @@ struct WatchedCluster: ClusterAccess {
     }
 }
 
+/// How far the cluster's clock and the archiver's own are ahead. The times of events stay true.
+final class Clocks: Sendable {
+    let ahead = Mutex((cluster: Duration.zero, archiver: Duration.zero))
+
+    func set(cluster: Duration = .zero, archiver: Duration = .zero) { ahead.withLock { $0 = (cluster, archiver) } }
+}
+
+extension Duration {
+    static func days(_ count: Int) -> Duration { .seconds(86_400 * count) }
+}
+
 /// A cluster of one node with two shards of wallets, and a folder for its archive.
 struct ArchivedNode {
     let folder: String
     var node: Node
     var wallets: EntityCollection<Wallet>
+
+    let clocks = Clocks()
 
     var path: String { folder + "/archive" }
 
@@ -133,13 +150,28 @@ struct ArchivedNode {
         _ change: (inout ArchiveSettings) -> Void = { _ in }
     ) -> Archiver {
         var settings = ArchiveSettings(eraseWithin: .zero)
-        settings.roundsPerMerge = 2
+        (settings.roundsPerMerge, settings.quietTime) = (2, .zero)
         change(&settings)
         let logger = Logger(label: "archiver") { _ in SwiftLogNoOpLogHandler() }
-        return Archiver(
-            of: cluster ?? WatchedCluster(node: node) { _ in nil }, to: store ?? FolderStore(path), settings: settings,
-            logger: logger)
+        let timed = WatchedCluster(node: node) { [node, clocks] request in
+            guard case .cluster(.status) = request, var status = try? await node.status() else { return nil }
+            status.time? += Int64(clocks.ahead.withLock { $0.cluster } / .milliseconds(1))
+            return .json(status)
+        }
+        return Archiver(of: cluster ?? timed, to: store ?? FolderStore(path), settings: settings, logger: logger) {
+            [clocks] in WallTime.now.adding(clocks.ahead.withLock { $0.archiver })
+        }
     }
+
+    /// Changes one byte of an object.
+    func alter(_ name: String) throws {
+        let file = URL(filePath: "\(path)/\(name)")
+        var bytes = try Data(contentsOf: file)
+        bytes[bytes.count / 3] ^= 0x40
+        try bytes.write(to: file)
+    }
+
+    func lose(_ name: String) throws { try FileManager.default.removeItem(atPath: "\(path)/\(name)") }
 
     var archive: Archive { get async throws { try await Archive.open(FolderStore(path)) } }
 
@@ -242,6 +274,10 @@ struct ArchivedNode {
             FileManager.default.contents(atPath: "\(folder)/\($0)")?.range(of: Data(text.utf8)) != nil
         }
     }
+}
+
+extension Archiver {
+    var problemTypes: [ProblemType] { problems.compactMap(\.type) }
 }
 
 /// The code of the `OperationFailure` that `body` throws; nil if it returns.

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
+import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards

@@ -115,7 +115,7 @@ import Testing
         try inFolder { folder in
             let path = folder + "/tokens.json"
             let ours = [
-                "tokens.json.1.new", "tokens.json.\(getpid()).new", "tokens.json." + Drafts.name(for: "new"),
+                "tokens.json.1.new", "tokens.json.\(getpid()).new", "tokens.json." + DraftName.make(for: "new"),
             ]
             let others = ["tokens.json.bak", "tokens.json.old.new", "other.json.1.new", "tokens.json.new-1-2"]
             for name in ours + others { try write("", folder + "/" + name) }
@@ -165,7 +165,7 @@ import Testing
                 if target == "/inside" {
                     try FileManager.default.createDirectory(atPath: folder + target, withIntermediateDirectories: true)
                 }
-                let stale = folder + prefix + Drafts.name(for: "restore")
+                let stale = folder + prefix + DraftName.make(for: "restore")
                 try FileManager.default.createDirectory(atPath: stale, withIntermediateDirectories: true)
                 try write("half of a journal", stale + "/journal.db")
                 let new = try NewFolder(folder + target, for: "restore")

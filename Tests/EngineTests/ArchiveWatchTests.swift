@@ -46,6 +46,18 @@ import Testing
 
     private func problems() throws -> [String] { try coordinator.findArchiveProblems().map(\.message) }
 
+    @Test func `what an archiver finds stays a problem until an archiver has looked again`() throws {
+        try begin()
+        var progress = ArchiveProgress(lease: 1, positions: [])
+        (progress.problems, progress.restorable) = ([Problem(.archiveDamaged, nodes: [], "a hole")], 7)
+        try claim(one, progress)
+        try claim(one, ArchiveProgress(lease: 1, positions: []))
+        #expect(try problems() == ["a hole"] && coordinator.health.archiveRestorable == 7)
+        progress.problems = []
+        try claim(one, progress)
+        #expect(try problems() == [])
+    }
+
     @Test func `renewals keep the lease and write nothing, and a silent archiver loses it`() throws {
         try begin()
         let entries = try coordinator.directoryReplica?.raft.lastIndex

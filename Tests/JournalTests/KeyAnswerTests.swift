@@ -88,6 +88,27 @@ import Testing
         #expect(try read { try $0.verify().keys } == 5_000)
     }
 
+    @Test(arguments: [false, true])
+    func `a checkpoint is copied in parts, through a file or without room for one`(hasRoom: Bool) throws {
+        try write((1...500).map { row($0) })
+        var options = JournalOptions()
+        (options.checkpointPartBytes, options.reserveBytes) = (1_000, hasRoom ? 0 : 1 << 60)
+        let reader = try JournalReader(path: folder.path + "/journal.db", index: nil, options: options)
+        defer { reader.close() }
+        let (file, whole) = (try #require(try reader.checkpointFile(of: group1)), try reader.checkpoint(of: group1))
+        var (decoder, offset, keys) = (CheckpointDecoder(), 0, [KeyRow]())
+        while let bytes = file.read(from: offset, limit: 777), !bytes.isEmpty {
+            offset += bytes.count
+            decoder.add(bytes)
+            keys += decoder.takePart().keys
+        }
+        #expect(try decoder.finish(with: []).meta == whole?.state.meta && keys == whole?.state.keys)
+        var parts: [[KeyRow]] = []
+        let resident = try #require(try reader.residentCheckpoint(of: group1))
+        #expect(try reader.forEachPart(of: resident, in: group1) { parts.append($0.keys) })
+        #expect(parts.count > 10 && Array(parts.joined()) == keys && keys.count == 500)
+    }
+
     @Test func `keys from before floor 4 stay where release 0.3 reads them, until they are forgotten`() throws {
         try write([row(1, key: "again"), row(2)], isOrdered: false)
         #expect(try folder.rows("PRAGMA user_version") == ["3"] && count("key_answers") == 0)

@@ -4,6 +4,7 @@ import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastPrimitives
+import Synchronization
 import TestSupport
 import Testing
 
@@ -73,7 +74,7 @@ import Testing
         await again.stop()
     }
 
-    @Test func `a restore to an earlier moment names a message whose sender was erased later`() async throws {
+    @Test func `a restore to an earlier moment keeps a message whose sender was erased later`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await start("one")
         _ = try await node.entities(Counter.self, shards: 1)
@@ -87,19 +88,36 @@ import Testing
             }
             (sent, arrived) = (try times("payer", "alice"), try times("counter", "bob"))
         }
-        func lost(until moment: WallTime?) throws -> [String] {
+        /// Whether the restore goes beyond the moment for a message.
+        func addsEntries(until moment: WallTime?) throws -> Bool {
             let reader = try JournalReader(file: "\(folder)/one/journal.db")
             defer { reader.close() }
-            return try Restoration(reader, until: moment).summary.lostMessages?.map { "\($0.kind)/\($0.id)" } ?? []
+            return try Restoration(reader, until: moment).summary.notes != nil
         }
-        #expect(try lost(until: sent.last) == [])
+        #expect(try !addsEntries(until: sent.last))
 
         // Refused until the payer's shard has recorded the delivery.
         while (try? await payer.erase()) == nil { try await Task.sleep(for: .milliseconds(20)) }
         while try !times("payer", "alice").isEmpty { try await Task.sleep(for: .milliseconds(20)) }
         await node.stop()
-        #expect(try lost(until: sent.last) == ["counter/bob"])
-        #expect(try lost(until: arrived.last) == [])
-        #expect(try lost(until: WallTime(milliseconds: sent[0].milliseconds - 1)) == [])
+        #expect(try addsEntries(until: sent.last) && !addsEntries(until: arrived.last))
+        #expect(try !addsEntries(until: WallTime(milliseconds: sent[0].milliseconds - 1)))
+        try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/two", until: sent.last.map(Moment.init))
+        let again = try await start("two")
+        #expect(try await again.entities(Counter.self, shards: 1)["bob"].state().revision == UInt64(arrived.count))
+        await again.stop()
+    }
+
+    @Test func `a restore has its folder only when it is whole`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one")
+        try await node.entities(Counter.self, shards: 1)["c"].send(Counter.Increment(by: 1))
+        await node.stop()
+        let target = "\(folder)/two"
+        let sawFolder = Mutex<Set<Bool>>([])
+        try Backups.restore("\(folder)/one/journal.db", to: target) { _, _ in
+            sawFolder.withLock { _ = $0.insert(FileManager.default.fileExists(atPath: target)) }
+        }
+        #expect(sawFolder.withLock { $0 } == [false] && Paths.entries(in: folder).sorted() == ["one", "two"])
     }
 }

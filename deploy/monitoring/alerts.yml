@@ -79,6 +79,20 @@ groups:
         annotations:
           summary: 'a replica is more than 10,000 entries behind'
           runbook: 'Wait if the lag in `holdfast cluster shards` shrinks. Otherwise check the node''s disk and network.'
+      - alert: HoldfastArchiveDamaged
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-damaged"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'objects of the archive are missing or altered'
+          runbook: 'Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. If `holdfast archive status` then lacks moments that you need, put the objects back from a copy. Otherwise begin a new archive, or let pruning pass them.'
+      - alert: HoldfastArchiveSecondWriter
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-second-writer"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a copy of this cluster writes to its archive, so this cluster does not'
+          runbook: 'Stop the copy, or give it another archive. Archiving resumes 20 minutes after the copy''s last write. Until then the archive''s newest moment is the copy''s.'
       - alert: HoldfastArchiveBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-behind"})'
         for: 2m
@@ -86,6 +100,20 @@ groups:
         annotations:
           summary: 'the archive is more than 15 seconds behind, and nodes keep all entries that it lacks'
           runbook: 'Repair the store or its credentials, or start an archiver. The archive then catches up by itself. To give it up, run `holdfast archive stop`.'
+      - alert: HoldfastArchiveErasureOverdue
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-erasure-overdue"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the archive''s objects may still have an entity that should be erased there by now'
+          runbook: 'Repair any other problem of the archive. If reading it takes more than half of `archive-erase-within`, move the archiver closer to the store, or prune.'
+      - alert: HoldfastArchiveUpkeepFailing
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-upkeep-failing"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'the archiver cannot check, merge, erase, snapshot or prune'
+          runbook: 'The message names the step and its error. Check the store, and that the archiver may list, get, put and delete there.'
       - alert: HoldfastDiskLow
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="disk-low"})'
         for: 2m
@@ -241,7 +269,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Stop no other node meanwhile.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 28 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-behind|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 28)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 32 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 32)'
         for: 30m
         labels: {severity: warning}
         annotations:

@@ -48,7 +48,7 @@ struct ListPage {
         guard answer.text.range(of: "</ListBucketResult>", options: .backwards) != nil else { return nil }
         for entry in answer.elements("Contents") {
             guard let key = entry["Key"], let bytes = entry["Size"].flatMap({ Int64($0) }) else { return nil }
-            objects.append(StoredObject(name: key, bytes: bytes))
+            objects.append(StoredObject(name: key, bytes: bytes, tag: entry["ETag"] ?? ""))
         }
         guard answer["IsTruncated"] == "true" else { return }
         guard let token = answer["NextContinuationToken"], !token.isEmpty else { return nil }

@@ -1,8 +1,9 @@
 import Foundation
+import HoldfastArchive
 import HoldfastOperations
 
 /// The keys that sign requests. Printing or dumping them shows nothing.
-struct Credentials: CustomStringConvertible, CustomReflectable {
+struct Credentials: Sendable, CustomStringConvertible, CustomReflectable {
     let accessKey: String
     let secretKey: String
     let sessionToken: String?
@@ -17,51 +18,67 @@ struct Credentials: CustomStringConvertible, CustomReflectable {
 }
 
 /// Where credentials come from. No metadata service is asked, and no file is read that was not named.
-enum CredentialSource {
+enum CredentialSource: Sendable {
     case variables(Credentials)
     /// - Parameter setting: what named the file. Messages do not show the path, which may be a key by mistake.
     case file(path: String, profile: String, setting: String)
+    case command(CredentialCommand)
+    /// Each request fails with this. A node must start all the same.
+    case missing(OperationFailure)
 
     /// - Parameter environment: without empty values.
-    init(file: String?, environment: [String: String]) throws(OperationFailure) {
+    init(_ options: S3Options, environment: [String: String]) throws(OperationFailure) {
         let profile = environment["AWS_PROFILE"] ?? "default"
-        if let file {
+        if let command = options.credentialsCommand {
+            guard options.credentialsFile == nil else {
+                throw .usage("s3-credentials and s3-credentials-command both name the keys: leave one out")
+            }
+            self = .command(CredentialCommand(command))
+        } else if let file = options.credentialsFile {
             self = .file(path: file, profile: profile, setting: "s3-credentials")
         } else if environment["AWS_ACCESS_KEY_ID"] != nil || environment["AWS_SECRET_ACCESS_KEY"] != nil {
-            self = .variables(try Self.credentials(of: environment, in: "the environment"))
+            do { self = .variables(try Self.credentials(of: environment, in: "the environment")) } catch {
+                self = .missing(error)
+            }
         } else if let file = environment["AWS_SHARED_CREDENTIALS_FILE"] {
             self = .file(path: file, profile: profile, setting: "AWS_SHARED_CREDENTIALS_FILE")
         } else {
-            throw .usage(
-                "there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name a file with "
-                    + "--s3-credentials")
+            self = .missing(
+                .usage(
+                    "there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give "
+                        + "--s3-credentials or --s3-credentials-command"))
         }
-        _ = try current()
     }
 
     /// For messages.
     var name: String {
         switch self {
-        case .variables: "the AWS_* variables"
+        case .variables, .missing: "the AWS_* variables"
         case .file(_, let profile, let setting): "the profile [\(profile)] in the file of \(setting)"
+        case .command: CredentialCommand.name
         }
     }
 
     /// A file is read each time, as temporary keys are renewed while a node runs.
-    func current() throws(OperationFailure) -> Credentials {
+    func current() async throws(OperationFailure) -> Credentials {
         switch self {
         case .variables(let credentials): return credentials
+        case .missing(let failure): throw failure
+        case .command(let command): return try await command.current()
         case .file(let path, let profile, let setting):
-            do {
-                let text = String(decoding: try Data(contentsOf: URL(fileURLWithPath: path)), as: UTF8.self)
-                return try Self.credentials(of: Self.values(of: profile, in: text), in: name)
-            } catch let failure as OperationFailure {
-                throw failure
-            } catch {
+            let data = try await BlockingCall.run(on: "the file of \(setting)") { _ in
+                try? Data(contentsOf: URL(fileURLWithPath: path))
+            }
+            guard let data else {
                 throw .usage("\(setting) must be the path of a file that this user can read; its value is not shown")
             }
+            return try Self.credentials(
+                of: Self.values(of: profile, in: String(decoding: data, as: UTF8.self)), in: name)
         }
     }
+
+    /// The server has refused the current keys.
+    func forget() async { if case .command(let command) = self { await command.forget() } }
 
     /// A profile's `key = value` lines, with the keys in upper case as those of the variables.
     private static func values(of profile: String, in text: String) -> [String: String] {
@@ -77,7 +94,7 @@ enum CredentialSource {
         return values
     }
 
-    private static func credentials(of values: [String: String], in place: String) throws(OperationFailure)
+    static func credentials(of values: [String: String], in place: String) throws(OperationFailure)
         -> Credentials
     {
         func value(_ key: String) throws(OperationFailure) -> String {

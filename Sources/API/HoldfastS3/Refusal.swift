@@ -15,8 +15,11 @@ struct Refusal: Error {
     /// Whether the same request may succeed in a moment.
     var isPassing: Bool {
         let codes = ["SlowDown", "RequestTimeout", "ConditionalRequestConflict", "OperationAborted"]
-        return [408, 429, 500, 502, 503, 504].contains(status) || codes.contains(code ?? "")
+        return [200, 408, 429, 500, 502, 503, 504].contains(status) || codes.contains(code ?? "")
     }
+
+    /// Whether new keys may help.
+    var isAboutKeys: Bool { [401, 403].contains(status) || code?.contains("Token") == true }
 
     /// - Parameter action: such as `write s3://BUCKET/KEY`.
     func failure(to action: String, in bucket: Bucket, credentials: String) -> OperationFailure {
@@ -38,8 +41,14 @@ struct Refusal: Error {
             return denied("This machine's clock differs too much from the server's: set it.")
         case (507, _), (_, "QuotaExceeded"):
             return OperationFailure(.journal, "full", "\(answer) The store is full: free space there.")
+        case (_, "InvalidObjectState"):
+            return .storeUnavailable(
+                "\(answer) The object is in a storage class that cannot be read at once, such as Glacier: restore it "
+                    + "there, and let no lifecycle rule move the archive.")
         case (403, _):
-            return denied("Check \(credentials), and that these keys may put, get, list and delete there.")
+            return denied(
+                "Check \(credentials), and that these keys may put, get, list and delete there, and use the bucket's "
+                    + "KMS key if it has one.")
         case (300..<400, _):
             return .usage("\(answer) Redirects are not followed: check --s3-endpoint and --s3-region.")
         case _ where isPassing:

@@ -7,6 +7,7 @@ import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
+import Synchronization
 
 /// Sends signed requests to one bucket, and repeats what fails for a passing reason.
 final class S3Client: Sendable {
@@ -21,6 +22,8 @@ final class S3Client: Sendable {
     }
 
     let bucket: Bucket
+    /// Until the server has refused one.
+    let hasConditionalPuts = Atomic(true)
     private let credentials: CredentialSource
     private let patience: Patience
     private let http: HTTPClient
@@ -65,10 +68,20 @@ final class S3Client: Sendable {
                     let pause = max(longest * Double.random(in: 0.5...1), refusal?.retryAfter ?? .zero)
                     if .now + pause < last, (try? await Task.sleep(for: pause)) != nil { continue }
                 }
+                if refusal?.isAboutKeys == true { await credentials.forget() }
                 throw refusal?.failure(to: action, in: bucket, credentials: credentials.name)
                     ?? .storeUnavailable("cannot \(action): \(explanation(of: error))")
             }
         }
+    }
+
+    /// One attempt to put or delete. S3 can report an error within an answer that began as a success.
+    func change(_ method: HTTPMethod, _ key: String, headers: [String: String] = [:], upload: Upload? = nil)
+        async throws
+    {
+        let answer = try await send(method, key, headers: headers, upload: upload).xml()
+        guard answer.text.contains("<Error") else { return }
+        throw Refusal(status: 200, code: answer["Code"].map { String($0.filter(\.isLetter).prefix(64)) })
     }
 
     /// One attempt.
@@ -79,7 +92,9 @@ final class S3Client: Sendable {
         _ method: HTTPMethod, _ key: String?, query: [String: String] = [:], headers: [String: String] = [:],
         upload: Upload? = nil
     ) async throws -> HTTPClientResponse.Body {
-        let keys = try await blocking { [credentials] () throws(OperationFailure) in try credentials.current() }
+        let keys = try await credentials.current()
+        var headers = headers
+        headers["content-md5"] = upload?.md5
         let hash = upload?.hash ?? Signature.emptyBodyHash
         let signature = Signature(
             method: method.rawValue, path: bucket.path(of: key), query: query,

@@ -1,10 +1,10 @@
 import AsyncHTTPClient
-import Crypto
 import Foundation
 import HoldfastArchive
 import HoldfastOperations
 import NIOCore
 import NIOHTTP1
+import Synchronization
 
 /// Objects below a prefix in an S3 bucket. It uses only `PutObject`, `GetObject`, `ListObjectsV2` and `DeleteObject`.
 struct S3Store: ObjectStore {
@@ -14,9 +14,6 @@ struct S3Store: ObjectStore {
     private let client: S3Client
     /// The most keys that one request lists.
     var pageLength = 1_000
-
-    /// The most that S3 takes in one request.
-    private static let objectBytesMax: Int64 = 5 << 30
 
     init(
         _ bucket: String, _ prefix: String, _ options: S3Options, environment: [String: String],
@@ -30,44 +27,33 @@ struct S3Store: ObjectStore {
         let environment = environment.filter { !$0.value.isEmpty }
         client = try S3Client(
             Bucket(bucket, options, environment: environment),
-            CredentialSource(file: options.credentialsFile, environment: environment),
+            CredentialSource(options, environment: environment),
             authorities: environment["AWS_CA_BUNDLE"], patience)
     }
 
-    func put(_ name: String, from file: String) async throws(OperationFailure) {
+    func put(_ name: String, bytes: [UInt8]) async throws(OperationFailure) {
         try check(name: name)
-        let upload = try await blocking { () throws(OperationFailure) in try Upload(file) }
-        guard upload.bytes <= Self.objectBytesMax else {
-            throw .cannotWrite(
-                "\(name) has more than the 5 GiB that S3 takes at once, and was not stored in \(address).")
-        }
+        let upload = try await BlockingCall.run(on: "this machine") { _ in Upload(bytes) }
         try await client.retrying(to: "write \(address)/\(name)") {
             // Finds an earlier attempt whose answer was lost, and guards objects on servers that ignore the condition.
-            if try await has(name, as: upload) { return }
-            do {
-                _ = try await client.send(.PUT, root + name, headers: ["if-none-match": "*"], upload: upload).xml()
-            } catch let refusal as Refusal where refusal.status == 412 {
-                guard try await has(name, as: upload) else { throw refusal }
-            } catch let refusal as Refusal where refusal.status == 501 {
-                _ = try await client.send(.PUT, root + name, upload: upload).xml()
+            if try await has(name, as: bytes) { return }
+            if client.hasConditionalPuts.load(ordering: .relaxed) {
+                do {
+                    return try await client.change(.PUT, root + name, headers: ["if-none-match": "*"], upload: upload)
+                } catch let refusal as Refusal where refusal.status == 412 {
+                    guard try await has(name, as: bytes) else { throw refusal }
+                    return
+                } catch let refusal as Refusal where refusal.status == 501 {
+                    client.hasConditionalPuts.store(false, ordering: .relaxed)
+                }
             }
+            try await client.change(.PUT, root + name, upload: upload)
         }
     }
 
-    func get(_ name: String, to file: String) async throws(OperationFailure) -> Bool {
+    func get(_ name: String) async throws(OperationFailure) -> [UInt8]? {
         try check(name: name)
-        return try await client.retrying(to: "read \(address)/\(name)") {
-            guard let body = try await body(of: name) else { return false }
-            let target = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-            guard target >= 0 else { throw DurableFile.failed(file) }
-            defer { close(target) }
-            for try await part in body {
-                try await blocking { () throws(OperationFailure) in
-                    try DurableFile.fill(target, Array(buffer: part), file)
-                }
-            }
-            return true
-        }
+        return try await client.retrying(to: "read \(address)/\(name)") { try await bytes(of: name) }
     }
 
     func list(_ prefix: String, after: String?, limit: Int) async throws(OperationFailure) -> [StoredObject] {
@@ -85,7 +71,7 @@ struct S3Store: ObjectStore {
             // Keys that end with a slash stand for folders; consoles and some servers add them.
             for object in page.objects where !object.name.hasSuffix("/") {
                 let name = String(decoding: object.name.utf8.dropFirst(root.utf8.count), as: UTF8.self)
-                objects.append(StoredObject(name: name, bytes: object.bytes))
+                objects.append(StoredObject(name: name, bytes: object.bytes, tag: object.tag))
             }
             guard let token = page.nextToken else { break }
             tokens.insert(token)
@@ -98,28 +84,27 @@ struct S3Store: ObjectStore {
     func delete(_ name: String) async throws(OperationFailure) {
         try check(name: name)
         try await client.retrying(to: "delete \(address)/\(name)") {
-            do { _ = try await client.send(.DELETE, root + name).xml() } catch let refusal as Refusal {
+            do { try await client.change(.DELETE, root + name) } catch let refusal as Refusal {
                 guard refusal.code == "NoSuchKey" else { throw refusal }
             }
         }
     }
 
     /// Nil only if S3 says that the key is missing: a 404 may also come from a wrong bucket or server.
-    private func body(of name: String) async throws -> HTTPClientResponse.Body? {
-        do { return try await client.send(.GET, root + name) } catch let refusal as Refusal {
-            guard refusal.code == "NoSuchKey" else { throw refusal }
+    private func bytes(of name: String) async throws -> [UInt8]? {
+        do {
+            var bytes: [UInt8] = []
+            for try await part in try await client.send(.GET, root + name) { bytes += part.readableBytesView }
+            return bytes
+        } catch let refusal as Refusal where refusal.code == "NoSuchKey" {
             return nil
         }
     }
 
-    /// Whether the object exists. Throws if it has other bytes than the upload.
-    private func has(_ name: String, as upload: Upload) async throws -> Bool {
-        guard let body = try await body(of: name) else { return false }
-        var hasher = SHA256()
-        for try await part in body { part.withUnsafeReadableBytes { hasher.update(bufferPointer: $0) } }
-        guard Signature.hex(hasher.finalize()) == upload.hash else {
-            throw OperationFailure.objectExists(name, in: address)
-        }
+    /// Whether the object exists. Throws if it has other bytes.
+    private func has(_ name: String, as expected: [UInt8]) async throws -> Bool {
+        guard let found = try await bytes(of: name) else { return false }
+        guard found == expected else { throw OperationFailure.objectExists(name, in: address) }
         return true
     }
 }

@@ -1,53 +1,34 @@
 import AsyncHTTPClient
 import Crypto
 import Foundation
-import HoldfastArchive
-import HoldfastOperations
 import NIOCore
 
-/// A file as a request's body. Its length and hash are sent first, which every server accepts, and lets it detect damage.
-struct Upload {
-    let path: String
-    private(set) var bytes: Int64 = 0
-    private(set) var hash = ""
+/// A request's body. Its length and hashes are sent first, which every server accepts, and lets it detect damage.
+struct Upload: Sendable {
+    let bytes: [UInt8]
+    /// SHA-256, for the signature.
+    let hash: String
+    /// In base64. Buckets with Object Lock demand it.
+    let md5: String
 
-    /// Reads the whole file.
-    init(_ path: String) throws(OperationFailure) {
-        self.path = path
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { throw .cannotRead(path) }
-        defer { close(file) }
-        var hasher = SHA256()
-        try readInParts(file, path) { part in
-            hasher.update(data: part)
-            bytes += Int64(part.count)
-        }
-        hash = Signature.hex(hasher.finalize())
+    init(_ bytes: [UInt8]) {
+        self.bytes = bytes
+        hash = Signature.hex(SHA256.hash(data: bytes))
+        md5 = Data(Insecure.MD5.hash(data: bytes)).base64EncodedString()
     }
 
-    var body: HTTPClientRequest.Body { .stream(Parts(path: path, end: bytes), length: .known(bytes)) }
+    /// In parts, as the client's time limit is for each write.
+    var body: HTTPClientRequest.Body { .stream(Parts(rest: bytes[...]), length: .known(Int64(bytes.count))) }
 
-    /// Opens the file for each part, as the HTTP client does not say when it has stopped reading.
     private struct Parts: AsyncSequence, AsyncIteratorProtocol, Sendable {
-        let path: String
-        let end: Int64
-        var offset: Int64 = 0
+        var rest: ArraySlice<UInt8>
 
         func makeAsyncIterator() -> Parts { self }
 
-        mutating func next() async throws -> ByteBuffer? {
-            guard offset < end else { return nil }
-            let part = try await blocking { [self] () throws(OperationFailure) in
-                let file = open(path, O_RDONLY | O_CLOEXEC)
-                guard file >= 0 else { throw .cannotRead(path) }
-                defer { close(file) }
-                var part = [UInt8](repeating: 0, count: Int(Swift.min(end - offset, 256 << 10)))
-                let count = pread(file, &part, part.count, off_t(offset))
-                guard count > 0 else { throw .cannotRead(path, count == 0 ? EIO : errno) }
-                return ByteBuffer(bytes: part[..<count])
-            }
-            offset += Int64(part.readableBytes)
-            return part
+        mutating func next() -> ByteBuffer? {
+            let part = rest.prefix(256 << 10)
+            rest = rest.dropFirst(part.count)
+            return part.isEmpty ? nil : ByteBuffer(bytes: part)
         }
     }
 }

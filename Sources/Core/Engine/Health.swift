@@ -82,6 +82,8 @@ public struct EngineHealth: Sendable {
     package var coordinator: NodeID?
     /// How often a process has started on this node's journal.
     package var starts: UInt64 = 0
+    /// The newest moment that the archive can restore, in milliseconds since 1970. Only the coordinator knows it.
+    package var archiveRestorable: Int64?
 
     public struct Work: Sendable {
         public var kind: String
@@ -114,6 +116,7 @@ extension Engine {
         health.isDiskImpaired = disk.isImpaired
         health.coordinator = coordinatorInReach
         health.starts = identity.starts.count
+        health.archiveRestorable = archiveRestorable
         var lag: [NodeID: EngineHealth.PeerLag] = [:]
         for replica in replicas {
             health.uncommitted += replica.callers.entries.count

@@ -26,6 +26,10 @@ package struct ArchiveProgress: Codable, Sendable {
     package var positions: [ArchivePosition]?
     /// Why the archive is not up to date; nil after a complete round.
     package var error: String?
+    /// What is wrong with the stored objects; nil until the archiver has looked, and from release 0.4.
+    package var problems: [Problem]?
+    /// A restore has every command that was answered before this time, in milliseconds since 1970; nil likewise.
+    package var restorable: Int64?
 
     package init(lease: UInt64, positions: [ArchivePosition]? = nil, error: String? = nil) {
         (self.lease, self.positions, self.error) = (lease, positions, error)

@@ -59,6 +59,8 @@ public struct ClusterStatus: Codable, Sendable {
     /// The longest time since a member's last message, in milliseconds. Nil from an older coordinator, which also
     /// sends no `nextChange`.
     package var silenceMax: Int64?
+    /// The coordinator's wall clock, in milliseconds since 1970; nil from release 0.4.
+    package var time: Int64?
 
     public struct MemberState: Codable, Sendable {
         public var node: NodeID

@@ -62,7 +62,11 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case openFiles = "open-files"
     case nodeUnreachable = "node-unreachable"
     case replicaBehind = "replica-behind"
+    case archiveDamaged = "archive-damaged"
+    case archiveSecondWriter = "archive-second-writer"
     case archiveBehind = "archive-behind"
+    case archiveErasureOverdue = "archive-erasure-overdue"
+    case archiveUpkeepFailing = "archive-upkeep-failing"
     case diskLow = "disk-low"
     case keysHigh = "keys-high"
     case walHeld = "wal-held"
@@ -180,6 +184,31 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 "the archive is more than 15 seconds behind, and nodes keep all entries that it lacks",
                 "Repair the store or its credentials, or start an archiver. The archive then catches up by itself. To "
                     + "give it up, run `holdfast archive stop`."
+            )
+        case .archiveDamaged:
+            (
+                "objects of the archive are missing or altered",
+                "Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. "
+                    + "If `holdfast archive status` then lacks moments that you need, put the objects back from a copy. "
+                    + "Otherwise begin a new archive, or let pruning pass them."
+            )
+        case .archiveSecondWriter:
+            (
+                "a copy of this cluster writes to its archive, so this cluster does not",
+                "Stop the copy, or give it another archive. Archiving resumes 20 minutes after the copy's last write. "
+                    + "Until then the archive's newest moment is the copy's."
+            )
+        case .archiveErasureOverdue:
+            (
+                "the archive's objects may still have an entity that should be erased there by now",
+                "Repair any other problem of the archive. If reading it takes more than half of "
+                    + "`archive-erase-within`, move the archiver closer to the store, or prune."
+            )
+        case .archiveUpkeepFailing:
+            (
+                "the archiver cannot check, merge, erase, snapshot or prune",
+                "The message names the step and its error. Check the store, and that the archiver may list, get, put "
+                    + "and delete there."
             )
         case .diskLow:
             ("a disk has less than 1 GiB free", "Free or add space on that disk, or keep less history (`--retain`).")

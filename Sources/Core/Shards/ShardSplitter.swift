@@ -71,7 +71,7 @@ package struct ShardSplitter {
         fileprivate var work: WorkTable
     }
 
-    /// - Parameter start: the complete checkpoint with which a trimmed log begins.
+    /// - Parameter start: the checkpoint with which a trimmed log begins, or its last part.
     package mutating func beginSurvey(of shard: ShardID, from start: ShardCheckpoint?) throws(MalformedBytes) -> Survey
     {
         let meta = try ShardMeta(json: start?.meta ?? [])
@@ -203,9 +203,10 @@ package struct ShardSplitter {
 
     // MARK: Checkpoints
 
-    /// A new shard's part of the complete checkpoint with which a trimmed log begins.
-    package func split(_ checkpoint: ShardCheckpoint, of shard: ShardID, for number: Int) throws(MalformedBytes)
-        -> ShardCheckpoint
+    /// A new shard's share of the checkpoint with which a trimmed log begins, or of a part of it.
+    /// - Parameter keys: collects the entries of the shard's keys, which the last part counts.
+    package func split(_ checkpoint: ShardCheckpoint, of shard: ShardID, for number: Int, keys: inout [LogIndex])
+        throws(MalformedBytes) -> ShardCheckpoint
     {
         guard changes(kind: shard.kind) else { return checkpoint }
         var state = checkpoint
@@ -223,13 +224,15 @@ package struct ShardSplitter {
         }
         state.entities.removeAll { !isOwn($0.entity) }
         state.keys.removeAll { !isOwn($0.entity) }
+        keys += state.keys.map(\.reply.index).filter { $0 > state.keysForgottenThrough }
+        guard !state.meta.isEmpty else { return state }
         state.work = own(state.work)
         var meta = try ShardMeta(json: state.meta)
         meta.work.items = own(meta.work.items)
         if meta.work.rows != nil { meta.work.rows = state.work.count }
         meta.quarantines = meta.quarantines.filter(isOwn)
-        meta.buckets = Self.recount(
-            meta.buckets, state.keys.map(\.reply.index).filter { $0 > state.keysForgottenThrough })
+        keys.sort()
+        meta.buckets = Self.recount(meta.buckets, keys)
         state.meta = meta.json()
         return state
     }
@@ -254,7 +257,7 @@ package struct ShardSplitter {
 
     /// Counts only these keys, so that each new shard has room for as many as the old one had.
     private static func recount(_ buckets: [KeyTable.Bucket], _ keys: [LogIndex]) -> [KeyTable.Bucket] {
-        var rest = keys.sorted()[...]
+        var rest = keys[...]
         return buckets.compactMap { bucket in
             var bucket = bucket
             bucket.count = rest.prefix { $0 <= bucket.through }.count

@@ -58,12 +58,23 @@ package struct Archive: Sendable {
 
     /// - Returns: the archive that the store has afterwards, which another archiver may have created.
     static func create(in store: any ObjectStore, for cluster: UniqueID) async throws -> Archive {
-        let identity = Identity(cluster: cluster.description, archive: UniqueID.random().description)
-        let bytes = try JSON.encode(identity) + [UInt8(ascii: "\n")]
-        do { try await store.put(Identity.name, bytes: bytes) } catch {
+        try await Archive(store: store, cluster: cluster, id: .random()).putIdentity()
+        return try await open(store)
+    }
+
+    private func putIdentity() async throws {
+        let bytes = try JSON.encode(Identity(cluster: cluster.description, archive: id.description))
+        do { try await store.put(Identity.name, bytes: bytes + [UInt8(ascii: "\n")]) } catch {
             guard error.code == "object-exists" else { throw error }
         }
-        return try await open(store)
+    }
+
+    /// - Returns: false, and writes nothing, unless a piece shows that the store has this archive.
+    func repairIdentity() async throws -> Bool {
+        guard let part = try await names(PartName.self).keys.max(), (try? await read(part)) != nil else { return false }
+        try await store.delete(Identity.name)
+        try await putIdentity()
+        return true
     }
 
     private static func damaged(_ address: String, _ problem: String) -> OperationFailure {
@@ -75,12 +86,26 @@ package struct Archive: Sendable {
     // MARK: Objects
 
     /// The objects of a folder, with their sizes. Those with other names are not the archive's.
-    func names<Name: ObjectName>(_: Name.Type) async throws -> [Name: Int64] {
+    func names<Name: ObjectName>(_ type: Name.Type) async throws -> [Name: Int64] {
+        var tags: [String: Int] = [:]
+        return try await names(type, tags: &tags)
+    }
+
+    /// - Parameter tags: as `Contents.tags`.
+    func names<Name: ObjectName>(_: Name.Type, tags: inout [String: Int]) async throws -> [Name: Int64] {
         var found: [Name: Int64] = [:]
         for object in try await store.list(Name.folder + "/") {
-            if let name = Name(object.name) { found[name] = object.bytes }
+            guard let name = Name(object.name) else { continue }
+            (found[name], tags[object.name]) = (object.bytes, object.hashValue)
         }
         return found
+    }
+
+    /// Reads a piece or a list of erasures, whose names end with their hash.
+    /// - Returns: what is wrong with it; nil if it is intact, or gone.
+    func damage(of name: String) async throws -> String? {
+        guard let bytes = try await store.get(name), !name.hasSuffix("-\(Checksum.xxh64(bytes))") else { return nil }
+        return "\(name) is cut short or altered"
     }
 
     /// Nil if there is no such object.

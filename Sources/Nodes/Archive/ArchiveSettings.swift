@@ -13,6 +13,8 @@ public struct ArchiveSettings: Hashable, Sendable {
     var pieceBytes = 16 << 20
     /// This many rounds are merged into one piece, as many of those into the next, and so on.
     var roundsPerMerge: UInt64 = 16
+    /// An archive with entries that the cluster lacks must have been left alone for this long; see `SecondWriter`.
+    var quietTime = Duration.seconds(60)
 
     /// Settings with these values.
     public init(reach: Duration? = nil, prunes: Bool = false, eraseWithin: Duration = .seconds(86_400)) {

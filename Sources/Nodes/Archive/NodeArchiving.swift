@@ -11,12 +11,13 @@ extension NodeConfiguration {
     /// var configuration = NodeConfiguration(dataDirectory: "data")
     /// try configuration.archive(to: "/mnt/archive")
     /// ```
-    /// From its start the node trims only entries that are archived. It also starts while the store is away.
+    /// From its start the node trims only entries that are archived. It also starts while the store is away, or its
+    /// credentials are missing.
     /// - Parameters:
     ///   - address: a folder that all archiving nodes share, or `s3://BUCKET/PREFIX`; the same on every node.
     ///   - s3: how to reach the bucket.
     ///   - settings: what the archive keeps, and for how long.
-    /// - Throws: for a malformed address, and for missing credentials.
+    /// - Throws: for a malformed address or setting.
     public mutating func archive(
         to address: String, s3: S3Options = S3Options(), settings: ArchiveSettings = ArchiveSettings()
     ) throws(OperationFailure) {
@@ -24,21 +25,40 @@ extension NodeConfiguration {
         let location = try StoreLocation(address, s3: s3)
         archiver = { node in
             try? await node.waitUntilReady()
+            let writer = NodeArchiver(node: node, location: location, settings: settings)
             // It ends with an error only while the cluster is not finalized, which the node reports as a problem.
             repeat {
                 try? await node.whileArchiving(to: location.address, as: "node \(node.id)", logger: node.logger) {
-                    lease in
-                    do {
-                        let store = try location.open(creating: lease.archive == nil)
-                        try await node.connectClient().closing {
-                            try await Archiver(of: $0, to: store, settings: settings, logger: node.logger).run(
-                                lease: lease)
-                        }
-                    } catch let error as OperationFailure {
-                        throw Failure(.unavailable, error.message)
-                    }
+                    try await writer.run($0)
                 }
             } while (try? await Task.sleep(for: .seconds(1))) != nil
+            await writer.close()
         }
     }
+}
+
+/// Connects a node's archiver when it first gets the lease, and keeps it, with what it has learned of the archive.
+private actor NodeArchiver {
+    private let node: Node
+    private let location: StoreLocation
+    private let settings: ArchiveSettings
+    private var connected: (client: Cluster, archiver: Archiver)?
+
+    init(node: Node, location: StoreLocation, settings: ArchiveSettings) {
+        (self.node, self.location, self.settings) = (node, location, settings)
+    }
+
+    func run(_ lease: ArchiveLease) async throws {
+        let store: any ObjectStore
+        do { store = try await location.open(creating: lease.archive == nil) } catch {
+            throw Failure(.unavailable, error.message)
+        }
+        if connected == nil {
+            let client = try await node.connectClient()
+            connected = (client, Archiver(of: client, to: store, settings: settings, logger: node.logger))
+        }
+        try await connected?.archiver.run(lease: lease)
+    }
+
+    func close() async { await connected.take()?.client.close() }
 }

@@ -14,6 +14,8 @@ package final class ArchiveLease: Sendable {
         /// Not yet reported.
         var positions: [ArchivePosition]?
         var error: String?
+        var problems: [Problem]?
+        var restorable: WallTime?
     }
 
     private let number: UInt64
@@ -21,14 +23,17 @@ package final class ArchiveLease: Sendable {
     private let archiver: ArchiverIdentity
     private let logger: Logger
     private let state: Mutex<State>
+    private let backoff: Backoff
 
     /// Between renewals, and between the claims of an archiver that waits.
     fileprivate static let interval = Duration.milliseconds(500)
     private static let taken = Failure(.conflict, "another archiver has taken over")
 
     fileprivate init(
-        _ record: ArchiveRecord, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ log: Logger
+        _ record: ArchiveRecord, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ backoff: Backoff,
+        _ log: Logger
     ) {
+        self.backoff = backoff
         (number, self.archiver, self.cluster, logger) = (record.lease, archiver, cluster, log)
         state = Mutex(State(archive: record.archive))
     }
@@ -53,7 +58,21 @@ package final class ArchiveLease: Sendable {
     /// - Parameter problem: why some groups are not up to date; nil if all are.
     package func archived(_ ends: [GroupID: (index: LogIndex, term: Term)], problem: String? = nil) {
         let positions = ends.map { ArchivePosition(group: $0.key, index: $0.value.index, term: $0.value.term) }
+        backoff.succeeded()
         note(problem, positions)
+    }
+
+    /// Reports what the archiver knows of the stored objects; see `ArchiveProgress`.
+    package func report(_ problems: [Problem]?, restorable: WallTime?) {
+        state.withLock { ($0.problems, $0.restorable) = (problems, restorable) }
+    }
+
+    /// Reports an error, and waits until the next attempt is due.
+    package func retry(after error: any Error) async throws {
+        try Task.checkCancellation()
+        note((error as? Failure)?.message ?? "\(error)", nil)
+        backoff.failed()
+        try await backoff.wait()
     }
 
     private func note(_ error: String?, _ positions: [ArchivePosition]?) {
@@ -70,8 +89,10 @@ package final class ArchiveLease: Sendable {
     /// Positions whose report is lost go with the next round's.
     /// - Returns: false if another archiver has taken over.
     private func renew() async throws(Failure) -> Bool {
-        let progress = state.withLock {
-            ArchiveProgress(lease: number, positions: $0.positions.take(), error: $0.error)
+        let progress = state.withLock { state in
+            var progress = ArchiveProgress(lease: number, positions: state.positions.take(), error: state.error)
+            (progress.problems, progress.restorable) = (state.problems, state.restorable?.milliseconds)
+            return progress
         }
         return holds(try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), .seconds(1)).record)
     }
@@ -96,9 +117,8 @@ package final class ArchiveLease: Sendable {
                         try Task.checkCancellation()
                         if error as? Failure == Self.taken { return false }
                         if isPermanent(error) { throw error }
-                        note((error as? Failure)?.message ?? "\(error)", nil)
+                        try await retry(after: error)
                     }
-                    try await Task.sleep(for: .seconds(1))
                 }
             }
             defer { group.cancelAll() }
@@ -108,6 +128,28 @@ package final class ArchiveLease: Sendable {
 
     /// If this fails, the lease expires.
     fileprivate func release() async { _ = try? await cluster.ask(.releaseArchive(lease: number), Self.interval) }
+}
+
+/// The pauses of an archiver that fails. They outlast its leases, which failing archivers take from each other.
+private final class Backoff: Sendable {
+    private let failing = Mutex<(since: ContinuousClock.Instant, next: ContinuousClock.Instant)?>(nil)
+    private static let pauseMax = Duration.seconds(60)
+
+    func succeeded() { failing.withLock { $0 = nil } }
+
+    /// The pause is a quarter of the time since the first failure, so a short fault ends soon after its cause.
+    func failed() {
+        let now = ContinuousClock.now
+        failing.withLock { failing in
+            // Much later, another archiver has had the lease in between.
+            let since = failing.flatMap { now < $0.next + Self.pauseMax * 2 ? $0.since : nil } ?? now
+            failing = (since, now + min(max((now - since) / 4, .seconds(1)), Self.pauseMax))
+        }
+    }
+
+    func wait() async throws {
+        if let next = failing.withLock({ $0?.next }) { try await Task.sleep(until: next) }
+    }
 }
 
 extension ClusterAccess {
@@ -126,9 +168,11 @@ extension ClusterAccess {
     ) async throws {
         let name = name ?? "process \(getpid()) on \(localHostName())"
         let archiver = ArchiverIdentity(id: .random(), name: name, location: location)
+        let backoff = Backoff()
         var isDone = false
         while !isDone {
-            let lease = ArchiveLease(try await claim(as: archiver, logger), of: archiver, self, logger)
+            try await backoff.wait()
+            let lease = ArchiveLease(try await claim(as: archiver, logger), of: archiver, self, backoff, logger)
             logger.info("archiving", metadata: ["archive": "\(location)"])
             do { isDone = try await lease.run(body, isPermanent: isPermanent) } catch {
                 await lease.release()

@@ -246,6 +246,11 @@ package struct Metric: Sendable {
         Metric(
             "holdfast_replication_lag_largest_entries", .gauge, ["peer"], "The same in the shard where it lacks most."
         ) { scrape in scrape.node?.engine.lag.map { Sample($0.node.description, value: $0.largest) } },
+        Metric(
+            "holdfast_archive_restorable_time_seconds", .gauge,
+            "A restore from the archive has every command answered before this Unix time. Only on the coordinator.",
+            concern: "more than a minute ago: the archive is behind or damaged"
+        ) { ($0.node?.engine.archiveRestorable).map { $0 / 1_000 } },
         Metric("holdfast_wal_bytes", .gauge, "Bytes of SQLite's write-ahead log.") { $0.node?.walBytes },
         Metric(
             "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over."

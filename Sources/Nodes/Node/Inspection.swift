@@ -45,16 +45,25 @@ extension ClusterAccess {
     public func checkpoint(
         of group: GroupID, on node: NodeID, timeout: Duration = .seconds(10)
     ) async throws(Failure) -> (point: SnapshotPoint, bytes: [UInt8]) {
-        var bytes: [UInt8] = []
-        while true {
-            let part = try await ask(group, node, .checkpoint(offset: UInt64(bytes.count)), timeout).decoded(
-                by: CheckpointPart.init(encoded:))
-            guard part.offset == UInt64(bytes.count) else {
-                throw Failure(.unreadableReply, "the checkpoint changed while it was fetched; try again")
-            }
-            bytes += part.bytes
-            if UInt64(bytes.count) >= part.bytesTotal || part.bytes.isEmpty { return (part.point, bytes) }
+        var page = try await checkpointPage(of: group, on: node, after: nil, timeout: timeout)
+        var bytes = page.bytes
+        while !page.isLast {
+            page = try await checkpointPage(of: group, on: node, after: page, timeout: timeout)
+            bytes += page.bytes
         }
+        return (page.point, bytes)
+    }
+
+    /// The next bytes of that checkpoint.
+    package func checkpointPage(of group: GroupID, on node: NodeID, after last: CheckpointPart?, timeout: Duration)
+        async throws(Failure) -> CheckpointPart
+    {
+        let offset = last?.end ?? 0
+        let page = try await ask(group, node, .checkpoint(offset: offset), timeout).decoded(
+            by: CheckpointPart.init(encoded:))
+        guard page.offset == offset, page.point == (last ?? page).point, page.bytesTotal == (last ?? page).bytesTotal
+        else { throw Failure(.unreadableReply, "the checkpoint changed while it was fetched; try again") }
+        return page
     }
 
     /// The shard's owner pauses commands briefly, so that a backup has all shards as of one moment.
@@ -102,6 +111,11 @@ extension ClusterAccess {
     ) async -> Response {
         await perform(.cluster(.replica(ReplicaInquiry(node: node, group: group, request))), timeout: timeout)
     }
+}
+
+extension CheckpointPart {
+    fileprivate var end: UInt64 { offset &+ UInt64(bytes.count) }
+    package var isLast: Bool { end >= bytesTotal || bytes.isEmpty }
 }
 
 /// All erasures of a cluster, to be applied when an older backup is restored.

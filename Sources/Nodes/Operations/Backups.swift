@@ -1,14 +1,20 @@
 import Foundation
 import HoldfastDirectory
+import HoldfastEngine
 public import HoldfastEntities
+import HoldfastJSON
 package import HoldfastJournal
 public import HoldfastNode
-import HoldfastPrimitives
+package import HoldfastPrimitives
+import HoldfastProcesses
 import HoldfastProtocol
 import HoldfastShards
 
-/// Backups of running clusters, and new clusters made from them: what `holdfast cluster backup`, `journal verify`,
-/// `journal restore`, `export` and `import` do, for programs.
+/// Backups of running clusters, and new clusters made from them: what `holdfast cluster backup`, `journal verify`
+/// and `journal restore` do, for programs.
+///
+/// A backup or a restore writes a draft beside its folder, and renames it when it is whole. If the process is killed, the
+/// next attempt deletes the draft.
 ///
 /// ```swift
 /// try await Backups.take(of: cluster, to: "backups/monday")
@@ -30,10 +36,14 @@ public enum Backups {
         progress: @escaping OperationProgress = { _, _ in }
     ) async throws(OperationFailure) -> BackupManifest {
         try requireNew(folder)
+        let target = try NewFolder(folder, for: "backup") { _ in }
+        defer { target.discard() }
         do {
-            return try await copy(cluster, into: folder, within: timeout, copying: progress).manifest
+            let manifest = try await copy(cluster, into: target.draft, within: timeout, copying: progress).manifest
+            try target.moveIntoPlace()
+            return manifest
         } catch {
-            throw discard(folder, after: error)
+            throw .describing(target.explaining(error))
         }
     }
 
@@ -140,20 +150,55 @@ public enum Backups {
         kinds: [any Entity.Type] = [], progress: @escaping OperationProgress = { _, _ in }
     ) throws(OperationFailure) {
         try requireNew(folder)
+        var options = RestoreOptions(until: moment)
+        (options.shards, options.kinds, options.progress) = (shards, kinds, progress)
+        options.checksStates = false
+        try restore(path, to: folder, options: options)
+    }
+
+    /// Creates the folder of a new node from a backup, with all options, and reports what it has restored.
+    ///
+    /// `HoldfastArchive` adds the same for archives.
+    /// - Parameters:
+    ///   - path: the folder of a cluster's backup, or the file of a node's.
+    ///   - folder: must be empty, or not exist. An error leaves it so.
+    @discardableResult
+    public static func restore(_ path: String, to folder: String, options: RestoreOptions) throws(OperationFailure)
+        -> RestoreReport
+    {
+        let target = try NewFolder(folder, for: "restore", onDraft: options.onDraft)
         do {
-            let source = try BackupSource(path)
-            defer { source.reader.close() }
-            try Restoration.check(shards: shards, in: source.reader)
-            _ = try source.verify()
-            var restoration = try Restoration(
-                source.reader, until: moment.map { WallTime(milliseconds: $0.milliseconds) }, shards: shards)
-            try restoration.requireAllShards(otherwise: "Nothing was made.")
-            let total = try source.reader.rowCountMax()
-            let checkpoints = FirstCheckpoints(kinds: KindRuntime.withForms(kinds + SystemKinds.all))
-            try restoration.write(to: folder, checkpoints, progress: { progress($0, total) })
+            return try target.fill { target in
+                let report = try write(path, to: target.draft, options)
+                if !options.isDryRun { try target.moveIntoPlace() }
+                return report
+            }
         } catch {
-            throw discard(folder, after: error)
+            throw .describing(error)
         }
+    }
+
+    /// Verifies a backup or a journal, and restores it into a draft.
+    package static func write(_ path: String, to draft: String, _ options: RestoreOptions) throws -> RestoreReport {
+        let source = try BackupSource(path)
+        let reader = source.reader
+        defer { reader.close() }
+        try options.requireCluster(try reader.identity().cluster, of: path)
+        try Restoration.check(shards: options.shards, in: reader)
+        let erasures = try options.erasuresFile.map(ErasureList.init(file:))
+        let kinds = KindRuntime.withForms(options.kinds + SystemKinds.all)
+        _ = try source.verify(replaying: options.checksStates ? kinds : [], progress: options.progress(of: .verifying))
+        var restoration = try Restoration(
+            reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) }, erasures: erasures,
+            shards: options.shards, surveying: options.progress(of: .surveying))
+        if !options.isPartial { try restoration.requireAllShards() }
+        if options.isDryRun { return restoration.summary }
+        options.onPlan(restoration.summary)
+        let (total, copying) = (try reader.rowCountMax(), options.progress(of: .copying))
+        try restoration.write(
+            to: draft, FirstCheckpoints(kinds: kinds, progress: options.progress(of: .replaying)),
+            verifying: options.progress(of: .verifying), progress: { copying($0, total) })
+        return restoration.summary
     }
 
     private static func requireNew(_ folder: String) throws(OperationFailure) {
@@ -161,9 +206,27 @@ public enum Backups {
             throw .usage("\(folder) already exists: name a new folder")
         }
     }
+}
 
-    private static func discard(_ folder: String, after error: any Error) -> OperationFailure {
-        try? FileManager.default.removeItem(atPath: folder)
-        return .describing(error)
+extension RestoreOptions {
+    package func requireCluster(_ found: UniqueID?, of source: String) throws(OperationFailure) {
+        guard let cluster, let found, found.description.lowercased() != cluster.lowercased() else { return }
+        throw OperationFailure(
+            .refused, "other-cluster", "\(source) belongs to cluster \(found), not to \(cluster). Nothing was made.")
+    }
+}
+
+extension ErasureList {
+    /// Reads what `holdfast cluster erasures` has written.
+    package init(file path: String) throws {
+        do {
+            self = try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
+        } catch let error as JSONError {
+            throw OperationFailure.usage("\(path) is not a list from `cluster erasures`: \(error). Nothing was made.")
+        } catch WholeFile.ReadError.unreadable(let number) {
+            throw OperationFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). Nothing was made.")
+        } catch {
+            throw OperationFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
+        }
     }
 }

@@ -295,7 +295,7 @@ struct ClusterCopy {
         let nodes = nodes.filter { $0 == source } + nodes.filter { $0 != source }
         var states: WholeCheckpoint?
         for node in nodes where copiesStates && log.group != .directory && log.next == LogIndex(1) && states == nil {
-            states = try? await checkpoint(of: log.group, on: node, through: end)
+            states = try? await checkpoint(of: log.group, on: node, through: end, isWhole: true)
         }
         var failures: [String] = []
         for node in nodes {
@@ -347,14 +347,14 @@ struct ClusterCopy {
     private mutating func copyStart(of log: inout Log, from node: NodeID, through end: LogIndex?) async throws {
         let group = log.group
         let before = try await cluster.replicaStatus(of: group, on: node)
+        // Another node may have sent some parts and entries.
+        log.batch.stage(group, nil)
+        try file.writeCopy(log.batch)
+        log.batch.removeAll()
         let start = try await checkpoint(of: group, on: node, through: end)
         let replica = try await cluster.replicaStatus(of: group, on: node)
         if replica.committed > before.committed { isThrottled = true }
-        try file.writeCopy(log.batch)
-        log.batch.removeAll()
         var batch = WriteBatch()
-        // Another node may have sent some entries.
-        batch.stage(group, nil)
         var next = max(replica.first, LogIndex(2))
         entries &+= Int64(clamping: next - log.next)
         if next <= start.point.index {
@@ -441,37 +441,25 @@ struct ClusterCopy {
         }
     }
 
-    /// A node needs long to read millions of keys, so this waits up to ten minutes for one that answers other questions.
-    private func encodedCheckpoint(of group: GroupID, on node: NodeID) async throws(Failure) -> (
-        point: SnapshotPoint, bytes: [UInt8]
-    ) {
-        let end = ContinuousClock.now + .seconds(600)
+    /// Stages the states and keys of a node's checkpoint, and returns its last part.
+    /// - Parameter isWhole: stages nothing, and returns all.
+    private func checkpoint(of group: GroupID, on node: NodeID, through end: LogIndex?, isWhole: Bool = false)
+        async throws -> WholeCheckpoint
+    {
+        var remote = RemoteCheckpoint(
+            of: group, on: node, in: cluster, partBytes: isWhole ? .max : RemoteCheckpoint.usualPartBytes)
         while true {
-            let asked = ContinuousClock.now
-            do throws(Failure) {
-                return try await cluster.checkpoint(of: group, on: node, timeout: .seconds(10))
-            } catch {
-                guard [.timedOut, .unavailable].contains(error.code), .now - asked > .seconds(9), .now < end,
-                    (try? await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))) != nil
-                else { throw error }
+            let (part, isLast) = try await remote.next()
+            if let end, part.point.index > end {
+                throw Failure(
+                    .unavailable,
+                    "it has trimmed its log during the backup, and its checkpoint (entry \(part.point.index)) is newer "
+                        + "than the cut (\(end))")
             }
-        }
-    }
-
-    private func checkpoint(
-        of group: GroupID, on node: NodeID, through end: LogIndex?
-    ) async throws(Failure) -> WholeCheckpoint {
-        let found = try await encodedCheckpoint(of: group, on: node)
-        if let end, found.point.index > end {
-            throw Failure(
-                .unavailable,
-                "it has trimmed its log during the backup, and its checkpoint (entry \(found.point.index)) is newer "
-                    + "than the cut (\(end))")
-        }
-        do throws(MalformedBytes) {
-            return WholeCheckpoint(point: found.point, state: try ShardCheckpoint(encoded: found.bytes))
-        } catch {
-            throw Failure(.unreadableReply, "its checkpoint cannot be read: \(error)")
+            if isLast { return part }
+            var batch = WriteBatch()
+            batch.stage(group, part.state)
+            try file.writeCopy(batch)
         }
     }
 }

@@ -1,6 +1,7 @@
 import HoldfastEntities
-import HoldfastJournal
-import HoldfastPrimitives
+package import HoldfastJournal
+import HoldfastNode
+package import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 
@@ -11,7 +12,7 @@ import HoldfastShards
 /// - A message that is received is also sent.
 /// - A message that its sender would not send again is received. That includes those of a sender that was erased later.
 /// - A message to an entity that was erased later is received, as sending it again would create that entity.
-struct MessageCut {
+package struct MessageCut {
     private struct Log {
         var shard: ShardID?
         /// The checkpoint with which a trimmed log begins.
@@ -40,15 +41,20 @@ struct MessageCut {
     /// For each receiver, the deliveries after its end, in order.
     private var later: [GroupID: ArraySlice<Delivery>] = [:]
 
-    init(_ reader: JournalReader) { self.reader = reader }
+    package init(_ reader: JournalReader) { self.reader = reader }
 
-    var ends: [GroupID: LogIndex] { logs.mapValues(\.end) }
+    package var ends: [GroupID: LogIndex] { logs.mapValues(\.end) }
 
-    mutating func add(_ group: GroupID, name: String, base: LogIndex, end: LogIndex, last: LogIndex) {
+    package mutating func add(_ group: GroupID, name: String, base: LogIndex, end: LogIndex, last: LogIndex) {
         logs[group] = Log(shard: group == .directory ? nil : ShardID(name), base: base, end: end, last: last)
     }
 
-    mutating func completeMessages() throws {
+    /// Tells the user that the ends have moved by this many entries.
+    package static func note(added: Int) -> String {
+        "Also restored, so that no message is lost or doubled: \(counted(added, "later entry", "later entries"))."
+    }
+
+    package mutating func completeMessages() throws {
         let shards = logs.compactMapValues(\.shard)
         guard shards.keys.contains(where: { logs[$0]?.end != logs[$0]?.last }) else { return }
         for kind in Set(shards.values.map(\.kind)) {
@@ -66,7 +72,7 @@ struct MessageCut {
 
     private mutating func survey(_ group: GroupID) throws {
         guard let log = logs[group] else { return }
-        let checkpoint = log.base > .zero ? try reader.checkpoint(of: group)?.state : nil
+        let checkpoint = log.base > .zero ? try reader.residentCheckpoint(of: group)?.state : nil
         for session in checkpoint?.sessions ?? [] where session.opened == SessionRequest.channelEpoch {
             if let sender = senders[session.client], let number = session.replies.last?.number {
                 received[sender] = max(received[sender] ?? 0, number)

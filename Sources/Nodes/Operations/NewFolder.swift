@@ -1,17 +1,16 @@
 import Foundation
 import HoldfastJournal
-import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastProcesses
-import Synchronization
 
 /// Creates a folder completely or not at all: as a draft that is then moved into place.
 ///
 /// An existing empty folder is kept, as it may be a mount point or a working directory, or its parent may not be
 /// writable. Then the draft is created in it, and its files are moved up, the most important one last.
-final class NewFolder {
-    let path: String
+package final class NewFolder {
+    package let path: String
     /// The draft: an empty folder that only this process uses.
-    let draft: String
+    package let draft: String
     private let isInside: Bool
     private let purpose: String
     /// Locks the draft. An unlocked one belongs to a process that was killed.
@@ -23,14 +22,16 @@ final class NewFolder {
     private static let ignored: Set<String> = ["lost+found"]
 
     /// Creates the draft, so that a missing permission is noticed before the work.
-    /// - Parameter purpose: the command: `restore`.
+    /// - Parameters:
+    ///   - purpose: the command: `restore`.
+    ///   - onDraft: gets the draft's path before it exists, for a program that deletes it on a signal.
     /// - Throws: `.usage` if there are files in the folder; 74 if nothing can be created there.
-    init(_ path: String, for purpose: String) throws(CommandFailure) {
+    package init(_ path: String, for purpose: String, onDraft: (String) -> Void) throws(OperationFailure) {
         var trimmed = path
         while trimmed.count > 1, trimmed.hasSuffix("/") { trimmed.removeLast() }
         self.path = trimmed
         self.purpose = purpose
-        let name = Drafts.name(for: purpose)
+        let name = DraftName.make(for: purpose)
         let status = Paths.status(of: trimmed)
         isInside = status != nil
         if let status {
@@ -50,17 +51,19 @@ final class NewFolder {
         } else {
             try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another folder.")
         }
+        onDraft(draft)
         try createDraft()
     }
 
-    private func requireEmpty() throws(CommandFailure) {
+    private func requireEmpty() throws(OperationFailure) {
         let content: [String]
         do { content = try FileManager.default.contentsOfDirectory(atPath: path) } catch {
-            throw CommandFailure.cannotWrite("\(path) cannot be read: \(DurableFile.reason(error)). Nothing was made.")
+            throw OperationFailure.cannotWrite(
+                "\(path) cannot be read: \(DurableFile.reason(error)). Nothing was made.")
         }
         guard Self.ignored.isSuperset(of: content) else {
-            if content.contains(where: { Drafts.isName($0, prefix: ".", purpose: purpose) }) {
-                throw CommandFailure(
+            if content.contains(where: { DraftName.matches($0, prefix: ".", purpose: purpose) }) {
+                throw OperationFailure(
                     .unavailable, "in-use",
                     "another \(purpose) is running in \(path). Nothing was made; wait for it, or name another folder.")
             }
@@ -68,13 +71,12 @@ final class NewFolder {
         }
     }
 
-    private func createDraft() throws(CommandFailure) {
-        Drafts.add(draft)
+    private func createDraft() throws(OperationFailure) {
         repeat {
             guard mkdir(draft, 0o700) == 0 else {
                 let code = errno
                 let parent = isInside ? path : DurableFile.parent(of: path)
-                throw CommandFailure(
+                throw OperationFailure(
                     .journal, DurableFile.name(code),
                     "\(parent) cannot be written: \(errorText(code)). Nothing was made. Let this user write "
                         + "there, or name an empty folder that is writable.")
@@ -89,13 +91,12 @@ final class NewFolder {
     deinit { if lock >= 0 { close(lock) } }
 
     /// On return the names are durable.
-    func moveIntoPlace() throws(CommandFailure) {
+    package func moveIntoPlace() throws(OperationFailure) {
         try DurableFile.flushFolder(draft)
         if isInside { try moveFilesUp() } else { try moveFolder() }
-        Drafts.remove(draft)
     }
 
-    private func moveFolder() throws(CommandFailure) {
+    private func moveFolder() throws(OperationFailure) {
         // Another process may have created the folder since. A rename would replace it, even if it is a mount point or
         // a working directory.
         guard !FileManager.default.fileExists(atPath: path) else {
@@ -104,7 +105,7 @@ final class NewFolder {
         try DurableFile.rename(draft, to: path)
     }
 
-    private func moveFilesUp() throws(CommandFailure) {
+    private func moveFilesUp() throws(OperationFailure) {
         func order(_ name: String) -> Int { Self.last.firstIndex(of: name).map { $0 + 1 } ?? 0 }
         for name in Paths.entries(in: draft).sorted(by: { (order($0), $0) < (order($1), $1) }) {
             if order(name) > 0 { try DurableFile.flushFolder(path) }
@@ -118,29 +119,26 @@ final class NewFolder {
     }
 
     /// Rewords the error for a full disk, as the journal's own message is about a running node.
-    func explaining(_ error: any Error) -> any Error {
+    package func explaining(_ error: any Error) -> any Error {
         guard let error = error as? JournalError, [.full, .noSpace].contains(error.code) else { return error }
-        return CommandFailure(
+        return OperationFailure(
             .journal, "full",
             "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name "
                 + "another folder.")
     }
 
     /// Runs `body`, which writes the draft and moves it into place. Deletes the draft if it does not get that far.
-    func fill<Value>(_ body: (NewFolder) throws -> Value) throws -> Value {
+    package func fill<Value>(_ body: (NewFolder) throws -> Value) throws -> Value {
         defer { discard() }
         do { return try body(self) } catch { throw explaining(error) }
     }
 
-    func discard() {
-        try? FileManager.default.removeItem(atPath: draft)
-        Drafts.remove(draft)
-    }
+    package func discard() { try? FileManager.default.removeItem(atPath: draft) }
 
     /// Deletes drafts of killed processes for the same folder.
     private static func deleteStale(beside draft: String, prefix: String, purpose: String) {
         let folder = DurableFile.parent(of: draft)
-        for name in Paths.entries(in: folder) where Drafts.isName(name, prefix: prefix, purpose: purpose) {
+        for name in Paths.entries(in: folder) where DraftName.matches(name, prefix: prefix, purpose: purpose) {
             let stale = "\(folder)/\(name)"
             let descriptor = open(stale, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
             guard descriptor >= 0 else { continue }
@@ -148,5 +146,22 @@ final class NewFolder {
             guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else { continue }
             try? FileManager.default.removeItem(atPath: stale)
         }
+    }
+}
+
+/// The name of a temporary file or folder that gets its real name when it is complete.
+package enum DraftName {
+    /// A unique name. A process id is not enough, as it repeats at every start of a container.
+    package static func make(for purpose: String) -> String {
+        "\(purpose)-\(getpid())-\(hexadecimal(UInt64.random(in: .min ... .max)))"
+    }
+
+    /// Whether a file has a name from `make(for:)` after `prefix`.
+    package static func matches(_ name: String, prefix: String, purpose: String) -> Bool {
+        guard name.hasPrefix(prefix + purpose + "-") else { return false }
+        let parts = name.dropFirst(prefix.count + purpose.count + 1).split(
+            separator: "-", omittingEmptySubsequences: false)
+        guard parts.count == 2, !parts[0].isEmpty, parts[1].count == 16 else { return false }
+        return parts[0].allSatisfy { $0.isASCII && $0.isNumber } && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
     }
 }

@@ -1,20 +1,20 @@
-import Foundation
+package import Foundation
 
 /// Queries of the file system that treat an error as a missing file.
-enum Paths {
+package enum Paths {
     /// Follows links. Nil if the file does not exist.
-    static func status(of path: String) -> stat? {
+    package static func status(of path: String) -> stat? {
         var status = stat()
         return stat(path, &status) == 0 ? status : nil
     }
 
     /// The names in a folder; empty if it cannot be read.
-    static func entries(in folder: String) -> [String] {
+    package static func entries(in folder: String) -> [String] {
         (try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []
     }
 
     /// The path itself, or its nearest parent that satisfies the condition.
-    static func nearest(from start: URL, where isMatch: (String) -> Bool) -> String? {
+    package static func nearest(from start: URL, where isMatch: (String) -> Bool) -> String? {
         var url = start
         while !isMatch(url.path) {
             guard url.path != "/" else { return nil }
@@ -25,14 +25,14 @@ enum Paths {
 }
 
 /// Reads a file to its end; also a pipe, which has no size (`<(…)` in a shell).
-enum WholeFile {
-    enum ReadError: Error {
+package enum WholeFile {
+    package enum ReadError: Error {
         /// With the system's error number.
         case unreadable(Int32)
         case tooLong
     }
 
-    static func read(_ path: String, bytesMax: Int) throws(ReadError) -> [UInt8] {
+    package static func read(_ path: String, bytesMax: Int) throws(ReadError) -> [UInt8] {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw .unreadable(errno) }
         defer { close(file) }

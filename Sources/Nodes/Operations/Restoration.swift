@@ -15,62 +15,12 @@ import HoldfastShards
 /// Entries that changed a shard's members are replaced by ones with the new node, so all later checksums are
 /// recomputed. Of the old directory only the kinds are kept. A kind may get more shards; see `ShardSplitter`.
 package struct Restoration {
-    package struct Summary: Encodable {
-        package var cluster: String
-        package var shards = 0
-        package var entries = 0
-        /// Shards that start empty.
-        package var missing: [String] = []
-        /// With `--until`: how many later records were omitted, in how many shards, and from which times.
-        package var leftOut: Int?
-        package var leftOutShards: Int?
-        package var leftOutFrom: String?
-        package var leftOutTo: String?
-        /// Records with a later time that were kept, as a later entry has an earlier time: a clock was ahead.
-        package var clockAhead: Int?
-        /// With `--until`: messages that were on their way at that moment, and whose sender was erased later.
-        package var lostMessages: [LostMessage]?
-        /// With `--erasures`: how many entities were omitted.
-        package var erased: Int?
-        /// With `--erasures`: listed entities that are restored all the same.
-        package var notErased: [NotErased]?
-
-        /// With `--shards`: the kinds that get more shards.
-        package var multiplied: [Multiplied]?
-
-        /// Handlers that were paused, and still are; nil for none.
-        package var pausedEffects: [String]?
-        /// Shards that were pinned to a node of the old cluster; nil for none.
-        package var unpinned: [String]?
-        /// Kinds whose states the first start must make, as this program lacks their code; nil for none.
-        package var withoutStates: [String]?
-
-        /// Names the receiver, and when the message arrived in the old cluster.
-        package struct LostMessage: Encodable, Equatable {
-            package var kind: String
-            package var id: String
-            package var arrivedAt: String
-        }
-
-        package struct Multiplied: Encodable {
-            package var kind: String
-            package var from: Int
-            package var to: Int
-        }
-
-        package struct NotErased: Encodable {
-            package var kind: String
-            package var id: String
-            package var reason: String
-        }
-    }
-
     private let source: JournalReader
     private let old: DirectoryState
     private let replicas: [String: ShardStatus]
     /// The end of each shard; empty without `--until`.
-    private let points: [GroupID: RestorePoint]
-    package private(set) var summary = Summary(cluster: "")
+    private var points: [GroupID: RestorePoint]
+    package private(set) var summary = RestoreReport()
     private let erasures: ErasureList?
     /// As they are in the new cluster.
     private let kinds: [KindRecord]
@@ -92,7 +42,7 @@ package struct Restoration {
         old = try source.replayDirectory()
         kinds = try old.kinds(multiplying: shards)
         let multiplied = zip(old.kinds, kinds).filter { $0.shards != $1.shards }.map {
-            Summary.Multiplied(kind: $0.name, from: $0.shards, to: $1.shards)
+            RestoreReport.Multiplied(kind: $0.name, from: $0.shards, to: $1.shards)
         }
         splitter = ShardSplitter(Dictionary(uniqueKeysWithValues: multiplied.map { ($0.kind, ($0.from, $0.to)) }))
         if !multiplied.isEmpty { summary.multiplied = multiplied }
@@ -106,15 +56,34 @@ package struct Restoration {
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
         if !pinned.isEmpty { summary.unpinned = pinned.map(\.name) }
-        guard until != nil else { return }
+        guard let until else { return }
+        summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
+        try completeMessages(of: sorted, until: until)
         let short = points.values.filter { $0.leftOut > 0 }
         summary.leftOut = short.reduce(0) { $0 + $1.leftOut }
         summary.leftOutShards = short.count
         summary.leftOutFrom = short.compactMap(\.leftOutTimes?.lowerBound).min().map(Self.text)
         summary.leftOutTo = short.compactMap(\.leftOutTimes?.upperBound).max().map(Self.text)
-        summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
-        let lost = try lostMessages()
-        if !lost.isEmpty { summary.lostMessages = lost }
+    }
+
+    /// Moves the shards' ends forward where the moment would split a message.
+    private mutating func completeMessages(of shards: [ShardStatus], until: WallTime) throws {
+        var cut = MessageCut(source)
+        for shard in shards {
+            let base = shard.firstIndex > LogIndex(1) ? shard.checkpointIndex : .zero
+            let end = max(base, points[shard.group]?.through ?? shard.lastIndex)
+            cut.add(shard.group, name: shard.shard, base: base, end: end, last: shard.lastIndex)
+        }
+        let before = cut.ends
+        try cut.completeMessages()
+        let after = cut.ends
+        var added = 0
+        for shard in shards {
+            guard let old = before[shard.group], let end = after[shard.group], end > old else { continue }
+            added += end - old
+            points[shard.group] = try RestorePoint(of: shard, in: source, until: until, checkpoint: nil, keeping: end)
+        }
+        if added > 0 { summary.notes = [MessageCut.note(added: added)] }
     }
 
     /// Refuses impossible numbers of shards at once, as verifying a large backup takes minutes.
@@ -123,12 +92,13 @@ package struct Restoration {
     }
 
     /// - Throws: `.refused` if the source lacks shards.
-    package func requireAllShards(otherwise advice: String) throws(OperationFailure) {
+    package func requireAllShards() throws(OperationFailure) {
         if summary.missing.isEmpty { return }
         throw OperationFailure(
             .refused, "shards-missing",
             "the backup lacks \(counted(summary.missing.count, "shard")) that had no replica on its node: "
-                + "\(Problem.list(summary.missing)). \(advice)")
+                + "\(Problem.list(summary.missing)). Restore the backup of a node that had them all, or give --partial "
+                + "to start them empty.")
     }
 
     private static func text(_ time: WallTime) -> String { Timestamp.iso8601(milliseconds: time.milliseconds) }
@@ -143,7 +113,7 @@ package struct Restoration {
             progress(Int64(points.count), Int64(replicas.count))
             let isTrimmed = replica.firstIndex > LogIndex(1)
             if isTrimmed { trimmed.append(replica) }
-            let start = isTrimmed ? try source.checkpoint(of: replica.group)?.point.index : nil
+            let start = isTrimmed ? try source.residentCheckpoint(of: replica.group)?.point.index : nil
             points[replica.group] = try RestorePoint(of: replica, in: source, until: until, checkpoint: start)
         }
         // A trimmed shard without records has no time of its own, so use the others'.
@@ -181,39 +151,12 @@ package struct Restoration {
         for (number, shard) in old.shards.enumerated() {
             surveying(Int64(number), Int64(old.shards.count))
             guard let replica = replicas[shard.name] else { continue }
-            let start = replica.firstIndex > LogIndex(1) ? try source.checkpoint(of: replica.group) : nil
+            let start = replica.firstIndex > LogIndex(1) ? try source.residentCheckpoint(of: replica.group) : nil
             var work = try splitter.beginSurvey(of: shard.id, from: start?.state)
             try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
                 for entry in entries { splitter.survey(entry, &work) }
             }
         }
-    }
-
-    /// A sender's erased entries do not show what it sent, but the omitted entries of the receivers do.
-    private func lostMessages() throws -> [Summary.LostMessage] {
-        var senders: [(shard: ShardID, eraser: LogEraser)] = []
-        for replica in replicas.values where points[replica.group]?.hasLaterErasures == true {
-            guard let shard = ShardID(replica.shard) else { continue }
-            var eraser = LogEraser([], pepper: nil, endsEarly: true)
-            let start = replica.firstIndex > LogIndex(1) ? try source.checkpoint(of: replica.group) : nil
-            if let start { try eraser.survey(start.state) }
-            try survey(replica, after: start, with: &eraser)
-            senders.append((shard, eraser))
-        }
-        var lost: [Summary.LostMessage] = []
-        for shard in old.shards where !senders.isEmpty {
-            guard let replica = replicas[shard.name], let end = points[replica.group]?.through else { continue }
-            try source.forEachBatch(of: replica, from: end.next) { entries in
-                for entry in entries where entry.type == .record {
-                    guard let record = try? EntryRecord(encoded: entry.payload),
-                        senders.contains(where: { $0.eraser.hasLost(record, to: shard.kind, from: $0.shard) })
-                    else { continue }
-                    let id = String(decoding: record.entity, as: UTF8.self)
-                    lost.append(Summary.LostMessage(kind: shard.kind, id: id, arrivedAt: Self.text(record.recordedAt)))
-                }
-            }
-        }
-        return lost
     }
 
     // MARK: A shard
@@ -237,14 +180,13 @@ package struct Restoration {
         // A log that does not begin with entry 1 needs its checkpoint.
         let isTrimmed = replica.firstIndex > LogIndex(1)
         var checkpoint =
-            isTrimmed || !splitter.changes(kind: shard.kind) ? try source.checkpoint(of: replica.group) : nil
+            isTrimmed || !splitter.changes(kind: shard.kind) ? try source.residentCheckpoint(of: replica.group) : nil
         var eraser = try eraser(of: replica, shard.id, from: isTrimmed ? checkpoint : nil)
         if isTrimmed {
-            guard var start = checkpoint.take() else {
+            guard let start = checkpoint.take() else {
                 throw OperationFailure.corrupt(
                     "\(replica.shard) was trimmed, and its checkpoint is missing. Try another backup.")
             }
-            try eraser.strip(&start.state)
             try begin(&copies, of: replica, shard.id, at: start, &eraser, file, progress)
         }
         try copy(replica, shard.id, to: &copies, checkpoint, &eraser, file, progress)
@@ -269,14 +211,36 @@ package struct Restoration {
             }
             count(read, in: copies, progress)
         }
+        var keys = copies.map { _ in [LogIndex]() }
+        func shares(of state: ShardCheckpoint) throws -> [ShardCheckpoint] {
+            var state = state
+            try eraser.strip(&state)
+            return try copies.indices.map {
+                try splitter.split(state, of: shard, for: copies[$0].shard.number, keys: &keys[$0])
+            }
+        }
+        try forEachPart(of: start, in: replica) { part in
+            var batch = WriteBatch()
+            for (share, copy) in zip(try shares(of: part), copies) { batch.stage(copy.shard.group, share) }
+            try file.writeCopy(batch)
+        }
         let hasEntries = replica.firstIndex <= start.point.index
-        for position in copies.indices {
-            var (own, batch) = (start, WriteBatch())
-            own.state = try splitter.split(start.state, of: shard, for: copies[position].shard.number)
+        for (position, share) in try shares(of: start.state).enumerated() {
+            var (own, batch) = (WholeCheckpoint(point: start.point, state: share), WriteBatch())
             own = hasEntries ? copies[position].log.rebased(own) : copies[position].log.begin(after: own)
             batch.startLog(copies[position].shard.group, after: own)
             try file.writeCopy(batch)
         }
+    }
+
+    private func forEachPart(
+        of start: WholeCheckpoint, in replica: ShardStatus, _ body: (ShardCheckpoint) throws -> Void
+    ) throws {
+        if try source.forEachPart(of: start, in: replica.group, body) { return }
+        throw OperationFailure(
+            .unavailable, "in-use",
+            "a running node has replaced the checkpoint of \(replica.shard) in \(source.path) meanwhile. Nothing was "
+                + "made; stop the node, or restore a backup.")
     }
 
     private mutating func count(_ read: [Entry], in copies: [Copy], _ progress: (Int64) -> Void) {
@@ -299,6 +263,7 @@ package struct Restoration {
         for list in lists { eraser.add(list.erased, pepper: list.pepper) }
         if let start { try eraser.survey(start.state) }
         if let start, !lists.isEmpty {
+            try forEachPart(of: start, in: replica) { eraser.survey(part: $0) }
             try source.forEachBatch(of: replica, from: replica.firstIndex, through: start.point.index) { entries in
                 for entry in entries { eraser.survey(retained: entry) }
             }
@@ -310,7 +275,8 @@ package struct Restoration {
                 case .laterEvents: "it has events after the listed erasure, which is from another history"
                 case .messagesUnderWay: "it has messages on their way, which would be lost"
                 }
-            let kept = Summary.NotErased(kind: shard.kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
+            let kept = RestoreReport.NotErased(
+                kind: shard.kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
             summary.notErased = (summary.notErased ?? []) + [kept]
         }
         return eraser
@@ -346,14 +312,15 @@ package struct Restoration {
                 return entry.with(payload: payload)
             }
             let split = splitter.split(passed, of: shard)
-            for position in copies.indices { try Self.write(split, due, to: &copies[position], file) }
+            for position in copies.indices { try write(split, due, of: replica, to: &copies[position], file) }
             count(read, in: copies, progress)
         }
     }
 
     /// - Parameter checkpoint: of one of the entries.
-    private static func write(
-        _ split: [ShardSplitter.SplitEntry], _ checkpoint: WholeCheckpoint?, to copy: inout Copy, _ file: JournalFile
+    private func write(
+        _ split: [ShardSplitter.SplitEntry], _ checkpoint: WholeCheckpoint?, of replica: ShardStatus,
+        to copy: inout Copy, _ file: JournalFile
     ) throws {
         var due: WholeCheckpoint?
         let entries = split.map { entry in
@@ -367,8 +334,15 @@ package struct Restoration {
         batch.hardState(group, term: copy.log.term, vote: nil)
         batch.append(group, entries)
         batch.commit(group, copy.log.next.previous)
-        if let due { batch.checkpoint(group, at: due.point, due.state) }
         try file.writeCopy(batch)
+        guard let due else { return }
+        func save(_ state: ShardCheckpoint) throws {
+            var batch = WriteBatch()
+            batch.checkpoint(group, at: due.point, state)
+            try file.writeCopy(batch)
+        }
+        // A log that is not trimmed can do without it.
+        if try source.forEachPart(of: due, in: replica.group, save) { try save(due.state) }
     }
 }
 
@@ -381,68 +355,4 @@ extension Entry {
     fileprivate func with(payload: [UInt8]) -> Entry {
         Entry(term: term, index: index, type: type, payload: payload, checksum: checksum)
     }
-}
-
-/// The last entry of a shard to restore for a moment in the past.
-///
-/// A log is ordered, but its times come from different owners' clocks. So the log ends after the last entry with a time
-/// before the moment: everything before such an entry happened earlier, whatever its own time is.
-package struct RestorePoint {
-    /// The shard's last entry.
-    private let last: LogIndex
-    private let until: WallTime
-    private let checkpoint: LogIndex?
-    /// The first omitted record.
-    private var firstLate = LogIndex.zero
-    /// How many records are omitted, and from which times.
-    private(set) var leftOut = 0
-    private(set) var leftOutTimes: ClosedRange<WallTime>?
-    /// Records that are kept although their time is later: their owner's clock was ahead.
-    private(set) var ahead = 0
-    /// The earliest moment that can be restored; nil if no record has a time.
-    private(set) var earliest: WallTime?
-    private(set) var newest: WallTime?
-    private var lastErasure = LogIndex.zero
-
-    var hasLaterErasures: Bool { lastErasure > through }
-
-    /// - Parameters:
-    ///   - checkpoint: the beginning of a trimmed shard; earlier entries cannot be omitted.
-    package init(of replica: ShardStatus, in source: JournalReader, until: WallTime, checkpoint: LogIndex?) throws {
-        self.init(last: replica.lastIndex, until: until, checkpoint: checkpoint)
-        try source.forEachBatch(of: replica, from: replica.firstIndex) { read in
-            for entry in read where entry.type == .record {
-                if !Erasure.all(in: entry).isEmpty { lastErasure = entry.index }
-                // Erased records keep their time.
-                add(
-                    entry.index,
-                    recordedAt: try BlankRecord(entry.payload)?.recordedAt
-                        ?? EntryRecord(encoded: entry.payload).recordedAt)
-            }
-        }
-    }
-
-    init(last: LogIndex, until: WallTime, checkpoint: LogIndex?) {
-        self.last = last
-        self.until = until
-        self.checkpoint = checkpoint
-    }
-
-    /// Accounts for the next record of the log.
-    mutating func add(_ index: LogIndex, recordedAt time: WallTime) {
-        newest = max(newest ?? time, time)
-        // Before the checkpoint the last time counts, after it the earliest.
-        if let checkpoint { earliest = index <= checkpoint ? time : min(earliest ?? time, time) }
-        guard time > until else {
-            ahead += leftOut
-            (leftOut, leftOutTimes) = (0, nil)
-            return
-        }
-        if leftOut == 0 { firstLate = index }
-        leftOut += 1
-        leftOutTimes = leftOutTimes.map { min($0.lowerBound, time)...max($0.upperBound, time) } ?? time...time
-    }
-
-    /// The last entry to restore.
-    package var through: LogIndex { leftOut == 0 ? last : LogIndex(firstLate.rawValue - 1) }
 }

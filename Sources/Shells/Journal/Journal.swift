@@ -192,6 +192,13 @@ public final class Journal: Sendable {
         }
     }
 
+    /// The same for a backup or an archiver, without holding it in memory.
+    package func checkpointFile(
+        of group: GroupID, completion: @escaping @Sendable (Result<CheckpointFile?, JournalError>) -> Void
+    ) {
+        bulkReads.run(completion) { reader throws(JournalError) in try reader.checkpointFile(of: group) }
+    }
+
     /// The error for a file whose directory has a checkpoint, but no state in it.
     package var missingDirectoryState: JournalError { .missingDirectoryState(path) }
 
@@ -266,6 +273,8 @@ public struct JournalOptions: Sendable {
     package var (listedEntriesMax, scrubRowsMax) = (ShardMachine.Traces.listedMax, 4_096)
     /// The keys from before the checkpoint that an erasure lists.
     var listedKeysMax = ShardMachine.Traces.keysMax
+    /// A checkpoint is copied in parts of about this size.
+    package var checkpointPartBytes = ShardCheckpoint.partBytes
     /// Payload bytes between two such flushes. Trimmed rows are deleted only after one.
     var bytesPerFlush = 16 << 20
     /// The positions in a run of the index by entity. A search looks into each run, and scans the rows after the last.

@@ -13,6 +13,7 @@ extension SmallSteps {
         options.continuedKeysMax = 4
         options.listedEntriesMax = 24
         options.scrubRowsMax = 8
+        options.checkpointPartBytes = checkpointPartBytes
         options.rebuildEventsMax = 64
         options.rebuildBytesMax = 64 << 10
         options.walIdleBytes = 256 << 10
@@ -28,6 +29,8 @@ extension SmallSteps {
         settings.checkpointPieceBytes = 16 << 10
         settings.catchUpBytesMax = 64 << 10
     }
+
+    package static let checkpointPartBytes = 2 << 10
 
     /// A restore makes checkpoints from this many entries on, and one after each `restoreCheckpointEntries`.
     package static let restoreEntriesMin = 1

@@ -1,18 +1,19 @@
 import Foundation
-import HoldfastArchive
 import HoldfastOperations
 import TestSupport
 import Testing
+
+@testable import HoldfastArchive
 
 @Suite(.queued) final class FolderStoreTests: Sendable {
     let scratch: StoreScratch
     let folder: String
     let store: any ObjectStore
 
-    init() throws {
+    init() async throws {
         scratch = try StoreScratch()
         folder = scratch.path + "/backups/archive"
-        store = try StoreLocation(folder).open(creating: true)
+        store = try await StoreLocation(folder).open(creating: true)
     }
 
     @Test func `a folder does what every store must, and keeps no empty folders`() async throws {
@@ -32,9 +33,27 @@ import Testing
     }
 
     @Test func `a put that fails halfway leaves nothing`() async throws {
-        // A folder can be opened, but not read.
-        #expect(await storeFailure { try await store.put("a/b", from: scratch.path) } != nil)
-        #expect(try FileManager.default.subpathsOfDirectory(atPath: folder) == [".drafts"])
+        try await store.put("a", bytes: [])
+        #expect(await storeFailure { try await store.put("a/b", bytes: [1]) } != nil)
+        #expect(try FileManager.default.subpathsOfDirectory(atPath: folder).sorted() == [".drafts", "a"])
+    }
+
+    @Test func `a call that hangs is given up`() async throws {
+        // Opening a named pipe waits for its other end.
+        try #require(mkfifo(folder + "/pipe", 0o600) == 0)
+        var impatient = FolderStore(folder)
+        impatient.silence = .milliseconds(50)
+        let failure = await storeFailure { _ = try await impatient.get("pipe") }
+        #expect(failure?.message.contains("does not answer") == true)
+        close(open(folder + "/pipe", O_WRONLY))
+    }
+
+    @Test func `objects are for their owner, or for the group of a folder that is shared`() async throws {
+        func mode(_ name: String) -> mode_t? { Paths.status(of: folder + "/" + name).map { $0.st_mode & 0o777 } }
+        try await store.put("a/b", bytes: [])
+        try #require(chmod(folder, 0o2770) == 0)
+        try await store.put("c/d", bytes: [])
+        #expect([mode("a/b"), mode("c"), mode("c/d")] == [0o600, 0o770, 0o660])
     }
 
     @Test func `the draft of a killed writer is no object, and goes once it is old`() async throws {
@@ -56,7 +75,7 @@ import Testing
         #expect(await storeFailure { _ = try await store.get("a/b") }?.code == "store-unavailable")
         #expect(await storeFailure { try await store.delete("a/b") }?.code == "store-unavailable")
         #expect(await storeFailure { try await store.put("a/c", bytes: []) }?.code == "store-unavailable")
-        #expect(await storeFailure { _ = try StoreLocation(folder).open() }?.code == "not-found")
+        #expect(await storeFailure { _ = try await StoreLocation(folder).open() }?.code == "not-found")
         try FileManager.default.moveItem(atPath: folder + "-away", toPath: folder)
         #expect(try await store.get("a/b") == [1])
     }

@@ -5,20 +5,18 @@ import Testing
 
 /// What every store must do. It must be empty.
 func checkContract(of store: any ObjectStore) async throws {
-    let scratch = try StoreScratch()
     #expect(try await store.list("") == [])
     #expect(try await store.get("missing/object") == nil)
     try await store.delete("missing/object")
 
     // Larger than the parts in which files are read and sent.
     let large = Array(repeatElement(Array(0...250 as ClosedRange<UInt8>), count: 9_000).joined())
-    try await store.put("large", from: scratch.file(large))
-    let copy = try scratch.file(large + [1])
-    #expect(try await store.get("large", to: copy))
-    #expect(FileManager.default.contents(atPath: copy) == Data(large))
+    try await store.put("large", bytes: large)
+    let tag = try await store.list("large").first?.tag
     try await store.put("large", bytes: large)
     #expect(await storeFailure { try await store.put("large", bytes: large.dropLast() + [0]) }?.code == "object-exists")
     #expect(try await store.get("large").map { Data($0) } == Data(large))
+    #expect(try await store.list("large").first?.tag == tag && tag?.isEmpty == false)
     try await store.delete("large")
     #expect(try await store.get("large") == nil)
 
@@ -26,7 +24,7 @@ func checkContract(of store: any ObjectStore) async throws {
     func bytes(_ name: String) -> [UInt8] { name == "b/empty" ? [] : Array(name.utf8) }
     for name in names.reversed() { try await store.put(name, bytes: bytes(name)) }
     for name in names { #expect(try await store.get(name) == bytes(name)) }
-    #expect(try await store.list("") == names.map { StoredObject(name: $0, bytes: Int64(bytes($0).count)) })
+    #expect(try await store.list("").map { "\($0.name) \($0.bytes)" } == names.map { "\($0) \(bytes($0).count)" })
     #expect(try await store.list("a/").map(\.name) == ["a/1", "a/10", "a/2/x", "a/2/y", "a/3"])
     #expect(try await store.list("a/1").map(\.name) == ["a/1", "a/10"])
     #expect(try await store.list("a/", after: "a/2/x").map(\.name) == ["a/2/y", "a/3"])

@@ -1,5 +1,7 @@
+import Foundation
 import HoldfastArchive
 import HoldfastOperations
+import Synchronization
 import TestSupport
 import Testing
 
@@ -48,13 +50,59 @@ import Testing
     func `bad settings are refused without showing a secret`(
         options: S3Options, variables: [String: String], text: String
     ) async throws {
-        let failure = try #require(await storeFailure { _ = try S3Store("b", "p", options, environment: variables) })
+        let failure = try #require(
+            await storeFailure {
+                _ = try S3Store("b", "p", options, environment: variables)
+                _ = try await CredentialSource(options, environment: variables.filter { !$0.value.isEmpty }).current()
+            })
         #expect(failure.kind == .usage && failure.message.contains(text), "\(failure)")
         #expect(!failure.message.contains("hunter2"))
     }
 
+    @Test func `missing credentials stop no start`() throws {
+        for options in [S3Options(), S3Options(credentialsFile: "/missing")] {
+            #expect(try S3Store("b", "p", options, environment: [:]).address == "s3://b/p")
+        }
+    }
+
+    @Test func `a command's keys are renewed before they expire, and serve on while it fails`() async throws {
+        let scratch = try StoreScratch()
+        func write(_ id: String, expiring time: String) throws {
+            let text = #"{"Version": 1, "AccessKeyId": "\#(id)", "SecretAccessKey": "s", "Expiration": "\#(time)"}"#
+            try Data(text.utf8).write(to: URL(fileURLWithPath: scratch.path + "/keys"))
+        }
+        let clock = TestClock()
+        let command = CredentialCommand("cat '\(scratch.path)/keys'") { clock.now }
+        func key(at seconds: TimeInterval) async -> String? {
+            clock.seconds.withLock { $0 = seconds }
+            return try? await command.current().accessKey
+        }
+        try write("first", expiring: "1970-01-01T01:00:00Z")
+        #expect(await key(at: 0) == "first")
+        try write("second", expiring: "1970-01-01T03:00:00.000+01:00")
+        #expect(await [key(at: 3_200), key(at: 3_400)] == ["first", "second"])
+        try FileManager.default.removeItem(atPath: scratch.path + "/keys")
+        #expect(await [key(at: 7_100), key(at: 7_300)] == ["second", nil])
+        withExtendedLifetime(scratch) {}
+    }
+
+    private final class TestClock: Sendable {
+        let seconds = Mutex<TimeInterval>(0)
+        var now: Date { Date(timeIntervalSince1970: seconds.withLock { $0 }) }
+    }
+
+    @Test(arguments: [
+        "echo hunter2", "echo hunter2 >&2; exit 3",
+        #"echo '{"Version": 2, "AccessKeyId": "a", "SecretAccessKey": "hunter2"}'"#,
+        #"echo '{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "b", "Expiration": "hunter2"}'"#,
+    ])
+    func `a command that gives no keys is refused without showing its output`(command: String) async throws {
+        let failure = try #require(await storeFailure { _ = try await CredentialCommand(command).current() })
+        #expect(failure.code == "store-denied" && !failure.message.contains("hunter2"))
+    }
+
     @Test func `printing or dumping credentials shows no key`() throws {
-        let source = try CredentialSource(file: nil, environment: S3StoreTests.keys)
+        let source = try CredentialSource(S3Options(), environment: S3StoreTests.keys)
         var text = "\(source) \(String(reflecting: source))"
         dump(source, to: &text)
         #expect(!S3StoreTests.keys.values.contains { text.contains($0) })

@@ -136,9 +136,17 @@ import Testing
     }
 
     @Test func `a server without conditional puts gets a plain one`() async throws {
-        try await withStore([.missing, .error(501, "NotImplemented"), .done]) { store, server in
+        try await withStore([.missing, .error(501, "NotImplemented"), .done, .missing, .done]) { store, server in
+            for name in ["x", "y"] { try await store.put(name, bytes: [97]) }
+            #expect(server.requests.map(\.head.headers["if-none-match"]) == [[], ["*"], [], [], []])
+        }
+    }
+
+    @Test func `a put has its MD5, and is repeated after an error within a success`() async throws {
+        try await withStore([.missing, .error(200, "InternalError"), .missing, .done]) { store, server in
             try await store.put("x", bytes: [97])
-            #expect(server.requests.map(\.head.headers["if-none-match"]) == [[], ["*"], []])
+            #expect(server.methods == ["GET", "PUT", "GET", "PUT"])
+            #expect(server.requests.last?.head.headers["content-md5"] == ["DMF1ucDxtqgxw5niaXcmYQ=="])
         }
     }
 
@@ -149,6 +157,7 @@ import Testing
                 "The credentials are wrong: check the AWS_* variables."
             ),
             (.error(403, "AccessDenied"), "store-denied", "may put, get, list and delete"),
+            (.error(403, "InvalidObjectState"), "store-unavailable", "Glacier"),
             (.error(400, "ExpiredToken"), "store-denied", "The session token has expired"),
             (.error(403, "RequestTimeTooSkewed"), "store-denied", "clock"),
             (.error(404, "NoSuchBucket"), "not-found", "Create the bucket bucket"),

@@ -31,12 +31,11 @@ import Testing
                 == expected(
                     "host;range;x-amz-content-sha256;x-amz-date",
                     "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"))
-        let scratch = try StoreScratch()
         #expect(
             try authorization(
                 "PUT", "test$file.text",
                 ["date": "Fri, 24 May 2013 00:00:00 GMT", "x-amz-storage-class": "REDUCED_REDUNDANCY"],
-                hash: Upload(scratch.file(Array("Welcome to Amazon S3.".utf8))).hash)
+                hash: Upload(Array("Welcome to Amazon S3.".utf8)).hash)
                 == expected(
                     "date;host;x-amz-content-sha256;x-amz-date;x-amz-storage-class",
                     "98ad721746da40c64f1a55b78f14c238d841ea1380cd77a1b5971af0ece108bd"))

@@ -17,6 +17,9 @@ struct ArchiveWatch {
     /// The last error of any archiver since the archive was up to date.
     fileprivate var error: String?
     fileprivate var positions: [GroupID: ArchivePosition] = [:]
+    /// As last reported by any archiver.
+    fileprivate var problems: [Problem] = []
+    fileprivate var restorable: Int64?
 
     /// An archiver that fails for this long must yield to another, which may be able to reach the store.
     private static let failingMax = Span.seconds(5)
@@ -31,6 +34,7 @@ struct ArchiveWatch {
 
     fileprivate mutating func heard(_ progress: ArchiveProgress, from archiver: String, now: Instant) {
         for position in progress.positions ?? [] { positions[position.group] = position }
+        (problems, restorable) = (progress.problems ?? problems, progress.restorable ?? restorable)
         if let reason = progress.error {
             (failing, error) = (failing ?? now, "\(archiver): \(reason)")
         } else if progress.positions != nil {
@@ -59,7 +63,10 @@ extension Engine {
             return respondOnceConfirmed(response, after: directory.newestIndex, for: pending, in: replica)
         }
         guard let (index, _) = propose(.archiveChanged(new), pending, replica) else { return }
-        if new.archive != old.archive { (archiveWatch.positions, archiveWatch.error) = ([:], nil) }
+        if new.archive != old.archive {
+            (archiveWatch.positions, archiveWatch.error) = ([:], nil)
+            (archiveWatch.problems, archiveWatch.restorable) = ([], nil)
+        }
         if old.archive == nil, archiveWatch.error == nil { archiveWatch.current = now }
         if new.lease != old.lease { (archiveWatch.renewed, archiveWatch.failing) = (now, nil) }
         respondOnceCommitted(response, at: index, for: pending, in: replica)
@@ -101,9 +108,15 @@ extension Engine {
         watchArchive(replica)
         let (isRunning, delay) = (archiveWatch.isRunning(now: now), now - archiveWatch.current)
         // An archiver that ended before it began an archive has left nothing to wait for.
-        guard record.archive != nil || isRunning, delay > ArchiveRequest.delayMax else { return [] }
+        guard record.archive != nil || isRunning, delay > ArchiveRequest.delayMax else { return archiveWatch.problems }
         let reason = isRunning ? archiveWatch.error ?? "\(archiver.name) is still copying" : "no archiver runs"
         let message = "the archive \(archiver.location) is at least \(delay.milliseconds / 1_000) s behind: \(reason)"
-        return [Problem(.archiveBehind, nodes: [], message)]
+        return archiveWatch.problems + [Problem(.archiveBehind, nodes: [], message)]
+    }
+
+    /// As `ArchiveProgress.restorable`; nil unless this node coordinates.
+    var archiveRestorable: Int64? {
+        guard let term = directoryReplica?.servingTerm, term == archiveWatch.term else { return nil }
+        return archiveWatch.restorable
     }
 }

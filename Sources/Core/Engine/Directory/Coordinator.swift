@@ -320,6 +320,7 @@ extension Engine {
             timersHeldBefore: directory.timersHeldBefore, format: directory.formatFloor, problems: problems)
         status.zoneWarning = directory.zoneWarning
         guard !isForDiagnosis else { return status }
+        status.time = wall.milliseconds
         let heard = directory.membersUp.compactMap { peers[$0.id]?.lastHeard }.min()
         status.silenceMax = (now - (heard ?? now)).milliseconds
         if status.unsettledReason == nil { status.nextChange = nextChange(in: directory, own.report) }

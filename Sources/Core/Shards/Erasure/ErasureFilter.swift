@@ -5,7 +5,7 @@ package import HoldfastPrimitives
 /// Removes entities from any part of a shard's log, given their erasures. Unlike `LogEraser` it needs no other part.
 package struct ErasureFilter: Sendable {
     /// Each with the entry before which it applies. An entity's erasures list different entries and request ids.
-    private var erasures: [(erasure: Erasure, before: LogIndex)] = []
+    package private(set) var erasures: [(erasure: Erasure, before: LogIndex)] = []
     /// The latest such entry of each entity, by its hash.
     private var ends: [UInt64: LogIndex] = [:]
     /// More than one only if a recovery has lost the shard's first erasure. The log's own comes first.
@@ -23,7 +23,10 @@ package struct ErasureFilter: Sendable {
         listed.formUnion(erasure.indexes)
     }
 
-    private func isErased(_ entity: UnsafeRawBufferPointer, at index: LogIndex) -> Bool {
+    /// The log's own.
+    package var pepper: UniqueID? { peppers.first }
+
+    func isErased(_ entity: UnsafeRawBufferPointer, at index: LogIndex) -> Bool {
         !entity.isEmpty && peppers.contains { index < ends[Erasure.hash(entity, $0)] ?? .zero }
     }
 
@@ -39,24 +42,15 @@ package struct ErasureFilter: Sendable {
         return true
     }
 
-    /// Removes the states, keys, timers, messages and answers of erased entities from a complete checkpoint.
+    /// Removes the states, keys, timers, messages and answers of erased entities from a checkpoint, or a part of one.
     /// - Returns: whether it has changed.
     package func apply(to state: inout ShardCheckpoint) throws(MalformedBytes) -> Bool {
         let index = state.index
-        var hasChanged = try state.remove { entity in entity.withUnsafeBytes { isErased($0, at: index) } }
-        // An answer does not name its entity, so all go that a later erasure may not have listed. Their requests stay
-        // executed. Only the refusals of messages are still needed, as their senders park them.
-        let unlisted = LogIndex(
-            erasures.lazy.filter { $0.before > index }.compactMap(\.erasure.first).max() ?? 0)
-        for (session, row) in state.sessions.enumerated() {
-            for (offset, old) in row.replies.enumerated() {
-                let isNeeded = row.opened == SessionRequest.channelEpoch && old.reply.outcome.isRefusal
-                guard listed.contains(old.reply.index) || (old.reply.index < unlisted && !isNeeded) else { continue }
-                state.sessions[session].replies[offset].reply.blank()
-                hasChanged = hasChanged || state.sessions[session].replies[offset] != old
-            }
-        }
-        return hasChanged
+        guard !erasures.isEmpty else { return false }
+        let hadRows = try state.remove { entity in entity.withUnsafeBytes { isErased($0, at: index) } }
+        guard !state.sessions.isEmpty else { return hadRows }
+        let unlisted = erasures.lazy.filter { $0.before > index }.compactMap(\.erasure.first).max() ?? 0
+        return state.blankAnswers(of: listed, andBefore: LogIndex(unlisted)) || hadRows
     }
 
     /// Records for the erasures after `end`, to append to a log that ends there. Without them, a replica would consider
@@ -64,10 +58,13 @@ package struct ErasureFilter: Sendable {
     /// - Parameter last: the payload of the log's last record, whose time they get.
     package func records(after end: LogIndex, following last: [UInt8]?) -> [[UInt8]] {
         let later = erasures.filter { $0.before > end && $0.erasure.pepper == peppers.first }.enumerated()
-        let actions = later.sorted { ($0.element.before, $0.offset) < ($1.element.before, $1.offset) }.flatMap {
-            var erasure = $0.element.erasure
-            erasure.entries = Erasure.differences(erasure.indexes.filter { $0 <= end })
-            erasure.first = erasure.first.map { min($0, end.next.rawValue) }
+        let sorted = later.sorted { ($0.element.before, $0.offset) < ($1.element.before, $1.offset) }
+        return Self.records(of: sorted.map { $0.element.erasure.limited(to: end) }, following: last)
+    }
+
+    static func records(of erasures: [Erasure], following last: [UInt8]?) -> [[UInt8]] {
+        let actions = erasures.flatMap { erasure in
+            var erasure = erasure
             return erasure.takeExcessKeys() + [Action.erase(erasure)]
         }
         let blank = last.flatMap { BlankRecord($0) ?? BlankRecord.payload(erasing: $0).flatMap { BlankRecord($0) } }
@@ -80,10 +77,38 @@ package struct ErasureFilter: Sendable {
     }
 }
 
+extension Erasure {
+    /// For a log that ends at `end`.
+    func limited(to end: LogIndex) -> Erasure {
+        var erasure = self
+        erasure.entries = Erasure.differences(indexes.filter { $0 <= end })
+        erasure.first = first.map { min($0, end.next.rawValue) }
+        return erasure
+    }
+}
+
 extension ShardCheckpoint {
-    /// Removes entities from a complete checkpoint, with their keys, timers and messages.
+    /// Overwrites the answers that sessions keep for these entries. Their requests stay executed.
+    ///
+    /// An answer does not name its entity, so all go that an erasure may not have listed. Of those only the refusals of
+    /// messages are still needed, as their senders park them.
+    /// - Returns: whether anything has changed.
+    mutating func blankAnswers(of listed: Set<LogIndex>, andBefore unlisted: LogIndex) -> Bool {
+        var hasChanged = false
+        for (session, row) in sessions.enumerated() {
+            for (offset, old) in row.replies.enumerated() {
+                let isNeeded = row.opened == SessionRequest.channelEpoch && old.reply.outcome.isRefusal
+                guard listed.contains(old.reply.index) || (old.reply.index < unlisted && !isNeeded) else { continue }
+                sessions[session].replies[offset].reply.blank()
+                hasChanged = hasChanged || sessions[session].replies[offset] != old
+            }
+        }
+        return hasChanged
+    }
+
+    /// Removes entities from a checkpoint or a part of one, with their keys, timers and messages.
     /// - Returns: whether it had any of them.
-    mutating func remove(where isRemoved: ([UInt8]) -> Bool) throws(MalformedBytes) -> Bool {
+    package mutating func remove(where isRemoved: ([UInt8]) -> Bool) throws(MalformedBytes) -> Bool {
         var rest = try ShardMeta(json: meta)
         func count() -> Int {
             entities.count + keys.count + work.count + rest.work.items.count + rest.quarantines.count
@@ -96,7 +121,7 @@ extension ShardCheckpoint {
         if rest.work.rows != nil { rest.work.rows = work.count }
         rest.quarantines = rest.quarantines.filter { !isRemoved($0) }
         guard count() < before else { return false }
-        meta = rest.json()
+        if !meta.isEmpty { meta = rest.json() }
         return true
     }
 }

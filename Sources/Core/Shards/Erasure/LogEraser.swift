@@ -1,6 +1,5 @@
 import DequeModule
 package import HoldfastEntities
-import HoldfastJSON
 package import HoldfastPrimitives
 
 /// Removes erased entities from a log while it is copied, and appends the erasures that the copy lacks.
@@ -14,12 +13,17 @@ package struct LogEraser {
 
     // What the survey has found.
     private var own = TombstoneTable()
-    /// Nil if the copy is whole and there is no list.
+    /// Nil if there is no list.
     private var work: WorkTable?
     private var lives: [[UInt8]: Life] = [:]
     /// Erasures in entries after the end of the copy.
     private var later: [Erasure] = []
     private var laterKeys: [UInt64] = []
+    /// The log's own erasures that its checkpoint, or the copy, does not include.
+    private var filter = ErasureFilter()
+    private var isTrimmed = false
+    /// The retained entries of listed entities.
+    private var retained: [[UInt8]: [LogIndex]] = [:]
 
     private var found: [[UInt8]: Found] = [:]
     private var end = LogIndex.zero
@@ -41,9 +45,7 @@ package struct LogEraser {
     }
 
     /// - Parameter erased: from the shard's `ErasurePage`s.
-    /// - Parameter endsEarly: the copy may leave out the newest entries.
-    package init(_ erased: [ErasedEntity], pepper: UniqueID?, endsEarly: Bool = false) {
-        if endsEarly { work = try? WorkTable(StoredWork(), rows: [], pepper: nil) }
+    package init(_ erased: [ErasedEntity], pepper: UniqueID?) {
         if let pepper { add(erased, pepper: pepper) }
     }
 
@@ -69,22 +71,31 @@ package struct LogEraser {
 
     // MARK: The survey
 
-    /// Notes the complete checkpoint with which a trimmed log begins.
+    /// Notes the checkpoint with which a trimmed log begins, or its last part.
     package mutating func survey(_ state: ShardCheckpoint) throws(MalformedBytes) {
+        isTrimmed = true
         let meta = try ShardMeta(json: state.meta)
         own = meta.tombstones
         try own.restore(state.tombstones)
         guard work != nil else { return }
         work = try WorkTable(meta.work, rows: state.work, pepper: own.pepper)
-        for row in state.entities { note(row.entity, revision: row.revision, at: state.index) }
-        for row in state.keys { note(row.entity, revision: row.reply.revision, at: row.reply.index) }
+        survey(part: state)
         for item in meta.work.items + state.work { note(Array(item.entity.utf8), revision: 0, at: state.index) }
+    }
+
+    /// Notes the states and keys of another part of that checkpoint.
+    package mutating func survey(part: ShardCheckpoint) {
+        for row in part.entities { note(row.entity, revision: row.revision, at: part.index) }
+        for row in part.keys { note(row.entity, revision: row.reply.revision, at: row.reply.index) }
     }
 
     /// Notes an entry that is retained before that checkpoint. A refusal may be all that is left of its entity.
     package mutating func survey(retained entry: Entry) {
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload) else { return }
         note(record.entity, revision: record.firstRevision &- 1, at: entry.index)
+        if case .session? = record.request, lives[record.entity] != nil {
+            retained[record.entity, default: []].append(entry.index)
+        }
     }
 
     /// Notes the next entry after the checkpoint.
@@ -104,7 +115,9 @@ package struct LogEraser {
             case .erase(let erasure) where isCopied:
                 own.add(erasure, at: entry.index, term: entry.term)
                 _ = work?.removeAll(of: erasure)
+                if isTrimmed { filter.add(erasure, before: entry.index) }
             case .erase(var erasure):
+                filter.add(erasure, before: entry.index)
                 erasure.keys += exchange(&laterKeys, with: [])
                 later.append(erasure)
             case .erasedKeys(let keys) where !isCopied: laterKeys += keys.hashes
@@ -162,35 +175,21 @@ package struct LogEraser {
         if case .erase = verdict(on: entity) { true } else { false }
     }
 
-    /// Whether a message that arrived after the end of the copy was sent before it by this shard, which will not send it
-    /// again: erasing the sender has overwritten it.
-    /// - Parameter delivery: the receiver's entry, in a shard of `kind`.
-    package func hasLost(_ delivery: EntryRecord, to kind: String, from shard: ShardID) -> Bool {
-        guard let work, case .session(let request)? = delivery.request, request.isFromShard else { return false }
-        let channel = MessageChannel(kind: kind, id: String(decoding: delivery.entity, as: UTF8.self))
-        return request.client == channel.client(of: shard) && request.number < work.next && work[request.number] == nil
-    }
-
     // MARK: The copy
 
     /// How many listed entities were removed.
     package var count: Int { found.count }
 
-    /// Removes erased entities from the checkpoint with which a trimmed log begins.
+    /// Removes erased entities from the checkpoint with which a trimmed log begins, or from a part of it.
     package mutating func strip(_ state: inout ShardCheckpoint) throws(MalformedBytes) {
+        _ = try filter.apply(to: &state)
         let erased = Set(lives.keys.filter(isToBeErased))
         guard !erased.isEmpty else { return }
         hasChanged = true
-        for entity in erased { found[entity] = Found() }
+        for entity in erased where found[entity] == nil { found[entity] = Found() }
         for row in state.keys { found[row.entity]?.keys.append(row.key) }
-        state.entities.removeAll { erased.contains($0.entity) }
-        state.keys.removeAll { erased.contains($0.entity) }
-        state.work.removeAll { erased.contains(Array($0.entity.utf8)) }
-        var meta = try ShardMeta(json: state.meta)
-        meta.work.items.removeAll { erased.contains(Array($0.entity.utf8)) }
-        if meta.work.rows != nil { meta.work.rows = state.work.count }
-        meta.quarantines.subtract(erased)
-        state.meta = meta.json()
+        _ = try state.remove(where: erased.contains)
+        _ = state.blankAnswers(of: Set(erased.flatMap { retained[$0] ?? [] }), andBefore: state.index.next)
     }
 
     /// The payload to write for the next entry.
@@ -198,14 +197,17 @@ package struct LogEraser {
         end = entry.index
         guard entry.type == .record else { return entry.payload }
         lastRecord = entry.payload
-        guard !lives.isEmpty || !own.isEmpty, let record = try? EntryRecord(encoded: entry.payload),
+        guard !lives.isEmpty || !own.isEmpty || !later.isEmpty, let record = try? EntryRecord(encoded: entry.payload),
             !record.entity.isEmpty
         else { return entry.payload }
         let isListed = isToBeErased(record.entity)
         // The log may have been saved between an erasure and the overwriting of its entries.
-        guard isListed || entry.index < own.lastErasure(of: record.entity)?.index ?? .zero,
-            let blank = BlankRecord.payload(erasing: entry.payload)
-        else { return entry.payload }
+        let isErased =
+            entry.index < own.lastErasure(of: record.entity)?.index ?? .zero
+            || record.entity.withUnsafeBytes { filter.isErased($0, at: entry.index) }
+        guard isListed || isErased, let blank = BlankRecord.payload(erasing: entry.payload) else {
+            return entry.payload
+        }
         hasChanged = true
         guard isListed else { return blank }
         var traces = found.removeValue(forKey: record.entity) ?? Found()
@@ -222,12 +224,7 @@ package struct LogEraser {
 
     /// Records to append: without them a replica would consider erased entries a gap.
     package func records() -> [[UInt8]] {
-        var erasures = later.map { erasure in
-            var erasure = erasure
-            erasure.entries = Erasure.differences(erasure.indexes.filter { $0 <= end })
-            erasure.first = erasure.first.map { min($0, end.next.rawValue) }
-            return erasure
-        }
+        var erasures = later.map { $0.limited(to: end) }
         let pepper = own.pepper ?? later.last?.pepper ?? lists.first?.pepper ?? .zero
         for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             guard let listing = listing(of: entity) else { continue }
@@ -240,23 +237,7 @@ package struct LogEraser {
                     entries: Erasure.differences(Array(traces.entries)), keys: keys.sorted(),
                     first: traces.isPartial ? traces.entries.first?.rawValue : nil))
         }
-        let last = lastRecord.flatMap { payload in
-            BlankRecord(payload).map { ($0.recordedAt, $0.age ?? .zero, $0.version) }
-                ?? (try? EntryRecord(encoded: payload)).map {
-                    ($0.recordedAt, $0.details?.age ?? .zero, $0.details?.version ?? 1)
-                }
-        }
-        let (recordedAt, age, version) = last ?? (WallTime(milliseconds: 0), .zero, 1)
-        let actions = erasures.flatMap { erasure in
-            var erasure = erasure
-            let parts = erasure.takeExcessKeys()
-            return parts + [.erase(erasure)]
-        }
-        return actions.compactMap { action in
-            guard let json = try? Action.json(of: [action]) else { return nil }
-            let details = EntryRecord.Details(age: age, version: version, salt: .random(), actions: json)
-            return EntryRecord(at: recordedAt, details: details).encoded()
-        }
+        return ErasureFilter.records(of: erasures, following: lastRecord)
     }
 }
 

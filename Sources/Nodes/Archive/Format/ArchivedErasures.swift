@@ -11,67 +11,107 @@ struct ArchivedErasure: Codable, Sendable {
     /// The erasure's entry.
     var index: LogIndex
     var erasure: Erasure
+    /// When it was archived, in milliseconds since 1970; nil from release 0.4.
+    var time: Int64?
+
+    /// Stands for an erasure that is lost, in the count of erasures. It belongs to no history.
+    static func filler(number: UInt64) -> ArchivedErasure {
+        let erasure = Erasure(entity: .random(in: .min ... .max), pepper: .zero, revision: 0, entries: [], keys: [])
+        return ArchivedErasure(history: 0, group: .directory, index: LogIndex(number), erasure: erasure)
+    }
 }
 
 /// All erasures of an archive. None is ever removed, so their number identifies them.
 struct ArchivedErasures: Sendable {
+    typealias Filters = [GroupID: ErasureFilter]
+
     private struct Key: Hashable {
         var group: GroupID
         var index: LogIndex
         var entity: UInt64
     }
 
-    /// A new history may have an earlier one's erasures again.
-    private var all: [Key: [UInt64: ArchivedErasure]] = [:]
+    /// By history. A new history may have an earlier one's erasures again.
+    private var keys: [UInt64: Set<Key>] = [:]
     /// By history, for the erasures in its own logs.
-    private var own: [UInt64: [GroupID: ErasureFilter]] = [:]
-    private(set) var count: UInt64 = 0
+    private var own: [UInt64: Filters] = [:]
+    /// When each was archived; `Int64.min` if that is not known.
+    private var times: [Int64] = []
+    /// Without those that a new history repeats.
+    private(set) var distinctCount = 0
     /// The objects that they were read from.
     var sources: Set<ErasuresName> = []
+    /// Whether to keep an erasure's idempotency keys. They can be many, and only a restore needs some.
+    var keepsKeys: @Sendable (ArchivedErasure) -> Bool = { _ in false }
+
+    var count: UInt64 { UInt64(times.count) }
 
     private static func key(_ one: ArchivedErasure) -> Key {
         Key(group: one.group, index: one.index, entity: one.erasure.entity)
     }
 
-    func contains(_ one: ArchivedErasure) -> Bool { all[Self.key(one)]?[one.history] != nil }
+    func contains(_ one: ArchivedErasure) -> Bool { keys[one.history]?.contains(Self.key(one)) == true }
 
-    mutating func add(_ list: [ArchivedErasure]) {
-        for one in list where !contains(one) {
-            all[Self.key(one), default: [:]][one.history] = one
-            own[one.history, default: [:]][one.group, default: ErasureFilter()].add(one.erasure, before: one.index)
-            count += 1
-        }
+    func containsInAnyHistory(_ one: ArchivedErasure) -> Bool { keys.values.contains { $0.contains(Self.key(one)) } }
+
+    mutating func add(_ list: [ArchivedErasure]) { for one in list { _ = add(one) } }
+
+    /// - Returns: whether it is new.
+    mutating func add(_ one: ArchivedErasure) -> Bool {
+        let isRepeated = containsInAnyHistory(one)
+        guard keys[one.history, default: []].insert(Self.key(one)).inserted else { return false }
+        var erasure = one.erasure
+        if !keepsKeys(one) { erasure.keys = [] }
+        own[one.history, default: [:]][one.group, default: ErasureFilter()].add(erasure, before: one.index)
+        times.append(one.time ?? .min)
+        if !isRepeated, one.group != .directory { distinctCount += 1 }
+        return true
     }
 
-    mutating func formUnion(_ other: ArchivedErasures) {
-        if !other.sources.isSubset(of: sources) { add(other.all.values.flatMap(\.values)) }
-        sources.formUnion(other.sources)
+    /// When the oldest erasure after the first `count` was archived; nil if there is none.
+    /// - Parameter unknown: stands for a time that release 0.4 has not stored.
+    func time(after count: UInt64, otherwise unknown: WallTime) -> WallTime? {
+        guard count < self.count else { return nil }
+        let time = times.sorted()[Int(count)]
+        return time == .min ? unknown : WallTime(milliseconds: time)
     }
-
-    /// Without those that a new history repeats.
-    var distinctCount: Int { all.count }
 
     /// What to remove from the shards of a history.
     ///
     /// An erasure that first appears in a later history applies to all entries. One of an earlier history does not
     /// apply: either this one has it too, or a recovery has undone it and the entity lives.
-    func filters(for history: UInt64) -> [GroupID: ErasureFilter] {
+    func filters(for history: UInt64) -> Filters {
         var filters = own[history] ?? [:]
-        guard own.keys.contains(where: { $0 > history }) else { return filters }
-        let later = all.values.compactMap { $0.values.min { $0.history < $1.history } }.filter { $0.history > history }
-        for var one in later.sorted(by: { ($0.history, $0.index) < ($1.history, $1.index) }) {
-            // Its list of entries is about another log.
-            (one.erasure.entries, one.erasure.first) = ([], .max)
-            filters[one.group, default: ErasureFilter()].add(one.erasure, before: LogIndex(.max))
+        for (later, found) in own.filter({ $0.key > history }).sorted(by: { $0.key < $1.key }) {
+            for (group, filter) in found {
+                for (var erasure, index) in filter.erasures.sorted(by: { $0.before < $1.before }) {
+                    let key = Key(group: group, index: index, entity: erasure.entity)
+                    guard !keys.contains(where: { $0.key < later && $0.value.contains(key) }) else { continue }
+                    // Its list of entries is about another log.
+                    (erasure.entries, erasure.first) = ([], .max)
+                    filters[group, default: ErasureFilter()].add(erasure, before: LogIndex(.max))
+                }
+            }
         }
         return filters
+    }
+
+    /// Divides a list into objects of a few MiB, unless one erasure has more.
+    static func parts(of list: [ArchivedErasure]) -> [[ArchivedErasure]] {
+        var (parts, numbers) = ([[ArchivedErasure]](), Int.max)
+        for one in list {
+            if numbers > 200_000 { (parts, numbers) = (parts + [[]], 0) }
+            parts[parts.count - 1].append(one)
+            numbers += 12 + one.erasure.keys.count + one.erasure.entries.count
+        }
+        return parts
     }
 }
 
 extension Piece {
     /// - Returns: whether anything has changed.
     @discardableResult
-    mutating func apply(_ filters: [GroupID: ErasureFilter]) throws(MalformedBytes) -> Bool {
+    mutating func apply(_ filters: ArchivedErasures.Filters) throws(MalformedBytes) -> Bool {
         var hasChanged = false
         for offset in runs.indices {
             if let filter = filters[runs[offset].group], try runs[offset].apply(filter) { hasChanged = true }
@@ -81,14 +121,29 @@ extension Piece {
 }
 
 extension Archive {
+    /// The archive's erasures, which include all that are applied to these objects.
+    func erasures(for contents: Contents, adding known: ArchivedErasures = ArchivedErasures()) async throws
+        -> ArchivedErasures
+    {
+        var found = known
+        for _ in 0..<Self.listingsMax {
+            found = try await erasures(adding: found)
+            if found.count >= contents.erasures { return found }
+        }
+        throw damaged(
+            "\(ErasuresName.folder)/ has \(found.count) of its \(contents.erasures) erasures, so an object is missing")
+    }
+
     /// Reads the erasures that `known` lacks.
-    func erasures(adding known: ArchivedErasures = ArchivedErasures()) async throws -> ArchivedErasures {
+    private func erasures(adding known: ArchivedErasures) async throws -> ArchivedErasures {
         var found = known
         var missing: ErasuresName?
         // A list that is merged meanwhile is in the next listing under another name.
         for _ in 0..<Self.listingsMax {
             missing = nil
-            for name in try await names(ErasuresName.self).keys where !found.sources.contains(name) {
+            let listed = Set(try await names(ErasuresName.self).keys)
+            found.sources.formIntersection(listed)
+            for name in listed where !found.sources.contains(name) {
                 guard let list = try await read(name) else {
                     missing = name
                     continue

@@ -35,7 +35,7 @@ protocol PieceName: ObjectName {
 struct LogName: PieceName {
     static let folder = "log"
     var history, firstRound, lastRound: UInt64
-    /// When its last round began.
+    /// When its last round began, or the time of its newest record if that is later.
     var time: WallTime
     /// The last moment that can be restored with the log up to here; zero if there is none.
     var through: WallTime
@@ -128,7 +128,8 @@ extension StartName {
 /// A list of erasures.
 struct ErasuresName: ObjectName {
     static let folder = "erasures"
-    var id = uniqueTime()
+    /// Makes the name unique; nothing goes by its time.
+    var id = uniqueTime(.now)
     var hash: UInt64
 
     var numbers: [UInt64] { [id, hash] }
@@ -138,6 +139,24 @@ extension ErasuresName {
     init?(numbers n: [UInt64]) {
         guard n.count == 2 else { return nil }
         self.init(id: n[0], hash: n[1])
+    }
+}
+
+/// Hashes of keys that belong to a shard's next erasure; see `PendingKeys`.
+struct KeysName: ObjectName {
+    static let folder = "keys"
+    var history: UInt64
+    var group: GroupID
+    var nonce = UInt64.random(in: .min ... .max)
+    var hash: UInt64
+
+    var numbers: [UInt64] { [history, UInt64(group.rawValue), nonce, hash] }
+}
+
+extension KeysName {
+    init?(numbers n: [UInt64]) {
+        guard n.count == 4, let group = UInt32(exactly: n[1]) else { return nil }
+        self.init(history: n[0], group: GroupID(group), nonce: n[2], hash: n[3])
     }
 }
 
@@ -160,8 +179,9 @@ extension SearchName {
 }
 
 /// An id that grows with time: milliseconds since 1970, followed by six random digits.
-func uniqueTime(after earlier: UInt64 = 0) -> UInt64 {
-    max(WallTime.now.number &* 1_000_000, min(earlier, .max - 1_000_000)) + .random(in: 1..<1_000_000)
+func uniqueTime(_ time: WallTime, after earlier: UInt64 = 0) -> UInt64 {
+    let limit = UInt64.max - 1_000_000
+    return max(min(time.number, limit / 1_000_000) * 1_000_000, min(earlier, limit)) + .random(in: 1..<1_000_000)
 }
 
 extension WallTime {

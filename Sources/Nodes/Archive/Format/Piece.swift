@@ -24,6 +24,12 @@ struct RestorableMoment: Hashable, Sendable {
     /// Every command that was answered before it is within `ends`.
     var time: WallTime
     var ends: [GroupID: LogIndex]
+
+    /// Goes by the logs, as a clock may have been set back.
+    func follows(_ other: RestorableMoment?) -> Bool {
+        func length(_ moment: RestorableMoment) -> UInt64 { moment.ends.values.reduce(0) { $0 &+ $1.rawValue } }
+        return other.map { (length(self), time) >= (length($0), $0.time) } ?? true
+    }
 }
 
 /// An entry's place in its log.
@@ -44,6 +50,8 @@ struct Run: Sendable {
     private(set) var entries: [Entry] = []
     /// In a snapshot, with the first run of a trimmed log. It may be of an entry in a later run.
     var checkpoint: WholeCheckpoint?
+    /// Whether that has only states and keys, and a later run has the rest; see `ShardCheckpoint.emptyPart`.
+    var isCheckpointPart = false
     var bytes = 0
 
     init(_ group: GroupID, name: String, after start: LogPlace) {
@@ -143,7 +151,7 @@ extension Run {
         writer.write(group.rawValue)
         writer.writeShort(name)
         for number in [start.index.rawValue, start.term.rawValue, start.checksum] { writer.write(number) }
-        writer.write(checkpoint != nil)
+        writer.write(UInt8(checkpoint == nil ? 0 : isCheckpointPart ? 2 : 1))
         if let checkpoint {
             writer.writeLong(checkpoint.point.configuration.encoded())
             let state = checkpoint.state.encoded()
@@ -167,7 +175,10 @@ extension Run {
         guard group == .directory || ShardID(name) != nil, start.index.rawValue < Int64.max / 2 else {
             throw MalformedBytes("entry \(start.index) of “\(name)” is not in a shard")
         }
-        if try reader.readBool() {
+        let form = try reader.read(UInt8.self)
+        guard form <= 2 else { throw MalformedBytes("checkpoint form \(form) is not known") }
+        isCheckpointPart = form == 2
+        if form > 0 {
             let members = try Configuration(decoding: try reader.readLong(limit: .max))
             let state = try ShardCheckpoint(encoded: try reader.readBytes(Int(clamping: try reader.read(UInt64.self))))
             let point = SnapshotPoint(

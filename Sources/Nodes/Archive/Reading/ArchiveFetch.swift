@@ -1,6 +1,7 @@
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastJournal
+import HoldfastNode
 package import HoldfastOperations
 package import HoldfastPrimitives
 
@@ -9,6 +10,8 @@ package struct FetchSelection: Sendable {
     package var kind, entity: String?
     /// Both inclusive.
     package var since, until: WallTime?
+    /// Whether to fetch although the archive lacks some of those entries.
+    package var isPartial = false
 
     package init(kind: String? = nil, entity: String? = nil, since: WallTime? = nil, until: WallTime? = nil) {
         (self.kind, self.entity, self.since, self.until) = (kind, entity, since, until)
@@ -30,6 +33,8 @@ package struct Fetched: Encodable, Sendable {
     package var entries = 0
     /// Which entries the file lacks because the archive does, as sentences.
     package var notes: [String] = []
+    /// The archive's last moment, in ISO 8601.
+    package var through = ""
 }
 
 extension Archive {
@@ -37,53 +42,72 @@ extension Archive {
     ///
     /// Of an earlier history it takes the entries from before the later one begins, so none that a recovery has undone.
     /// - Parameter folder: gets the file, as `journal.db`.
+    /// - Throws: unless the selection is partial: `corrupt` if damage has cost selected entries, and `too-early` or
+    ///   `too-late` if the archive lacks some of a range of time.
     package func fetch(_ selection: FetchSelection, into folder: String, progress: OperationProgress = { _, _ in })
         async throws -> Fetched
     {
         let contents = try await Contents(of: self)
         let erasures = try await erasures(for: contents)
-        let readers = try contents.histories.filter { $0.moments != nil }.map { history in
-            guard let first = history.first else {
-                throw damaged("the first of \(SnapshotName.folder)/\(history.id)-… is missing")
-            }
-            return HistoryReader(self, contents, history, from: first, without: erasures)
-        }
-        guard !readers.isEmpty else {
+        let histories = contents.histories.filter(\.isComplete)
+        guard let newest = histories.last else {
             throw OperationFailure.noSuchThing(
                 "the archive in \(address) has no complete copy of its cluster yet. Nothing was made.")
         }
+        let readers = histories.map { HistoryReader(self, contents, $0, from: $0.first, without: erasures) }
+        let limits = try await limits(of: readers)
         let file = try JournalFile.openRecovered(directory: folder)
         defer { try? file.close() }
-        var excerpt = try Excerpt(file, of: cluster, selection)
+        var (excerpt, gaps) = (try Excerpt(file, of: cluster, selection), Gaps())
         var done: Int64 = 0
-        for (var reader, limits) in zip(readers, try await limits(of: readers)) {
-            if let since = selection.since { reader.skip(to: since) }
+        for (var reader, (history, limits)) in zip(readers, zip(histories, limits)) {
+            var hasSkipped = selection.since.map { reader.skip(to: $0) } ?? false
+            if history.first == nil, !hasSkipped { gaps.damage = history.missingStart }
             excerpt.beginHistory()
-            do {
-                while !reader.hasReached(limits),
-                    !(excerpt.hasLaterRecords && selection.until.map(reader.hasPassed) == true),
-                    let runs = try await reader.next()
-                {
-                    try excerpt.add(runs, through: limits)
-                    progress(done + reader.bytesRead, nil)
+            while !reader.hasReached(limits),
+                !(excerpt.hasLaterRecords && selection.until.map(reader.hasPassed) == true)
+            {
+                let wasInSnapshot = reader.isInSnapshot
+                let runs = try await reader.next { error in
+                    gaps.damage = gaps.damage ?? problem(in: error)
+                    hasSkipped = false
                 }
-            } catch  where error.isDamage {
-                // Damage after the selected time does not matter.
-                if let until = selection.until, let time = reader.moment?.time, time >= until { break }
-                let intact = reader.moment.map { "--until \($0.time.text), and a later --since," } ?? "A later --since"
-                throw OperationFailure.corrupt(
-                    "\(OperationFailure.describing(error).message) Nothing was made. \(intact) can fetch the rest.")
+                guard let runs else { break }
+                if exchange(&hasSkipped, with: false) { gaps.skip(to: runs) }
+                for run in try excerpt.add(runs, through: limits) { gaps.add(run) }
+                if wasInSnapshot, gaps.damage == nil, let from = history.first?.from, from > .zero {
+                    gaps.limitOpenGaps(to: from)
+                }
+                if let moment = reader.moment { gaps.endRound(at: moment.time <= history.through ? moment.time : nil) }
+                progress(done + reader.bytesRead, nil)
             }
             done += reader.bytesRead
         }
-        if let kind = selection.kind, !excerpt.kinds.contains(kind), selection.until == nil {
+        if let kind = selection.kind, !excerpt.kinds.contains(kind), selection.until == nil, gaps.damage == nil {
             throw OperationFailure.noSuchThing(
                 "the archive has no kind “\(kind)”, only \(excerpt.kinds.sorted().joined(separator: ", ")). Nothing "
                     + "was made.")
         }
+        let missing = gaps.missing(from: selection, end: newest.through)
+        if !selection.isPartial { try refuse(missing, selection) }
         try file.close()
         try JournalReader.makeSingleFile(folder + "/journal.db")
-        return excerpt.result
+        return Fetched(
+            entries: excerpt.entries, notes: missing.map(\.sentence) + gaps.undone(in: selection),
+            through: newest.through.text)
+    }
+
+    /// A fetch of everything gets what there is, with notes, unless the archive is damaged.
+    private func refuse(_ missing: [Gaps.Gap], _ selection: FetchSelection) throws(OperationFailure) {
+        let advice = "Nothing was made. Choose another range of time, or give --partial to fetch what there is."
+        if let gap = missing.first(where: { $0.damage != nil }), let damage = gap.damage {
+            throw .corrupt("\(damaged(damage).message) \(gap.sentence) \(advice)")
+        }
+        guard let gap = missing.first, selection.since != nil || selection.until != nil else { return }
+        let more = missing.count > 1 ? " It has \(counted(missing.count - 1, "more gap"))." : ""
+        throw OperationFailure(
+            .refused, gap.shard == nil ? "too-late" : "too-early",
+            "the archive in \(address) may lack events of that range of time. \(gap.sentence)\(more) \(advice)")
     }
 
     /// For each history, the last entry of each group that no later history has.
@@ -91,7 +115,11 @@ extension Archive {
         var limits: [[GroupID: LogIndex]] = [[:]]
         for var reader in readers.dropFirst().reversed() {
             var starts = limits[0]
-            while reader.isInSnapshot, let runs = try await reader.next() {
+            // Without a whole snapshot, the first piece of the log shows where the other groups begin.
+            var isWhole = !reader.isExcerpt
+            while reader.isInSnapshot || (!isWhole && reader.moment == nil),
+                let runs = try await reader.next(skippingDamage: { _ in isWhole = false })
+            {
                 for run in runs { starts[run.group] = min(starts[run.group] ?? run.start.index, run.start.index) }
             }
             limits.insert(starts, at: 0)
@@ -104,11 +132,10 @@ extension Archive {
 private struct Excerpt {
     private let file: JournalFile
     private let selection: FetchSelection
-    /// The last entry of each group that was read, selected or not.
-    private var ends: [GroupID: LogPlace] = [:]
+    private var groups: Set<GroupID> = []
     private(set) var kinds: Set<String> = []
     private(set) var hasLaterRecords = false
-    private(set) var result = Fetched()
+    private(set) var entries = 0
 
     init(_ file: JournalFile, of cluster: UniqueID, _ selection: FetchSelection) throws {
         (self.file, self.selection) = (file, selection)
@@ -117,9 +144,9 @@ private struct Excerpt {
 
     mutating func beginHistory() { hasLaterRecords = false }
 
-    mutating func add(_ runs: [Run], through limits: [GroupID: LogIndex]) throws {
-        var groups = WriteBatch()
-        var logs: [(group: GroupID, entries: [Entry])] = []
+    /// - Returns: the runs up to the limits, selected or not.
+    mutating func add(_ runs: [Run], through limits: [GroupID: LogIndex]) throws -> [Run] {
+        var (batch, limited) = (WriteBatch(), [Run]())
         for var run in runs {
             if let until = selection.until, run.entries.contains(where: { $0.recordedAt ?? until > until }) {
                 hasLaterRecords = true
@@ -128,29 +155,15 @@ private struct Excerpt {
                 guard run.start.index < limit else { continue }
                 run.removeEntries(after: limit)
             }
-            if ends[run.group] == nil { groups.createGroup(run.descriptor) }
+            if groups.insert(run.group).inserted { batch.createGroup(run.descriptor) }
             if run.group != .directory { kinds.insert(run.descriptor.kind) }
-            noteGap(before: run)
-            ends[run.group] = run.end
-            logs.append((run.group, selection.entries(of: run)))
+            limited.append(run)
         }
-        try file.write(groups)
+        let logs = limited.map { (group: $0.group, entries: selection.entries(of: $0)) }
+        try file.write(batch)
         try file.writeExcerpt(logs)
         try file.copyWAL(isIdle: false)
-        result.entries += logs.reduce(0) { $0 + $1.entries.count }
-    }
-
-    private mutating func noteGap(before run: Run) {
-        let end = ends[run.group] ?? LogPlace()
-        guard run.group != .directory, selection.since == nil, selection.until == nil,
-            selection.kind ?? run.descriptor.kind == run.descriptor.kind
-        else { return }
-        if run.start.index > end.index {
-            result.notes.append(
-                "\(run.name) lacks entries \(end.index.next) to \(run.start.index), which were trimmed before they "
-                    + "were archived, or are pruned.")
-        } else if run.start.checksum != end.checksum {
-            result.notes.append("\(run.name) may have entries up to \(end.index) that a recovery has undone.")
-        }
+        entries += logs.reduce(0) { $0 + $1.entries.count }
+        return limited
     }
 }

@@ -13,7 +13,7 @@ package struct ArchiveStatus: Encodable, Sendable {
     package var cluster: String
     /// Of all histories together; both nil before the first copy is complete.
     package var from, through: String?
-    /// Oldest first.
+    /// Oldest first. A history with a missing object may have several, or none.
     package var histories: [Moments]
     package var objects: Int
     package var bytes: Int64
@@ -40,23 +40,9 @@ extension Archive {
         do { erasures = try await self.erasures(for: contents) } catch  where error.isDamage {
             problems.append(problem(in: error))
         }
-        for history in contents.histories {
-            if history.first == nil {
-                problems.append("the first of \(SnapshotName.folder)/\(history.id)-… is missing")
-            }
-            for snapshot in history.snapshots where contents.parts(of: snapshot) == nil {
-                problems.append("one of \(PartName.folder)/\(history.id)-\(snapshot.id)-… is missing")
-            }
-            if let round = history.snapshots.first.flatMap(history.missingRound) {
-                problems.append("the piece of \(LogName.folder)/\(history.id)-… with round \(round) is missing")
-            }
-        }
-        let search = try await lastSearch()
-        let pieces: [any PieceName] = Array(contents.log.keys) + Array(contents.parts.keys)
-        let applied = pieces.map { name in
-            max(name.erasures, search.flatMap { $0.clean.contains(name.text) ? $0.name.erasures : nil } ?? 0)
-        }
-        let histories = contents.histories.compactMap(\.moments).map {
+        problems += contents.histories.flatMap(contents.problems)
+        let applied = try await ErasureSearch(in: self).applied(to: contents)
+        let histories = contents.restorable.map {
             ArchiveStatus.Moments(from: $0.lowerBound == .zero ? nil : $0.lowerBound.text, through: $0.upperBound.text)
         }
         let all = try await store.list("")
@@ -64,11 +50,11 @@ extension Archive {
             cluster: cluster.description, from: histories.first?.from, through: histories.last?.through,
             histories: histories, objects: all.count, bytes: all.reduce(0) { $0 &+ $1.bytes },
             erasures: erasures.distinctCount,
-            pendingErasures: erasures.count - min(erasures.count, applied.min() ?? erasures.count), problems: problems)
+            pendingErasures: erasures.count - min(erasures.count, applied), problems: problems)
     }
 
     /// Reads every object that a restore or fetch can need, and follows every log from its first entry to its last.
-    /// - Returns: the status, with the first problem of each snapshot and each log.
+    /// - Returns: the status, with all problems.
     package func verify(progress: OperationProgress = { _, _ in }) async throws -> ArchiveStatus {
         var status = try await status()
         let contents = try await Contents(of: self)
@@ -76,13 +62,14 @@ extension Archive {
         for history in contents.histories {
             for snapshot in history.snapshots {
                 var reader = HistoryReader(self, contents, history, from: snapshot, without: ArchivedErasures())
-                do {
-                    // The log is read once, after the oldest snapshot.
-                    while reader.isInSnapshot || snapshot == history.snapshots.first, try await reader.next() != nil {
-                        progress(done + reader.bytesRead, status.bytes)
-                    }
-                } catch  where error.isDamage {
+                func note(_ error: any Error) {
                     if !status.problems.contains(problem(in: error)) { status.problems.append(problem(in: error)) }
+                }
+                // The log is read once, after the oldest snapshot.
+                while reader.isInSnapshot || snapshot == history.snapshots.first,
+                    try await reader.next(skippingDamage: note) != nil
+                {
+                    progress(done + reader.bytesRead, status.bytes)
                 }
                 done += reader.bytesRead
             }

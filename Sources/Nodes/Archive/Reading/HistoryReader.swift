@@ -7,8 +7,9 @@ import HoldfastShards
 /// The archiver may merge and rewrite pieces meanwhile.
 struct HistoryReader {
     private let archive: Archive
-    private let snapshot: SnapshotName
-    private let filters: [GroupID: ErasureFilter]
+    private let history: UInt64
+    private let snapshot: SnapshotName?
+    private let filters: ArchivedErasures.Filters
     private var contents: Contents
     private var nextPart: UInt64 = 0
     /// The first round that is not read yet, and the last that must be there.
@@ -16,8 +17,12 @@ struct HistoryReader {
     private let lastRound: UInt64
     private var unread: ArraySlice<LogName>
     private var read: Set<LogName> = []
+    /// Objects that are passed over, in case another has their content.
+    private var altered: Set<String> = []
     /// Whether logs may begin anywhere, as no snapshot is read.
-    private var isExcerpt = false
+    private(set) var isExcerpt: Bool
+    /// Whether logs may skip entries, as damage was passed over.
+    private var allowsGaps = false
 
     private(set) var ends: [GroupID: LogPlace] = [:]
     /// The newest in the pieces read so far.
@@ -27,29 +32,36 @@ struct HistoryReader {
     /// How long after a moment the log is read on. It covers the differences between clocks, and messages under way.
     static let margin = Duration.seconds(60)
 
+    /// - Parameter snapshot: nil to read only the log.
     init(
-        _ archive: Archive, _ contents: Contents, _ history: History, from snapshot: SnapshotName,
+        _ archive: Archive, _ contents: Contents, _ history: History, from snapshot: SnapshotName?,
         without erasures: ArchivedErasures
     ) {
-        (self.archive, self.contents, self.snapshot) = (archive, contents, snapshot)
+        (self.archive, self.contents, self.history, self.snapshot) = (archive, contents, history.id, snapshot)
         filters = erasures.filters(for: history.id)
-        nextRound = max(snapshot.round, 1)
+        isExcerpt = snapshot == nil
+        nextRound = snapshot.map { max($0.round, 1) } ?? history.log.first?.firstRound ?? 1
         lastRound = max(history.end?.round ?? 0, history.log.map(\.lastRound).max() ?? 0)
-        unread = history.log.filter { $0.lastRound >= snapshot.round }[...]
+        unread = history.log.filter { $0.lastRound >= snapshot?.round ?? 0 }[...]
     }
 
     /// Leaves out the objects that were written well before a time. Call it before `next`.
-    mutating func skip(to time: WallTime) {
-        guard let last = unread.last(where: { $0.time.adding(Self.margin) < time }) else { return }
+    /// - Returns: whether there are such.
+    mutating func skip(to time: WallTime) -> Bool {
+        guard let last = unread.prefix(while: { $0.time.adding(Self.margin) < time }).last else { return false }
         // One round earlier than needed, as for a snapshot: two archivers may have written it.
-        (nextPart, nextRound, isExcerpt) = (snapshot.parts, last.lastRound, true)
+        (nextPart, nextRound, isExcerpt) = (snapshot?.parts ?? 0, last.lastRound, true)
         unread = unread.filter { $0.lastRound >= last.lastRound }[...]
+        return true
     }
 
-    var isInSnapshot: Bool { nextPart < snapshot.parts }
+    var isInSnapshot: Bool { nextPart < snapshot?.parts ?? 0 }
 
-    /// Whether all entries that were recorded up to a time are read.
-    func hasPassed(_ time: WallTime) -> Bool { moment.map { $0.time > time.adding(Self.margin) } ?? false }
+    /// Whether all entries that were recorded up to a time are read. A clock that was ahead may have been set back.
+    func hasPassed(_ time: WallTime) -> Bool {
+        let limit = time.adding(Self.margin)
+        return moment.map { $0.time > limit } == true && unread.allSatisfy { $0.through > limit }
+    }
 
     /// Whether every log is read up to these entries; false if there are none.
     func hasReached(_ limits: [GroupID: LogIndex]) -> Bool {
@@ -61,49 +73,73 @@ struct HistoryReader {
         guard isInSnapshot || nextRound <= lastRound || unread.first?.firstRound ?? .max <= lastRound else {
             return nil
         }
-        let mayBeginAnywhere = isInSnapshot || isExcerpt
+        let mayBeginAnywhere = isInSnapshot || isExcerpt || allowsGaps
         guard case (var piece, let name)? = try await nextPiece() else { return nil }
         try piece.apply(filters)
-        if let found = piece.moment, found.time >= moment?.time ?? .zero { moment = found }
-        return try piece.runs.map { run in
+        let runs = try piece.runs.map { run in
             let end = ends[run.group] ?? (mayBeginAnywhere ? run.start : LogPlace())
-            guard let rest = run.following(end) else {
+            guard let rest = allowsGaps && run.start.index > end.index ? run : run.following(end) else {
                 throw archive.damaged("\(name) does not continue \(run.name) after entry \(end.index)")
             }
             ends[run.group] = rest.end
             return rest
         }
+        if let found = piece.moment, found.follows(moment) { moment = found }
+        return runs
+    }
+
+    /// The same, for a reader that can do with gaps: after damage it goes on with the next object.
+    mutating func next(skippingDamage note: (any Error) -> Void) async throws -> [Run]? {
+        while true {
+            let before = (nextPart, read.count)
+            do { return try await next() } catch  where error.isDamage { note(error) }
+            allowsGaps = true
+            // A piece that does not continue the log has been read.
+            guard before == (nextPart, read.count) else { continue }
+            if let snapshot, isInSnapshot {
+                nextPart = contents.presentParts(of: snapshot).keys.filter { $0 > nextPart }.min() ?? snapshot.parts
+            } else {
+                unread = unread.drop { $0.firstRound <= nextRound }
+                guard let next = unread.first else { return nil }
+                nextRound = next.firstRound
+            }
+        }
     }
 
     private mutating func nextPiece() async throws -> (Piece, name: String)? {
-        for _ in 0..<Archive.listingsMax {
-            if isInSnapshot {
-                if let name = contents.presentParts(of: snapshot)[nextPart], let piece = try await archive.read(name) {
-                    nextPart += 1
-                    bytesRead += contents.parts[name] ?? 0
-                    return (piece, name.text)
-                }
-                contents = try await Contents(of: archive)
-            } else {
-                if let name = unread.first, name.firstRound <= nextRound, let piece = try await archive.read(name) {
-                    read.insert(unread.removeFirst())
-                    nextRound = max(nextRound, name.lastRound + 1)
-                    bytesRead += contents.log[name] ?? 0
-                    return (piece, name.text)
-                }
-                contents = try await Contents(of: archive)
-                let from = min(nextRound, unread.first?.firstRound ?? nextRound)
-                unread =
-                    contents.log.keys.filter {
-                        $0.history == snapshot.history && $0.lastRound >= from && !read.contains($0)
+        var (listings, damage): (Int, (any Error)?) = (0, nil)
+        while listings < Archive.listingsMax {
+            let part = isInSnapshot ? snapshot.flatMap { contents.presentParts(of: $0)[nextPart] } : nil
+            let round = isInSnapshot ? nil : unread.first.flatMap { $0.firstRound <= nextRound ? $0 : nil }
+            let name: (any PieceName)? = if let part { part } else { round }
+            do {
+                if let name, let piece = try await archive.read(name) {
+                    if let round {
+                        read.insert(unread.removeFirst())
+                        nextRound = max(nextRound, round.lastRound + 1)
+                    } else {
+                        nextPart += 1
                     }
-                    .sorted()[...]
-                if nextRound > lastRound, unread.first?.firstRound ?? .max > lastRound { return nil }
+                    bytesRead += contents.bytes(of: name)
+                    return (piece, name.text)
+                }
+                listings += 1
+            } catch  where error.isDamage {
+                damage = damage ?? error
+                if let name { altered.insert(name.text) }
             }
+            contents = try await Contents(of: archive).without(altered)
+            guard !isInSnapshot else { continue }
+            let from = min(nextRound, unread.first?.firstRound ?? nextRound)
+            unread =
+                contents.log.keys.filter { $0.history == history && $0.lastRound >= from && !read.contains($0) }
+                .sorted()[...]
+            if nextRound > lastRound, unread.first?.firstRound ?? .max > lastRound { return nil }
         }
+        if let damage { throw damage }
         throw archive.damaged(
             isInSnapshot
-                ? "\(PartName.folder)/\(snapshot.history)-\(snapshot.id)-\(nextPart)-… is missing"
-                : "the piece of \(LogName.folder)/\(snapshot.history)-… with round \(nextRound) is missing")
+                ? "\(PartName.folder)/\(history)-\(snapshot?.id ?? 0)-\(nextPart)-… is missing"
+                : "the piece of \(LogName.folder)/\(history)-… with round \(nextRound) is missing")
     }
 }

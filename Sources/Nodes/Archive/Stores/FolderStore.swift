@@ -7,42 +7,66 @@ import HoldfastProcesses
 /// Nothing here creates the folder itself: if it vanishes, as with a disk that is unmounted, the store is away, not empty.
 package struct FolderStore: ObjectStore {
     package let address: String
+    /// As in `BlockingCall.run`.
+    var silence = Duration.seconds(30)
 
     package init(_ path: String) { address = path }
 
     /// A draft that has not grown for this long was left by a process that was killed.
     static let draftLifetime: TimeInterval = 600
 
+    /// What is read or written at once.
+    private static let stepBytes = 1 << 20
+
     private var drafts: String { address + "/.drafts" }
 
-    package func put(_ name: String, from file: String) async throws(OperationFailure) {
-        try check(name: name)
-        try await blocking { () throws(OperationFailure) in try write(name, from: file) }
+    private func blocking<Value: Sendable>(_ work: @escaping @Sendable (BlockingCall) throws(OperationFailure) -> Value)
+        async throws(OperationFailure) -> Value
+    {
+        try await BlockingCall.run(on: "the folder \(address)", silence: silence, work)
     }
 
-    package func get(_ name: String, to file: String) async throws(OperationFailure) -> Bool {
+    /// - Parameter creating: whether a missing folder is created.
+    func open(creating: Bool) async throws(OperationFailure) {
+        try await blocking { _ throws(OperationFailure) in
+            guard !FileManager.default.fileExists(atPath: address) else { return }
+            guard creating else { throw .noSuchThing("there is no folder \(address). Check the archive's path.") }
+            try DurableFile.makeFolder(address, otherwise: "Name another folder for the archive.")
+            try DurableFile.flushFolder(DurableFile.parent(of: address))
+        }
+    }
+
+    package func put(_ name: String, bytes: [UInt8]) async throws(OperationFailure) {
         try check(name: name)
-        return try await blocking { () throws(OperationFailure) in
+        try await blocking { call throws(OperationFailure) in try write(name, bytes, call) }
+    }
+
+    package func get(_ name: String) async throws(OperationFailure) -> [UInt8]? {
+        try check(name: name)
+        return try await blocking { call throws(OperationFailure) -> [UInt8]? in
             let path = address + "/" + name
-            let source = open(path, O_RDONLY | O_CLOEXEC)
-            guard source >= 0 else {
+            let file = Foundation.open(path, O_RDONLY | O_CLOEXEC)
+            guard file >= 0 else {
                 guard errno == ENOENT || errno == ENOTDIR else { throw .cannotRead(path) }
                 try checkPresence()
-                return false
+                return nil
             }
-            defer { close(source) }
-            let target = open(file, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-            guard target >= 0 else { throw DurableFile.failed(file) }
-            defer { close(target) }
-            try readInParts(source, path) { part throws(OperationFailure) in try DurableFile.fill(target, part, file) }
-            return true
+            defer { close(file) }
+            let size = Int(Paths.status(of: path)?.st_size ?? 0)
+            var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: min(size + 1, Self.stepBytes)))
+            bytes.reserveCapacity(size)
+            while case let count = read(file, &buffer, buffer.count), count != 0 {
+                if count > 0 { bytes += buffer[..<count] } else if errno != EINTR { throw .cannotRead(path) }
+                call.noteProgress()
+            }
+            return bytes
         }
     }
 
     package func list(_ prefix: String, after: String?, limit: Int) async throws(OperationFailure) -> [StoredObject] {
-        try await blocking { () throws(OperationFailure) in
+        try await blocking { call throws(OperationFailure) in
             var objects: [StoredObject] = []
-            try collect(in: "", prefix, after: after ?? "", limit: limit, into: &objects)
+            try collect(in: "", prefix, after: after ?? "", limit: limit, into: &objects, call)
             try checkPresence()
             return objects
         }
@@ -50,7 +74,7 @@ package struct FolderStore: ObjectStore {
 
     package func delete(_ name: String) async throws(OperationFailure) {
         try check(name: name)
-        try await blocking { () throws(OperationFailure) in
+        try await blocking { _ throws(OperationFailure) in
             let path = address + "/" + name
             guard unlink(path) == 0 else {
                 guard errno == ENOENT || errno == ENOTDIR else { throw notWritten(name) }
@@ -62,27 +86,30 @@ package struct FolderStore: ObjectStore {
         }
     }
 
-    private func write(_ name: String, from file: String) throws(OperationFailure) {
+    private func write(_ name: String, _ bytes: [UInt8], _ call: BlockingCall) throws(OperationFailure) {
         try checkPresence()
         removeOldDrafts()
         let (path, draft) = (address + "/" + name, drafts + "/" + UUID().uuidString)
-        let source = open(file, O_RDONLY | O_CLOEXEC)
-        guard source >= 0 else { throw .cannotRead(file) }
-        defer { close(source) }
-        guard mkdir(drafts, 0o777) == 0 || errno == EEXIST else { throw notWritten(name) }
-        let target = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        let group = sharingGroup
+        func share(_ path: String, _ mode: mode_t) { if let group, chown(path, .max, group) == 0 { chmod(path, mode) } }
+        func makeFolder(_ path: String) throws(OperationFailure) {
+            if mkdir(path, 0o777) == 0 { share(path, 0o770) } else if errno != EEXIST { throw notWritten(name) }
+        }
+        try makeFolder(drafts)
+        let target = Foundation.open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard target >= 0 else { throw notWritten(name) }
         defer {
             close(target)
             unlink(draft)
         }
-        try readInParts(source, file) { part throws(OperationFailure) in
-            guard writeAll(part, to: target) else { throw notWritten(name) }
+        share(draft, 0o660)
+        for start in stride(from: 0, to: bytes.count, by: Self.stepBytes) {
+            guard writeAll(Array(bytes[start...].prefix(Self.stepBytes)), to: target) else { throw notWritten(name) }
+            call.noteProgress()
         }
         guard fsync(target) == 0 else { throw notWritten(name) }
-        for folder in folders(of: name) {
-            guard mkdir(folder, 0o777) == 0 || errno == EEXIST else { throw notWritten(name) }
-        }
+        call.noteProgress()
+        for folder in folders(of: name) { try makeFolder(folder) }
         if link(draft, path) != 0 {
             if access(path, F_OK) == 0 {
                 guard FileManager.default.contentsEqual(atPath: draft, andPath: path) else {
@@ -97,25 +124,30 @@ package struct FolderStore: ObjectStore {
         for folder in folders(of: name).reversed() + [address] { try DurableFile.flushFolder(folder) }
     }
 
+    /// Objects are for their owner alone, unless the store's folder has the mode 2770: then they are for its group.
+    private var sharingGroup: gid_t? {
+        let shared = S_ISGID | S_IWGRP
+        return Paths.status(of: address).flatMap { $0.st_mode & shared == shared ? $0.st_gid : nil }
+    }
+
     /// Visits only the folders that can have such names.
     private func collect(
-        in folder: String, _ prefix: String, after: String, limit: Int, into objects: inout [StoredObject]
+        in folder: String, _ prefix: String, after: String, limit: Int, into objects: inout [StoredObject],
+        _ call: BlockingCall
     ) throws(OperationFailure) {
-        for (name, bytes) in try entries(in: folder, prefix) where objects.count < limit {
-            let follows = after.utf8.lexicographicallyPrecedes(name.utf8)
-            if let bytes {
-                if follows, name.utf8.starts(with: prefix.utf8) {
-                    objects.append(StoredObject(name: name, bytes: bytes))
-                }
-            } else if follows || after.utf8.starts(with: name.utf8) {
-                try collect(in: name, prefix, after: after, limit: limit, into: &objects)
+        for entry in try entries(in: folder, prefix, call) where objects.count < limit {
+            let follows = after.utf8.lexicographicallyPrecedes(entry.name.utf8)
+            if !entry.name.hasSuffix("/") {
+                if follows, entry.name.utf8.starts(with: prefix.utf8) { objects.append(entry) }
+            } else if follows || after.utf8.starts(with: entry.name.utf8) {
+                try collect(in: entry.name, prefix, after: after, limit: limit, into: &objects, call)
             }
         }
     }
 
-    /// Sorted. A folder's name ends with a slash, and it has no size.
-    private func entries(in folder: String, _ prefix: String) throws(OperationFailure)
-        -> [(name: String, bytes: Int64?)]
+    /// Sorted. A folder's name ends with a slash.
+    private func entries(in folder: String, _ prefix: String, _ call: BlockingCall) throws(OperationFailure)
+        -> [StoredObject]
     {
         let path = address + "/" + folder
         let names: [String]
@@ -125,7 +157,7 @@ package struct FolderStore: ObjectStore {
             }
             return []
         }
-        var entries: [(name: String, bytes: Int64?)] = []
+        var entries: [StoredObject] = []
         for last in names where !last.hasPrefix(".") && last != "lost+found" {
             let name = folder + last
             guard name.utf8.starts(with: prefix.utf8) || prefix.utf8.starts(with: (name + "/").utf8) else { continue }
@@ -134,7 +166,16 @@ package struct FolderStore: ObjectStore {
                 guard errno == ENOENT else { throw .cannotRead(path + last) }
                 continue
             }
-            entries.append(status.st_mode & S_IFMT == S_IFDIR ? (name + "/", nil) : (name, Int64(status.st_size)))
+            #if canImport(Darwin)
+                let changed = status.st_mtimespec
+            #else
+                let changed = status.st_mtim
+            #endif
+            entries.append(
+                StoredObject(
+                    name: status.st_mode & S_IFMT == S_IFDIR ? name + "/" : name, bytes: Int64(status.st_size),
+                    tag: "\(changed.tv_sec).\(changed.tv_nsec)"))
+            call.noteProgress()
         }
         return entries.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
@@ -164,18 +205,7 @@ package struct FolderStore: ObjectStore {
         return OperationFailure(
             .journal, failure,
             "\(name) cannot be written in the folder \(address): \(errorText(code)). The folder keeps what it had. "
-                + (failure == "full" ? "Free space there." : "Check its permissions and its disk."))
-    }
-}
-
-/// Reads an open file to its end, a megabyte at a time.
-package func readInParts(_ file: Int32, _ path: String, _ use: ([UInt8]) throws(OperationFailure) -> Void)
-    throws(OperationFailure)
-{
-    var buffer = [UInt8](repeating: 0, count: 1 << 20)
-    while true {
-        let count = read(file, &buffer, buffer.count)
-        if count == 0 { return }
-        if count > 0 { try use(Array(buffer[..<count])) } else if errno != EINTR { throw .cannotRead(path) }
+                + (failure == "full"
+                    ? "Free space there." : "Check its permissions and its disk; under systemd, also ReadWritePaths."))
     }
 }

@@ -12,6 +12,8 @@ public struct S3Options: Hashable, Sendable {
     public var isPathStyle: Bool
     /// The path of a file in the format of `~/.aws/credentials`. It is read for each request, so keys can be renewed.
     public var credentialsFile: String?
+    /// A shell command that prints keys as for AWS's `credential_process`. It runs again before they expire.
+    public var credentialsCommand: String?
 
     /// Options with these values.
     public init(
@@ -33,7 +35,7 @@ package struct StoreLocation: Sendable {
     private let store: any ObjectStore
 
     /// Reaches neither the network nor the folder, so a node starts while its store is away.
-    /// - Throws: `usage`, for a malformed address, options that do not apply, and missing credentials.
+    /// - Throws: `usage`, for a malformed address, and options that do not apply.
     package init(_ text: String, s3 options: S3Options = S3Options()) throws(OperationFailure) {
         guard let separator = text.range(of: "://") else {
             guard !text.isEmpty else { throw .usage("the archive's address is empty: name a folder or \(Self.form)") }
@@ -72,12 +74,8 @@ package struct StoreLocation: Sendable {
     package var address: String { store.address }
 
     /// - Parameter creating: whether a missing folder is created, as for a new archive. A bucket never is.
-    package func open(creating: Bool = false) throws(OperationFailure) -> any ObjectStore {
-        if store is FolderStore, !FileManager.default.fileExists(atPath: address) {
-            guard creating else { throw .noSuchThing("there is no folder \(address). Check the archive's path.") }
-            try DurableFile.makeFolder(address, otherwise: "Name another folder for the archive.")
-            try DurableFile.flushFolder(DurableFile.parent(of: address))
-        }
+    package func open(creating: Bool = false) async throws(OperationFailure) -> any ObjectStore {
+        try await (store as? FolderStore)?.open(creating: creating)
         return store
     }
 }

@@ -1,3 +1,4 @@
+import HoldfastDirectory
 import HoldfastEntities
 package import HoldfastNode
 import HoldfastOperations
@@ -20,83 +21,129 @@ package actor Archiver {
         var through = WallTime.zero
         /// Nil before the first piece. If the store has a newer one, another archiver has written.
         var marker: EndName?
-        /// The keys of erasures whose last entry is not archived yet. An archiver that takes over just then lacks them.
-        var erasedKeys: [GroupID: [UInt64]] = [:]
+        /// Whether it was read from the store, and no round has continued it yet.
+        var isResumed = false
+        var erasedKeys = PendingKeys()
     }
 
     let cluster: any ClusterAccess
     let settings: ArchiveSettings
     let logger: Logger
     private let store: any ObjectStore
+    private let localTime: @Sendable () -> WallTime
     private var opened: Archive?
+    private var lastOpened: UniqueID?
     /// Nil if it must be read from the store.
     private(set) var head: Head?
     var erasures = ArchivedErasures()
     /// Why the next round begins a new history.
-    private var broken: BrokenHistory?
+    var broken: BrokenHistory?
+    var upkeep = Upkeep()
+    private var secondWriter = SecondWriter()
+    /// As of the last status.
+    private(set) var time: ClusterTime?
+    private var epoch: UInt64 = 0
+    /// A restore has every command that was answered before this time; nil if that is not known.
+    var restorable: WallTime?
     private var isInRound = false
     private nonisolated let hasArchived = Atomic(false)
-    /// The snapshot before which pruning was last suggested.
-    var suggestedStart: SnapshotName?
+    private nonisolated let clusterHasArchive = Atomic(false)
 
     /// With a failover of some 6 s, an answered command is archived within 15 s.
     private static let interval = Duration.seconds(5)
-    private static let upkeepInterval = Duration.seconds(30)
+    /// How often the archive of an idle cluster notes that it is still complete.
+    private static let idleInterval = Duration.seconds(900)
     /// How often a round reads on for the erasures of entries that it found blank.
     private static let passesMax = 5
 
     /// - Parameter cluster: a client, unless the cluster has one node: a `Node` answers only for its own replicas.
     package init(of cluster: any ClusterAccess, to store: any ObjectStore, settings: ArchiveSettings, logger: Logger) {
-        (self.cluster, self.store, self.settings, self.logger) = (cluster, store, settings, logger)
+        self.init(of: cluster, to: store, settings: settings, logger: logger) { .now }
     }
 
-    /// Archives until the task is cancelled, or a round fails. It may be called again after either.
+    init(
+        of cluster: any ClusterAccess, to store: any ObjectStore, settings: ArchiveSettings, logger: Logger,
+        localTime: @escaping @Sendable () -> WallTime
+    ) {
+        (self.cluster, self.store, self.settings, self.logger) = (cluster, store, settings, logger)
+        self.localTime = localTime
+    }
+
+    /// Archives until the task is cancelled, or it cannot begin. It may be called again after either.
     /// - Throws: a `Failure`, whose message the lease reports to the cluster.
     package func run(lease: ArchiveLease) async throws {
-        do { try await runRounds(lease) } catch {
-            guard !(error is Failure), let failure = OperationFailure(of: error) else { throw error }
-            throw Failure(Failure.Code(failure.code), failure.message)
+        if lease.archive != nil { clusterHasArchive.store(true, ordering: .relaxed) }
+        // What it knew may be outdated, as another archiver has had the lease.
+        (restorable, upkeep.hasChecked, upkeep.hasChanges) = (nil, false, true)
+        do {
+            try await lease.begin(archive: try await open(expecting: lease.archive).id)
+            try await withThrowingTaskGroup(of: Void.self) { tasks in
+                tasks.addTask { try await self.runRounds(lease) }
+                // Beside the rounds, as it can take hours.
+                tasks.addTask { try await self.runUpkeep(lease) }
+                defer { tasks.cancelAll() }
+                try await tasks.next()
+            }
+        } catch {
+            throw Self.reportable(error)
         }
+    }
+
+    private static func reportable(_ error: any Error) -> any Error {
+        guard !(error is Failure), let failure = OperationFailure(of: error) else { return error }
+        return Failure(Failure.Code(failure.code), failure.message)
     }
 
     private func runRounds(_ lease: ArchiveLease) async throws {
-        try await lease.begin(archive: try await open(expecting: lease.archive).id)
-        try await withThrowingTaskGroup(of: Void.self) { tasks in
-            tasks.addTask {
-                while true {
-                    let started = ContinuousClock.now
-                    let (ends, problem) = try await self.round()
-                    self.hasArchived.store(true, ordering: .relaxed)
-                    lease.archived(ends.mapValues { ($0.index, $0.term) }, problem: problem)
-                    try await Task.sleep(until: started + Self.interval)
-                }
+        while true {
+            let started = ContinuousClock.now
+            do {
+                let (ends, problem) = try await round()
+                hasArchived.store(true, ordering: .relaxed)
+                report(to: lease)
+                lease.archived(ends.mapValues { ($0.index, $0.term) }, problem: problem)
+            } catch  where !isPermanent(error) {
+                report(to: lease)
+                try await lease.retry(after: Self.reportable(error))
+                continue
             }
-            // Beside the rounds, as it can take hours.
-            tasks.addTask { [settings] in
-                while true {
-                    try await Task.sleep(for: max(.seconds(1), min(Self.upkeepInterval, settings.eraseWithin / 4)))
-                    await self.keepUp()
-                }
-            }
-            defer { tasks.cancelAll() }
-            try await tasks.next()
+            try await Task.sleep(until: started + Self.interval)
         }
+    }
+
+    /// Until it has looked at the objects, the cluster keeps what an earlier archiver has found.
+    func report(to lease: ArchiveLease) {
+        let found = problems
+        lease.report(upkeep.hasChecked || !found.isEmpty ? found : nil, restorable: restorable)
+    }
+
+    var problems: [Problem] {
+        let found = upkeep.problems(of: store.address, at: time?.now, eraseWithin: settings.eraseWithin)
+        guard secondWriter.isActive else { return found }
+        let message = "another cluster with this one's UUID and other entries writes to \(store.address)"
+        return found + [Problem(.archiveSecondWriter, nodes: [], message)]
     }
 
     /// Whether an error of `run` points to wrong settings. Once a round has succeeded, none does.
     package nonisolated func isPermanent(_ error: any Error) -> Bool {
-        let codes = ["other-cluster", "other-archive", "newer-version", "store-denied", "not-found", "usage"]
+        var codes = ["other-cluster", "other-archive", "newer-version", "not-found"]
+        // Otherwise keys have worked before, and may only have expired or not be there yet.
+        if !clusterHasArchive.load(ordering: .relaxed) { codes += ["store-denied", "usage"] }
         return !hasArchived.load(ordering: .relaxed) && codes.contains(OperationFailure.describing(error).code)
     }
 
     /// Reports wrong settings at once, also if this archiver must wait for another. It writes nothing.
     package func checkStore() async throws {
+        let record = try? await cluster.ask(.archivePositions(groups: [])).record
+        clusterHasArchive.store(record?.archive != nil, ordering: .relaxed)
         do {
             if let found = try await Archive.find(in: store) {
                 try requireOwn(found, try await cluster.clusterMap().cluster)
             }
         } catch {
             if isPermanent(error) { throw error }
+            logger.warning(
+                "cannot read the archive now", metadata: ["error": "\(OperationFailure.describing(error).message)"])
         }
     }
 
@@ -114,7 +161,7 @@ package actor Archiver {
     func open(expecting expected: UniqueID? = nil) async throws -> Archive {
         (opened, head, broken) = (nil, nil, nil)
         let own = try await cluster.clusterMap().cluster
-        var found = try await Archive.find(in: store)
+        var found = try await find(expecting: expected)
         if found == nil, expected == nil { found = try await Archive.create(in: store, for: own) }
         if let found { try requireOwn(found, own) }
         guard let found, expected ?? found.id == found.id else {
@@ -123,17 +170,39 @@ package actor Archiver {
                 "the cluster has an archive, and it is not in \(store.address). Nothing was written. All archivers must "
                     + "reach the same folder or prefix. To begin a new archive, run `holdfast archive stop` first.")
         }
-        (opened, erasures) = (found, ArchivedErasures())
+        if let earlier = exchange(&lastOpened, with: found.id), earlier != found.id {
+            (erasures, upkeep) = (ArchivedErasures(), Upkeep())
+        }
+        (opened, upkeep.isSearchCurrent) = (found, false)
         return found
+    }
+
+    /// The archive in the store. If it is the expected one, a damaged `archive.json` is written again.
+    func find(expecting expected: UniqueID?) async throws -> Archive? {
+        do { return try await Archive.find(in: store) } catch  where error.isDamage {
+            guard let expected else { throw error }
+            let archive = Archive(store: store, cluster: try await cluster.clusterMap().cluster, id: expected)
+            guard try await archive.repairIdentity() else { throw error }
+            upkeep.noteRepair(of: archive.problem(in: error))
+            return archive
+        }
     }
 
     var archive: Archive {
         get async throws { if let opened { opened } else { try await open() } }
     }
 
+    /// Reads the cluster's status, and with it its time.
+    func readLogs() async throws -> (logs: ClusterLogs, time: ClusterTime) {
+        let logs = try await ClusterLogs(of: cluster)
+        let now = ClusterTime(logs.status, local: localTime())
+        (time, epoch) = (now, logs.status.shards.compactMap { $0.term?.epoch }.max() ?? 0)
+        return (logs, now)
+    }
+
     // MARK: Rounds
 
-    /// Stores what is new, and nothing if the cluster is idle.
+    /// Stores what is new.
     /// - Returns: the last archived entry of each group, and why some are not up to date, if so.
     @discardableResult
     func round() async throws -> (ends: [GroupID: LogPlace], problem: String?) {
@@ -141,19 +210,27 @@ package actor Archiver {
         while isInRound { try await Task.sleep(for: .milliseconds(10)) }
         isInRound = true
         defer { isInRound = false }
-        var isFirstAttempt = true
+        var (attemptsLeft, wasOvertaken) = (3, false)
         while true {
             do {
-                let archive = try await archive
-                var current = try await currentHead(of: archive)
-                let problem = try await copyNewEntries(to: archive, &current)
-                return (current.ends, problem)
+                if let damaged = broken?.history, damaged < head?.history ?? damaged { broken = nil }
+                guard broken != nil else { return try await continueLog() }
+                // Nodes would go on trimming up to the end of the broken history.
+                head = nil
+                return try await TrimmingPause.of(cluster, try await readLogs().logs.status) { @Sendable in
+                    try await self.continueLog()
+                }
             } catch {
                 // A put whose answer was lost may have succeeded.
-                head = nil
-                if let error = error as? BrokenHistory { broken = error }
+                let last = head.take()
+                if let error = error as? BrokenHistory {
+                    if error.hasOtherEntries, let last { try yieldToSecondWriter(of: last, wasOvertaken) }
+                    broken = error
+                }
                 guard error is BrokenHistory || error is Overtaken else { throw error }
-                guard exchange(&isFirstAttempt, with: false) else {
+                attemptsLeft -= 1
+                wasOvertaken = error is Overtaken && last?.isResumed == false
+                guard attemptsLeft > 0 else {
                     throw Failure(.unavailable, (error as? BrokenHistory)?.reason ?? "another archiver is writing")
                 }
             }
@@ -163,28 +240,58 @@ package actor Archiver {
     /// Another archiver has written since this one did, or the store has lost objects.
     private struct Overtaken: Error {}
 
+    private func continueLog() async throws -> (ends: [GroupID: LogPlace], problem: String?) {
+        let archive = try await archive
+        var current = try await currentHead(of: archive)
+        let (time, problem) = try await copyNewEntries(to: archive, &current)
+        current.isResumed = false
+        (head, secondWriter) = (current, SecondWriter())
+        // Upkeep may have found damage meanwhile.
+        if problem == nil, broken == nil { restorable = time }
+        return (current.ends, problem)
+    }
+
+    /// A new history would hide that of a copy of this cluster, which would then do the same.
+    private func yieldToSecondWriter(of head: Head, _ wasOvertaken: Bool) throws(Failure) {
+        guard head.isResumed, let end = head.marker, let now = time?.now else { return }
+        let isRecovered = head.ends.values.allSatisfy { $0.term.epoch < epoch }
+        let quietTime = isRecovered ? settings.quietTime / 4 : settings.quietTime
+        guard secondWriter.mayBeWriting(end, hasOvertaken: wasOvertaken, now: now, quietTime: quietTime) else { return }
+        restorable = .zero
+        throw Failure(
+            .unavailable,
+            "the archive has entries up to \(end.through.text) that this cluster lacks; waiting to see whether a copy "
+                + "of the cluster still writes there")
+    }
+
     private func currentHead(of archive: Archive) async throws -> Head {
+        if upkeep.erasuresDamage != nil { try await repairErasures(of: archive) }
         if let head { return head }
-        guard try await Archive.find(in: store)?.id == archive.id else {
+        guard try await find(expecting: archive.id)?.id == archive.id else {
             throw OperationFailure(
                 .refused, "other-archive",
                 "the archive is no longer in \(store.address). Nothing was written. Bring it back; or, to begin a new "
                     + "archive, run `holdfast archive stop`.")
         }
+        let lists = erasures.sources
         let contents = try await Contents(of: archive)
-        try await loadErasures(of: archive, for: contents)
-        if let history = contents.histories.last, broken == nil {
-            do { head = try await resume(history, in: archive, contents) } catch  where error.isDamage {
-                broken = BrokenHistory(reason: archive.problem(in: error))
+        try await loadErasures(of: archive, for: contents, expecting: lists)
+        if upkeep.erasuresDamage != nil { try await repairErasures(of: archive) }
+        let found: Head
+        // Another archiver may have begun a new history already.
+        if let history = contents.histories.last, broken.map({ $0.history ?? .max < history.id }) ?? true {
+            do { found = try await resume(history, in: archive, contents) } catch  where error.isDamage {
+                upkeep.noteRepair(of: archive.problem(in: error))
+                throw BrokenHistory(reason: archive.problem(in: error), history: history.id)
             }
+        } else {
+            if let broken {
+                logger.warning("beginning a new history in the archive", metadata: ["reason": "\(broken.reason)"])
+            }
+            found = try await beginHistory(in: archive, after: contents.histories.last)
         }
-        if let head { return head }
-        if let broken {
-            logger.warning("beginning a new history in the archive", metadata: ["reason": "\(broken.reason)"])
-        }
-        let begun = try await beginHistory(in: archive, after: contents.histories.last)
-        (head, broken) = (begun, nil)
-        return begun
+        (head, broken) = (found, nil)
+        return found
     }
 
     /// - Throws: `corrupt` if the history's newest moment could not be restored.
@@ -194,17 +301,17 @@ package actor Archiver {
             // Not yet if another archiver has replaced objects while they were listed.
             let again = try await Contents(of: archive)
             guard again.log == contents.log, again.parts == contents.parts else { throw Overtaken() }
-            throw archive.damaged("one of its objects is missing")
+            throw archive.damaged(contents.problems(of: history).first ?? "one of its objects is missing")
         }
         guard let newest = history.log.max(by: { ($0.lastRound, $0.time) < ($1.lastRound, $1.time) }) else {
             var reader = HistoryReader(archive, contents, history, from: snapshot, without: ArchivedErasures())
             while try await reader.next() != nil {}
-            return Head(history: history.id, ends: reader.ends)
+            return Head(history: history.id, ends: reader.ends, isResumed: true)
         }
         guard let piece = try await archive.read(newest) else { throw Overtaken() }
         var found = Head(
-            history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment,
-            through: history.moments?.upperBound ?? .zero, marker: history.end)
+            history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment, through: history.through,
+            marker: history.end, isResumed: true, erasedKeys: try await PendingKeys(in: archive, of: history.id))
         for run in piece.runs { found.ends[run.group] = run.end }
         if history.end?.round != newest.lastRound {
             try await markEnd(of: &found, in: archive, replacing: Array(contents.ends.keys))
@@ -212,15 +319,16 @@ package actor Archiver {
         return found
     }
 
-    /// - Returns: why some shards are not up to date; nil if all are.
-    private func copyNewEntries(to archive: Archive, _ head: inout Head) async throws -> String? {
-        let time = max(WallTime.now, head.through)
-        var logs = try await ClusterLogs(of: cluster)
+    /// - Returns: when it began, and why some shards are not up to date; nil if all are.
+    private func copyNewEntries(to archive: Archive, _ head: inout Head) async throws -> (WallTime, problem: String?) {
+        var (logs, clock) = try await readLogs()
+        // Another coordinator's clock may be slightly behind. A larger step back corrects a wrong clock.
+        let time = head.through < clock.now.adding(HistoryReader.margin) ? max(clock.now, head.through) : clock.now
         let first = await logs.ends()
         for shard in logs.shards {
             guard let end = first[shard.group], let known = head.ends[shard.group] else { continue }
             if end.index < known.index || (end.index == known.index && end.term != known.term) {
-                throw BrokenHistory(reason: "\(shard.shard) has lost entries that are archived")
+                throw BrokenHistory(reason: "\(shard.shard) has lost entries that are archived", hasOtherEntries: true)
             }
         }
         var moment = RestorableMoment(time: time, ends: first.mapValues(\.index))
@@ -250,34 +358,42 @@ package actor Archiver {
             targets = await logs.ends()
         }
         if problem == nil, batch.bytes > 0 || moment.ends != head.moment?.ends { batch.moment = moment }
-        if batch.bytes > 0 || batch.moment != nil { try await put(&batch, at: time, to: archive, &head) }
-        return problem
+        if batch.bytes > 0 || batch.moment != nil {
+            try await put(&batch, at: time, to: archive, &head)
+        } else if problem == nil, time < head.through || time >= head.through.adding(Self.idleInterval) {
+            let markers = try await markers(in: archive, endingWith: head)
+            head.through = time
+            try await markEnd(of: &head, in: archive, replacing: markers)
+        }
+        return (time, problem)
+    }
+
+    private func markers(in archive: Archive, endingWith head: Head) async throws -> [EndName] {
+        let markers = try await archive.names(EndName.self).keys
+        guard markers.filter({ $0.history >= head.history }).max() == head.marker else { throw Overtaken() }
+        return Array(markers)
     }
 
     /// Stores the erasures, then the piece, then its marker: each refers only to what is stored before it.
     private func put(_ batch: inout RoundBatch, at time: WallTime, to archive: Archive, _ head: inout Head) async throws
     {
-        let markers = try await archive.names(EndName.self).keys
-        guard markers.filter({ $0.history >= head.history }).max() == head.marker else { throw Overtaken() }
+        let markers = try await markers(in: archive, endingWith: head)
         let piece = batch.take()
-        let history = head.history
         var keys = head.erasedKeys
-        try await add(
-            piece.runs.filter { $0.group != .directory }.flatMap { run in
-                run.entries.flatMap { entry in
-                    Erasure.all(in: entry, earlierKeys: &keys[run.group, default: []]).map {
-                        ArchivedErasure(history: history, group: run.group, index: entry.index, erasure: $0)
-                    }
-                }
-            }, to: archive)
+        try await add(keys.erasures(in: piece, of: head.history), at: time, to: archive)
+        try await keys.store(in: archive, of: head.history)
         head.round += 1
         head.through = piece.moment?.time ?? head.through
+        let newestRecord = piece.runs.flatMap { $0.entries.compactMap(\.recordedAt) }.max() ?? time
         let name = LogName(
-            history: history, firstRound: head.round, lastRound: head.round, time: time, through: head.through)
+            history: head.history, firstRound: head.round, lastRound: head.round, time: max(time, newestRecord),
+            through: head.through)
         try await archive.put(piece, as: name, without: erasures)
+        upkeep.hasChanges = true
         for run in piece.runs { head.ends[run.group] = run.end }
-        (head.moment, head.erasedKeys) = (piece.moment, keys)
-        try await markEnd(of: &head, in: archive, replacing: Array(markers))
+        try await markEnd(of: &head, in: archive, replacing: markers)
+        try await keys.deleteUsed(in: archive)
+        (head.moment, head.erasedKeys, head.isResumed) = (piece.moment, keys, false)
         self.head = head
     }
 
@@ -285,23 +401,7 @@ package actor Archiver {
         let marker = EndName(history: head.history, round: head.round, through: head.through)
         try await archive.mark(marker)
         head.marker = marker
-        try await archive.delete(old.filter { $0.history == marker.history && $0 < marker })
-    }
-
-    // MARK: Erasures
-
-    func add(_ list: [ArchivedErasure], to archive: Archive) async throws {
-        let new = list.filter { !erasures.contains($0) }
-        guard !new.isEmpty else { return }
-        let name = try await archive.put(new)
-        erasures.add(new)
-        erasures.sources.insert(name)
-    }
-
-    func loadErasures(of archive: Archive, for contents: Contents) async throws {
-        let found = try await archive.erasures(for: contents, adding: erasures)
-        // A round may have added some meanwhile.
-        erasures.formUnion(found)
+        try await archive.delete(old.filter { $0.history == marker.history && $0.round <= marker.round })
     }
 }
 

@@ -7,9 +7,13 @@ import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 
-/// The cluster's logs no longer continue what is archived.
+/// The newest history cannot be continued.
 struct BrokenHistory: Error {
     var reason: String
+    /// The history, if it is damaged.
+    var history: UInt64?
+    /// Whether the archive has entries that the cluster lacks.
+    var hasOtherEntries = false
 }
 
 /// Reads the logs of a running cluster, without pausing its commands.
@@ -20,8 +24,6 @@ struct ClusterLogs {
     private var silent: Set<NodeID>
 
     private static let timeLimit = Duration.seconds(2)
-    /// A node needs long to read a checkpoint with millions of keys.
-    private static let checkpointTimeLimit = Duration.seconds(600)
     private static let questionsAtOnce = 256
 
     init(of cluster: any ClusterAccess) async throws(Failure) {
@@ -57,7 +59,7 @@ struct ClusterLogs {
         let end = try await cluster.replicaStatus(of: .directory, on: status.coordinator, timeout: Self.timeLimit)
         // A recovery appends entries, so its log is longer unless it has lost some.
         if end.isLeader, end.term.epoch > known.term.epoch, end.committed <= known.index {
-            throw BrokenHistory(reason: "the directory has lost entries that are archived")
+            throw BrokenHistory(reason: "the directory has lost entries that are archived", hasOtherEntries: true)
         }
         status = try await cluster.status(timeout: Self.timeLimit)
         return max(end.committed, known.index)
@@ -96,7 +98,8 @@ struct ClusterLogs {
                 else { continue }
                 // The node has verified them against its own log.
                 guard page.allSatisfy({ run.append($0) }) else {
-                    throw BrokenHistory(reason: "\(shard.shard) has other entries than those that are archived")
+                    throw BrokenHistory(
+                        reason: "\(shard.shard) has other entries than those that are archived", hasOtherEntries: true)
                 }
                 return
             }
@@ -122,16 +125,8 @@ struct ClusterLogs {
         return best
     }
 
-    /// A run with a node's checkpoint, which begins before the first entry that the node has kept.
-    func start(of shard: ClusterStatus.ShardState, on node: NodeID) async throws -> Run {
-        let (point, bytes) = try await cluster.checkpoint(of: shard.group, on: node, timeout: Self.checkpointTimeLimit)
-        var run = Run(shard.group, name: shard.shard, after: try await start(of: shard, on: node, upTo: point))
-        run.checkpoint = WholeCheckpoint(point: point, state: try ShardCheckpoint(encoded: bytes))
-        run.bytes = bytes.count
-        return run
-    }
-
-    private func start(of shard: ClusterStatus.ShardState, on node: NodeID, upTo point: SnapshotPoint) async throws
+    /// The place before the first entry that a node has kept, given its checkpoint.
+    func start(of shard: ClusterStatus.ShardState, on node: NodeID, upTo point: SnapshotPoint) async throws
         -> LogPlace
     {
         let limit = ContinuousClock.now + Self.timeLimit

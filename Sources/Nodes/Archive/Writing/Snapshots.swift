@@ -19,46 +19,34 @@ extension Archiver {
 
     /// Stores a history's first snapshot. It is empty for shards that are not trimmed: their log begins with entry 1.
     func beginHistory(in archive: Archive, after earlier: History?) async throws -> Head {
-        let id = uniqueTime(after: earlier?.id ?? 0)
-        let logs = try await ClusterLogs(of: cluster)
+        let (logs, time) = try await readLogs()
+        let id = uniqueTime(time.now, after: earlier?.id ?? 0)
         var copy = try await TrimmingPause.of(cluster, logs.status) { @Sendable in
             var logs = logs
-            return try await self.copy(&logs, through: Head(history: id, ends: [:]), to: archive)
+            return try await self.copy(&logs, through: Head(history: id, ends: [:]), as: id, to: archive)
         }
         if copy.hasCheckpoints {
-            copy.name.from = .now
+            copy.name.from = try await readLogs().time.now
             // Their entries may be trimmed, and an earlier history may have their entities.
-            try await add(try await erasures(of: logs.status, history: id), to: archive)
+            try await add(try await erasures(of: logs.status, history: id), at: copy.name.from, to: archive)
         }
         try await archive.mark(copy.name)
         return Head(history: id, ends: copy.ends)
     }
 
-    private func erasures(of status: ClusterStatus, history: UInt64) async throws -> [ArchivedErasure] {
-        try await cluster.erasures().shards.flatMap { shard -> [ArchivedErasure] in
-            guard let group = status.shards.first(where: { $0.shard == shard.shard })?.group else { return [] }
-            return shard.erased.compactMap { erased in
-                guard let index = erased.index, let entity = UInt64(erased.entity, radix: 16) else { return nil }
-                let erasure = Erasure(
-                    entity: entity, pepper: shard.pepper, revision: erased.revision, entries: [],
-                    keys: erased.keys.compactMap { UInt64($0, radix: 16) }, first: index.rawValue)
-                return ArchivedErasure(history: history, group: group, index: index, erasure: erasure)
-            }
-        }
-    }
-
     /// Takes a snapshot once the log since the last one is as large as that, so a restore reads about twice its result
     /// at most. While no shard is trimmed, a restore needs the whole log, and there is nothing to gain.
     func takeSnapshotIfDue(in archive: Archive, _ contents: Contents) async throws {
-        guard let head, let history = contents.histories.last, history.id == head.history,
+        guard let head, broken == nil, let now = time?.now, let history = contents.histories.last,
+            history.id == head.history,
             let last = history.snapshots.last
         else { return }
         let since = contents.log.filter { $0.key.history == history.id && $0.key.lastRound > last.round }
         let size = contents.parts(of: last)?.reduce(0) { $0 &+ (contents.parts[$1] ?? 0) } ?? 0
         // Only what comes before a snapshot can be pruned.
-        let isOld = settings.prunes && settings.reach.map { WallTime(of: last.id).adding($0) < .now } == true
+        let isOld = settings.prunes && settings.reach.map { max(last.from, history.begun).adding($0) < now } == true
         guard since.values.reduce(0, &+) >= (isOld ? 1 : max(size, Int64(settings.pieceBytes))) else { return }
-        var logs = try await ClusterLogs(of: cluster)
+        var logs = try await readLogs().logs
         for shard in logs.shards where try await logs.longestReplica(of: shard).first > LogIndex(1) {
             return try await takeSnapshot(in: archive, after: last)
         }
@@ -66,10 +54,11 @@ extension Archiver {
 
     func takeSnapshot(in archive: Archive, after earlier: SnapshotName) async throws {
         guard let before = head else { return }
-        let logs = try await ClusterLogs(of: cluster)
+        let (logs, time) = try await readLogs()
+        let id = uniqueTime(time.now, after: earlier.id)
         try await TrimmingPause.of(cluster, logs.status) { @Sendable in
             var logs = logs
-            var copy = try await self.copy(&logs, through: before, after: earlier.id, to: archive)
+            var copy = try await self.copy(&logs, through: before, as: id, to: archive)
             do {
                 copy.name.from = try await self.moment(including: copy, logs)
             } catch {
@@ -78,6 +67,7 @@ extension Archiver {
             }
             try await archive.mark(copy.name)
         }
+        upkeep.hasChanges = true
     }
 
     /// Brings the log up to a snapshot's ends, and checks that no recovery has replaced those meanwhile.
@@ -98,24 +88,26 @@ extension Archiver {
     }
 
     /// Stores the parts of a snapshot, with each log at least up to where the archive's log ends.
-    private func copy(_ logs: inout ClusterLogs, through head: Head, after earlier: UInt64 = 0, to archive: Archive)
+    private func copy(_ logs: inout ClusterLogs, through head: Head, as id: UInt64, to archive: Archive)
         async throws -> Copy
     {
         var copy = Copy(
             name: SnapshotName(
-                history: head.history, id: uniqueTime(after: earlier), round: head.round, from: .zero, parts: 0))
+                history: head.history, id: id, round: head.round, from: .zero, parts: 0))
         var piece = Piece()
         do {
             for shard in logs.status.shards {
                 let (node, first) = try await logs.longestReplica(of: shard)
                 var run = Run(shard.group, name: shard.shard, after: LogPlace())
                 // The entries come from the same node, and later: only there are those blank that it has erased.
-                if first > LogIndex(1) { run = try await logs.start(of: shard, on: node) }
+                if first > LogIndex(1) { run = try await start(of: shard, on: node, logs, in: &copy.name, to: archive) }
                 if run.checkpoint != nil, shard.group != .directory { copy.hasCheckpoints = true }
                 let last = max(run.checkpoint?.point.index ?? .zero, head.ends[shard.group]?.index ?? .zero)
                 repeat {
                     if run.end.index < last { try await logs.extend(&run, of: shard, through: last, from: node) }
-                    guard piece.bytes + run.bytes >= settings.pieceBytes else { continue }
+                    // Checkpoints take several times their size in memory.
+                    let limit = run.checkpoint == nil ? settings.pieceBytes : settings.pieceBytes / 4
+                    guard piece.bytes + run.bytes >= limit else { continue }
                     try await putPart(Piece(runs: piece.runs + [run]), of: &copy.name, to: archive)
                     (piece, run) = (Piece(), Run(shard.group, name: shard.shard, after: run.end))
                 } while run.end.index < last
@@ -128,6 +120,27 @@ extension Archiver {
             throw (error as? BrokenHistory).map { Failure(.unavailable, $0.reason) } ?? error
         }
         return copy
+    }
+
+    /// A run with a node's checkpoint, which begins before the first entry that the node has kept. Of a large checkpoint
+    /// it has only the last part; the others are stored at once.
+    private func start(
+        of shard: ClusterStatus.ShardState, on node: NodeID, _ logs: ClusterLogs, in snapshot: inout SnapshotName,
+        to archive: Archive
+    ) async throws -> Run {
+        var remote = RemoteCheckpoint(
+            of: shard.group, on: node, in: cluster, partBytes: min(settings.pieceBytes, RemoteCheckpoint.usualPartBytes)
+        )
+        var known: LogPlace?
+        while true {
+            let (part, isLast) = try await remote.next()
+            let place = if let known { known } else { try await logs.start(of: shard, on: node, upTo: part.point) }
+            known = place
+            var run = Run(shard.group, name: shard.shard, after: place)
+            (run.checkpoint, run.isCheckpointPart, run.bytes) = (part, !isLast, remote.bytesOfLastPart)
+            if isLast { return run }
+            try await putPart(Piece(runs: [run]), of: &snapshot, to: archive)
+        }
     }
 
     private func putPart(_ piece: Piece, of snapshot: inout SnapshotName, to archive: Archive) async throws {

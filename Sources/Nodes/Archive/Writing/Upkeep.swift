@@ -1,213 +1,204 @@
+import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
-import HoldfastShards
+import HoldfastProtocol
 import Logging
+
+/// What the archiver knows of the stored objects between two runs of its upkeep.
+struct Upkeep {
+    /// Whether it has listed the objects since it took the lease.
+    var hasChecked = false
+    /// Whether anything was stored since the last listing.
+    var hasChanges = true
+    var objects = 0
+    /// The steps of this run that have failed.
+    var failing: [String] = []
+    /// The first of those in the last run, and how many runs in a row had one.
+    var failure: String?
+    var failedRuns = 0
+
+    /// As `Contents.tags` of the last listing; nil before the first.
+    var tags: [String: Int]?
+    /// The last object that was read in turn, and when the first was.
+    var turn: (name: String, since: ContinuousClock.Instant)?
+    /// What is wrong with objects that are listed, by their names.
+    var damaged: [String: String] = [:]
+    /// The damage of which no later history has a copy.
+    var unrepaired: [String] = []
+    var erasuresDamage: String?
+    private var repaired: (damage: String, at: ContinuousClock.Instant)?
+
+    var search = ErasureSearch()
+    /// False if another archiver may have searched on.
+    var isSearchCurrent = false
+    /// When the oldest erasure was archived whose entity may still be in an object.
+    var pendingSince: WallTime?
+    /// The snapshot before which pruning was last suggested, and why it was last put off.
+    var suggestedStart: SnapshotName?
+    var loggedDoubt: String?
+
+    /// Repaired damage stays a problem for this long, so that an alert fires and somebody looks for the cause.
+    private static let repairShown = Duration.seconds(3_600)
+
+    mutating func noteRepair(of damage: String) { repaired = (damage, .now) }
+
+    func problems(of address: String, at now: WallTime?, eraseWithin: Duration) -> [Problem] {
+        var found: [Problem] = []
+        func add(_ type: ProblemType, _ message: String) { found.append(Problem(type, nodes: [], message)) }
+        if let damage = erasuresDamage ?? unrepaired.first {
+            let more = unrepaired.count > 1 ? ", and \(unrepaired.count - 1) more" : ""
+            add(.archiveDamaged, "the archive \(address) is damaged: \(damage)\(more)")
+        } else if let repaired, .now - repaired.at < Self.repairShown {
+            add(.archiveDamaged, "the archive \(address) was damaged, and has a new copy: \(repaired.damage)")
+        }
+        if let now, let since = pendingSince, since.adding(eraseWithin) < now {
+            add(.archiveErasureOverdue, "an entity that was erased at \(since.text) may still be in \(address)")
+        }
+        if failedRuns > 1, let failure {
+            add(.archiveUpkeepFailing, "the upkeep of \(address) has failed \(failedRuns) times in a row: \(failure)")
+        }
+        return found
+    }
+
+    /// The time between two runs. Each lists all objects, so it grows with their number.
+    ///
+    /// With a request for each thousand objects, an idle day takes fewer than 1,500. A busy archive of 100 GiB or more
+    /// pays under a tenth of its storage for them.
+    func pause(shortest: Duration, eraseWithin: Duration) -> Duration {
+        let longest = Duration.seconds(1_200)
+        let pause =
+            hasChanges || failedRuns > 0
+            ? min(shortest * max(1, objects / 200), longest) : max(longest, .seconds(60) * (objects / 1_000 + 9))
+        return pendingSince == nil ? pause : min(pause, max(shortest, eraseWithin / 8))
+    }
+}
 
 /// The archiver's work on what is stored. Each step stores a replacement before it deletes anything, except for pruning.
 extension Archiver {
-    /// Lists of erasures are merged until they have this size.
-    private static let erasuresBytes: Int64 = 1 << 20
-    /// The parts of an unfinished snapshot stay this long, as a paused archiver may still finish it.
-    private static let abandonedAfter = Duration.seconds(86_400)
+    /// Objects that nobody has touched are read again at most this often.
+    private static let rereadInterval = Duration.seconds(30 * 86_400)
+
+    func runUpkeep(_ lease: ArchiveLease) async throws {
+        let shortest = max(.seconds(1), min(.seconds(30), settings.eraseWithin / 4))
+        var last = ContinuousClock.now
+        while true {
+            try await Task.sleep(for: shortest)
+            guard .now - last >= upkeep.pause(shortest: shortest, eraseWithin: settings.eraseWithin) else { continue }
+            await keepUp()
+            report(to: lease)
+            last = .now
+        }
+    }
 
     /// Runs every step. One that fails is logged, and runs again the next time.
     /// - Returns: whether all have succeeded.
     @discardableResult
     func keepUp() async -> Bool {
+        upkeep.failing = []
         var listed: (archive: Archive, contents: Contents)?
-        var isDone = await attempt("list") {
+        upkeep.hasChanges = false
+        await attempt("list") {
             let archive = try await archive
-            let contents = try await Contents(of: archive)
-            try await loadErasures(of: archive, for: contents)
+            let contents = try await list(archive)
             listed = (archive, contents)
+            noteDamage(in: contents)
         }
-        guard let (archive, contents) = listed else { return false }
-        // Each passes over objects that an earlier step has replaced.
-        if await !attempt("merge", { try await merge(in: archive, contents) }) { isDone = false }
-        if await !attempt("erase", { try await erase(in: archive, contents) }) { isDone = false }
-        if await !attempt("snapshot", { try await takeSnapshotIfDue(in: archive, contents) }) { isDone = false }
-        return await attempt("prune") { try await prune(in: archive, contents) } && isDone
+        if let (archive, contents) = listed {
+            // Each passes over objects that an earlier step has replaced.
+            var merged: Set<String> = []
+            await attempt("merge") { try await merge(in: archive, intact(contents), replaced: &merged) }
+            await attempt("check") { try await check(archive, contents, except: merged) }
+            noteDamage(in: contents)
+            await attempt("erase") { try await erase(in: archive, contents, at: try await readLogs().time.now) }
+            await attempt("snapshot") { try await takeSnapshotIfDue(in: archive, intact(contents)) }
+            await attempt("prune") { try await prune(in: archive, contents) }
+            noteDamage(in: contents)
+        }
+        guard !Task.isCancelled else { return false }
+        (upkeep.failure, upkeep.failedRuns) = (upkeep.failing.first, upkeep.failing.isEmpty ? 0 : upkeep.failedRuns + 1)
+        return upkeep.failing.isEmpty
     }
 
-    private func attempt(_ step: String, _ body: () async throws -> Void) async -> Bool {
+    private func attempt(_ step: String, _ body: () async throws -> Void) async {
         do {
             try Task.checkCancellation()
             try await body()
-            return true
         } catch {
-            guard !Task.isCancelled else { return false }
+            guard !Task.isCancelled else { return }
+            let message = OperationFailure.describing(error).message
+            upkeep.failing.append("\(step): \(message)")
             logger.warning(
-                "the archive's upkeep failed; trying again later",
-                metadata: ["step": "\(step)", "error": "\(OperationFailure.describing(error).message)"])
-            return false
+                "the archive's upkeep failed; trying again later", metadata: ["step": "\(step)", "error": "\(message)"])
         }
     }
 
-    // MARK: Merging
-
-    private func merge(in archive: Archive, _ contents: Contents) async throws {
-        var damage: (any Error)?
-        for history in contents.histories {
-            for names in mergeable(in: history, contents) {
-                do { try await merge(names, in: archive) } catch  where error.isDamage { damage = error }
-            }
+    private func list(_ archive: Archive) async throws -> Contents {
+        let lists = erasures.sources
+        var contents = try await Contents(of: archive)
+        // A listing can miss both an object and its replacement, if a paused archiver wakes up.
+        for _ in 1..<Archive.listingsMax {
+            let known = upkeep.unrepaired + contents.histories.dropLast().flatMap(contents.problems)
+            guard !contents.histories.flatMap(contents.problems).allSatisfy(known.contains) else { break }
+            contents = try await Contents(of: archive)
         }
-        let small = try await archive.names(ErasuresName.self).filter { $0.value < Self.erasuresBytes }.keys
-        if small.count >= settings.roundsPerMerge {
-            var all: [ArchivedErasure] = []
-            for name in small { all += try await archive.read(name) ?? [] }
-            _ = try await archive.put(all)
-            try await archive.delete(small)
+        // A mount point without its disk is no damage that a new history would repair.
+        guard try await find(expecting: archive.id)?.id == archive.id else {
+            throw OperationFailure.storeUnavailable("the archive is no longer in \(archive.address)")
         }
-        if let damage { throw damage }
+        try await loadErasures(of: archive, for: contents, expecting: lists)
+        (upkeep.objects, upkeep.hasChecked) = (contents.tags.count, true)
+        upkeep.damaged = upkeep.damaged.filter { contents.tags[$0.key] != nil }
+        return contents
     }
 
-    /// Neighbouring pieces within the largest complete block of 16, 256, 4,096… rounds, up to the size of a piece.
-    ///
-    /// So an entry is rewritten a few times at most, and there are about two pieces for each `pieceBytes`.
-    private func mergeable(in history: History, _ contents: Contents) -> [[LogName]] {
-        let (newest, factor) = (history.log.map(\.lastRound).max() ?? 0, settings.roundsPerMerge)
-        func block(of name: LogName) -> Range<UInt64>? {
-            var (size, found): (UInt64, Range<UInt64>?) = (factor, nil)
-            while size <= newest, case let first = (name.lastRound - 1) / size * size, first + size <= newest {
-                found = first..<first + size
-                size = size.multipliedReportingOverflow(by: factor).overflow ? .max : size * factor
-            }
-            return found
-        }
-        var sets: [[LogName]] = []
-        var open: (block: Range<UInt64>?, bytes: Int64, lastRound: UInt64) = (nil, 0, 0)
-        for name in history.log where name.lastRound >= history.snapshots.first?.round ?? 0 {
-            let (block, bytes) = (block(of: name), contents.log[name] ?? 0)
-            // A piece whose rounds another has too is merged whatever their size, or it would stay forever.
-            let fits = name.firstRound == open.lastRound + 1 && open.bytes &+ bytes <= settings.pieceBytes
-            if !sets.isEmpty, name.firstRound <= open.lastRound || (block != nil && block == open.block && fits) {
-                sets[sets.count - 1].append(name)
-                open = (open.block, open.bytes &+ bytes, max(open.lastRound, name.lastRound))
-            } else {
-                sets.append([name])
-                open = (block, bytes, name.lastRound)
-            }
-        }
-        return sets.filter { $0.count > 1 }
-    }
+    /// Without the objects that are known to be damaged.
+    func intact(_ contents: Contents) -> Contents { contents.without(Set(upkeep.damaged.keys)) }
 
-    private func merge(_ names: [LogName], in archive: Archive) async throws {
-        var (runs, moment, merged): ([GroupID: Run], RestorableMoment?, LogName) = ([:], nil, names[0])
-        var pieces: [Piece] = []
-        for name in names {
-            // Another archiver has replaced it.
-            guard let piece = try await archive.read(name) else { return }
-            pieces.append(piece)
-            if let found = piece.moment, found.time >= moment?.time ?? .zero { moment = found }
-            merged.lastRound = max(merged.lastRound, name.lastRound)
-            (merged.time, merged.through) = (max(merged.time, name.time), max(merged.through, name.through))
+    /// Reads the objects that are new or were changed since the last listing, and one of the others in turn.
+    private func check(_ archive: Archive, _ contents: Contents, except merged: Set<String>) async throws {
+        let all = (contents.pieces.map(\.text) + contents.erasureLists.map(\.text)).sorted()
+        var wanted = upkeep.tags.map { tags in all.filter { tags[$0] != contents.tags[$0] } } ?? []
+        if upkeep.tags == nil { upkeep.tags = contents.tags }
+        if let turn = upkeep.turn, turn.name >= all.last ?? "", .now - turn.since >= Self.rereadInterval {
+            upkeep.turn = nil
         }
-        for run in pieces.flatMap(\.runs).sorted(by: { $0.start.index < $1.start.index }) {
-            var all = runs.removeValue(forKey: run.group) ?? Run(run.group, name: run.name, after: run.start)
-            guard run.following(all.end)?.entries.allSatisfy({ all.append($0) }) == true else {
-                throw archive.damaged("the pieces from \(names[0].text) on do not continue \(run.name)")
-            }
-            runs[run.group] = all
+        if let next = all.first(where: { $0 > upkeep.turn?.name ?? "" }) {
+            upkeep.turn = (next, upkeep.turn?.since ?? .now)
+            if !wanted.contains(next) { wanted.append(next) }
         }
-        let piece = Piece(runs: runs.values.sorted { $0.group < $1.group }, moment: moment)
-        try await archive.put(piece, as: merged, without: erasures)
-        try await archive.delete(names)
-    }
-
-    // MARK: Erasing
-
-    /// Rewrites the pieces that have erased entities.
-    ///
-    /// An erasure has only a hash of the id, and may not list all entries, so this reads every older piece. It begins at
-    /// most twice within `eraseWithin`, which leaves it half of that time to finish.
-    private func erase(in archive: Archive, _ contents: Contents) async throws {
-        let (known, begun) = (erasures, WallTime.now)
-        let all: [any PieceName] = contents.log.keys.sorted() + contents.parts.keys.sorted()
-        var unsearched = all.filter { $0.erasures < known.count }
-        guard !unsearched.isEmpty else { return }
-        var clean: Set<String> = []
-        var time = begun
-        if let last = try await archive.lastSearch() {
-            if last.name.erasures == known.count {
-                // Pieces may have been stored during that search, by an archiver that knew fewer erasures.
-                (clean, time) = (last.clean.intersection(all.map(\.text)), last.name.time.adding(.milliseconds(1)))
-                unsearched.removeAll { clean.contains($0.text) }
-            } else if last.name.time <= begun, begun < last.name.time.adding(settings.eraseWithin / 2) {
-                return
-            }
-        }
-        guard !unsearched.isEmpty else { return }
-        var filters: [UInt64: [GroupID: ErasureFilter]] = [:]
-        var damage: (any Error)?
-        for name in unsearched {
+        for name in wanted where !merged.contains(name) {
             try Task.checkCancellation()
-            let own = filters[name.history] ?? known.filters(for: name.history)
-            filters[name.history] = own
-            do {
-                guard var piece = try await archive.read(name) else { continue }
-                if try piece.apply(own) {
-                    try await archive.put(piece, as: name, without: known)
-                    try await archive.store.delete(name.text)
-                } else {
-                    clean.insert(name.text)
-                }
-            } catch  where error.isDamage { damage = error }
+            let damage = try await archive.damage(of: name)
+            if ErasuresName(name) != nil {
+                upkeep.erasuresDamage = damage ?? upkeep.erasuresDamage
+            } else if damage != nil || upkeep.tags?[name] ?? contents.tags[name] != contents.tags[name] {
+                // It may have been put back from a copy.
+                upkeep.damaged[name] = damage
+            }
+            upkeep.tags?[name] = contents.tags[name]
         }
-        let old = try await archive.names(SearchName.self).keys
-        let bytes = Array(clean.sorted().joined(separator: "\n").utf8) + [UInt8(ascii: "\n")]
-        let search = SearchName(erasures: known.count, time: time, hash: Checksum.xxh64(bytes))
-        try await archive.store.put(search.text, bytes: bytes)
-        try await archive.delete(old.filter { $0 < search })
-        if let damage { throw damage }
-        logger.info("erased entities are removed from the archive", metadata: ["erasures": "\(known.distinctCount)"])
+        upkeep.tags = contents.tags
     }
 
-    // MARK: Pruning
-
-    /// Deletes what comes before the newest snapshot from which all moments within the reach can be restored.
-    private func prune(in archive: Archive, _ contents: Contents) async throws {
-        let finished = Set(contents.snapshots.keys.map(\.id))
-        try await archive.delete(
-            contents.parts.keys.filter {
-                !finished.contains($0.snapshot) && WallTime(of: $0.snapshot).adding(Self.abandonedAfter) < .now
-                    && $0.snapshot < finished.max() ?? 0
-            })
-        guard let reach = settings.reach else { return }
-        let oldest = WallTime.now.adding(.zero - reach)
-        let usable = contents.histories.filter { $0.moments != nil }.compactMap { history in
-            history.snapshots.last {
-                // A history without trimmed shards can go back further than it exists, but lacks what it has replaced.
-                max($0.from, WallTime(of: history.id)) <= oldest && contents.parts(of: $0) != nil
-                    && history.missingRound(after: $0) == nil
-            }.map { (history, $0) }
+    /// Damage in the newest history makes the next round begin a new one, with all that the nodes still have. Until that
+    /// round has ended, the nodes learn of no newer archived entry, and so trim no further.
+    private func noteDamage(in contents: Contents) {
+        let sound = intact(contents)
+        let histories = sound.histories
+        func damage(of history: History) -> [String] {
+            let altered = contents.pieces.filter { $0.history == history.id }.compactMap { upkeep.damaged[$0.text] }
+            let missing = sound.problems(of: history)
+            // Another object may have the same content.
+            return missing.isEmpty ? [] : altered.isEmpty ? missing : altered
         }
-        guard let (kept, first) = usable.last else { return }
-        let (history, start) = (first.history, StartName(history: first.history, snapshot: first.id))
-        let log = contents.log.filter { ($0.key.history, $0.key.lastRound) < (history, first.round) }
-        let parts = contents.parts.filter { ($0.key.history, $0.key.snapshot) < (history, first.id) }
-        let snapshots = contents.snapshots.keys.filter { $0 < first }
-        guard !log.isEmpty || !parts.isEmpty || !snapshots.isEmpty else { return }
-        let metadata: Logger.Metadata = [
-            "objects": "\(log.count + parts.count)",
-            "bytes": "\(log.values.reduce(0, &+) &+ parts.values.reduce(0, &+))",
-        ]
-        guard settings.prunes else {
-            if exchange(&suggestedStart, with: first) != first {
-                logger.info(
-                    "no restore within the reach needs some objects; pruning would delete them", metadata: metadata)
-            }
+        let wholeCopy = histories.last { $0.first?.from == .zero && $0.moments != nil && damage(of: $0).isEmpty }
+        upkeep.unrepaired = histories.filter { $0.id >= wholeCopy?.id ?? 0 }.flatMap(damage)
+        if upkeep.erasuresDamage != nil { restorable = .zero }
+        guard let newest = histories.last, newest.id >= head?.history ?? 0, let found = damage(of: newest).first else {
             return
         }
-        // The older objects are the only other way to these moments.
-        var reader = HistoryReader(archive, contents, kept, from: first, without: ArchivedErasures())
-        while reader.isInSnapshot { _ = try await reader.next() }
-        try await archive.mark(start)
-        try await archive.delete(contents.ends.keys.filter { $0.history < history })
-        try await archive.delete(contents.starts.keys.filter { $0 < start })
-        try await archive.delete(snapshots)
-        try await archive.delete(parts.keys)
-        try await archive.delete(log.keys)
-        logger.info("pruned the archive", metadata: metadata)
+        broken = broken ?? BrokenHistory(reason: found, history: newest.id)
+        restorable = sound.restorable.last?.upperBound ?? .zero
+        upkeep.noteRepair(of: found)
     }
 }

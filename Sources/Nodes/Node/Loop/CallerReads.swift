@@ -16,10 +16,11 @@ final class CallerReads {
     private let clock = MonotonicClock()
     private var tickets: [UInt64: ReadTicket] = [:]
     /// A checkpoint is read and encoded once, and kept while a tool fetches its pieces.
-    private var kept: (group: GroupID, checkpoint: EncodedCheckpoint, until: Instant)?
+    private var kept: [GroupID: (checkpoint: CheckpointFile, until: Instant)] = [:]
     /// Reading millions of keys takes longer than one attempt of a request, so later attempts join the read.
     private var checkpointReaders: [GroupID: [(offset: UInt64, answer: Completion)]] = [:]
-    private static let keepingTime = Span.seconds(10)
+    /// An archiver uploads between two pieces.
+    private static let keepingTime = Span.seconds(60)
 
     typealias Completion = @Sendable (Result<Response, JournalError>) -> Void
 
@@ -82,36 +83,48 @@ final class CallerReads {
     func end(_ token: UInt64) { tickets.removeValue(forKey: token)?.cancel() }
 
     /// The tool that fetched a checkpoint may be gone.
-    func tick() { if kept.map({ $0.until < clock.now }) ?? false { kept = nil } }
+    func tick() { if !kept.isEmpty { kept = kept.filter { $0.value.until >= clock.now } } }
 
     private func checkpoint(of group: GroupID, from offset: UInt64, _ answer: @escaping Completion) {
-        if offset > 0, let checkpoint = kept?.checkpoint, kept?.group == group {
-            kept?.until = clock.now + Self.keepingTime
-            // Deferred: a turn inside the current one would drop that one's remaining outputs.
-            return loop.execute { answer(.success(Self.part(of: checkpoint, from: offset))) }
+        if offset > 0, let checkpoint = kept[group]?.checkpoint {
+            return send(checkpoint, of: group, from: offset, answer)
         }
         checkpointReaders[group, default: []].append((offset, answer))
         guard checkpointReaders[group]?.count == 1 else { return }
         let bound = NIOLoopBound(self, eventLoop: loop)
-        journal.checkpoint(of: group) { bound.value.checkpointRead($0, of: group) }
+        journal.checkpointFile(of: group) { bound.value.checkpointRead($0, of: group) }
     }
 
-    private func checkpointRead(_ result: Result<EncodedCheckpoint?, JournalError>, of group: GroupID) {
-        if case .success(let found?) = result { kept = (group, found, clock.now + Self.keepingTime) }
+    private func checkpointRead(_ result: Result<CheckpointFile?, JournalError>, of group: GroupID) {
         let missing = RequestFailure(.invalid, Failure.Code("no-checkpoint"), "there is no checkpoint yet")
         for (offset, answer) in checkpointReaders.removeValue(forKey: group) ?? [] {
-            answer(result.map { found in found.map { Self.part(of: $0, from: offset) } ?? .failed(missing) })
+            if case .success(let found?) = result {
+                send(found, of: group, from: offset, answer)
+            } else {
+                answer(result.map { _ in .failed(missing) })
+            }
         }
     }
 
-    private static func part(of checkpoint: EncodedCheckpoint, from offset: UInt64) -> Response {
-        let start = Int(clamping: min(offset, UInt64(checkpoint.bytes.count)))
-        let end = min(checkpoint.bytes.count, start + ReplicaInquiry.pageBytes)
-        return .document(
-            CheckpointPart(
-                point: checkpoint.point, bytesTotal: UInt64(checkpoint.bytes.count), offset: UInt64(start),
-                bytes: Array(checkpoint.bytes[start..<end])
-            ).encoded())
+    private func send(
+        _ checkpoint: CheckpointFile, of group: GroupID, from offset: UInt64, _ answer: @escaping Completion
+    ) {
+        let start = Int(clamping: min(offset, UInt64(checkpoint.count)))
+        kept[group] = (checkpoint, clock.now + Self.keepingTime)
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        BlockingThread.run("checkpoint") { [loop] in
+            let part = checkpoint.read(from: start, limit: ReplicaInquiry.pageBytes).map {
+                CheckpointPart(
+                    point: checkpoint.point, bytesTotal: UInt64(checkpoint.count), offset: UInt64(start), bytes: $0)
+            }
+            let unread = RequestFailure(.invalid, .unavailable, "the copy of the checkpoint cannot be read")
+            let response = part.map { Response.document($0.encoded()) } ?? .failed(unread)
+            let isDone = part.map { start + $0.bytes.count == checkpoint.count } ?? true
+            loop.execute {
+                if isDone { bound.value.kept[group] = nil }
+                answer(.success(response))
+            }
+        }
     }
 
     private static func response(_ page: Result<EntityPage, ConditionError>) -> Response {

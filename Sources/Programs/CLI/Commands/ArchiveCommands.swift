@@ -12,7 +12,9 @@ struct ArchiveCommand: ParsableCommand {
         commandName: "archive",
         abstract: "Copy a cluster's history continuously to a folder or to S3, and read it there.",
         discussion: "`holdfast journal restore --from` and `holdfast journal verify --from` also take an archive.",
-        subcommands: [ArchiveRun.self, ArchiveStatusCommand.self, ArchiveFetch.self, ArchiveStop.self])
+        subcommands: [
+            ArchiveRun.self, ArchiveStatusCommand.self, ArchiveFetch.self, ArchiveErase.self, ArchiveStop.self,
+        ])
 }
 
 struct ArchiveRun: AsyncParsableCommand {
@@ -64,7 +66,7 @@ struct ArchiveRun: AsyncParsableCommand {
         let archiving = Task { [cluster] in
             try await cluster.withCluster { cluster in
                 let archiver = Archiver(
-                    of: cluster, to: try location.open(creating: true), settings: settings, logger: logger)
+                    of: cluster, to: try await location.open(creating: true), settings: settings, logger: logger)
                 try await archiver.checkStore()
                 try await cluster.whileArchiving(
                     to: location.address, logger: logger, isPermanent: archiver.isPermanent
@@ -99,7 +101,7 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let archive = try await Archive.open(try store.location(from).open())
+        let archive = try await Archive.open(store.location(from).open())
         let status = try await output.whileWaiting("listing") { try await archive.status() }
         let size = "\(grouped(status.bytes >> 10)) KiB"
         var lines = ["\(from): cluster \(status.cluster), \(counted(status.objects, "object")), \(size)"]
@@ -107,7 +109,11 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
             let title = status.histories.count == 1 ? "Restores" : "History \(offset + 1) restores"
             lines.append("\(title) any moment from \(moments.from ?? "the cluster's beginning") to \(moments.through).")
         }
-        if status.histories.isEmpty { lines.append("Nothing can be restored yet: the first copy is not complete.") }
+        if status.histories.isEmpty {
+            lines.append(
+                status.problems.isEmpty
+                    ? "Nothing can be restored yet: the first copy is not complete." : "Nothing can be restored.")
+        }
         if status.erasures > 0 {
             let rest =
                 status.pendingErasures == 0
@@ -127,6 +133,8 @@ struct ArchiveFetch: AsyncParsableCommand {
         discussion: """
             It needs no cluster. The file has a journal's views; `events` shows each event once, also those that the \
             nodes have trimmed, and none of an erased entity. It has no states.
+
+            With --since or --until, it refuses if the archive may lack events of that time.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -153,6 +161,9 @@ struct ArchiveFetch: AsyncParsableCommand {
         transform: { try PastMoment($0, now: Date()).time })
     var until: WallTime?
 
+    @Flag(help: "Fetch what there is, and name the gaps, if the archive is damaged or lacks events of that time.")
+    var partial = false
+
     @OptionGroup var store: StoreOptions
     @OptionGroup var output: OutputOptions
 
@@ -162,14 +173,15 @@ struct ArchiveFetch: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let archive = try await Archive.open(try store.location(from).open())
+        let archive = try await Archive.open(store.location(from).open())
         let target = try DurableFile.resolved(to)
         guard Paths.status(of: target) == nil else {
             throw CommandFailure.usage("\(to) already exists: name a new file")
         }
         let folder = try NewFolder(target, for: "fetch")
         defer { folder.discard() }
-        let selection = FetchSelection(kind: kind, entity: entity, since: since, until: until)
+        var selection = FetchSelection(kind: kind, entity: entity, since: since, until: until)
+        selection.isPartial = partial
         do {
             let fetched = try await output.withBytesRead {
                 try await archive.fetch(selection, into: folder.draft, progress: $0)
@@ -178,10 +190,41 @@ struct ArchiveFetch: AsyncParsableCommand {
             output.show(
                 fetched,
                 lines: ["\(to): \(counted(fetched.entries, "entry", "entries"))"] + fetched.notes
+                    + (until == nil ? ["The archive ends at \(fetched.through)."] : [])
                     + ["Read it with: sqlite3 \(to) 'SELECT * FROM events'"])
         } catch {
             throw folder.explaining(error)
         }
+    }
+}
+
+struct ArchiveErase: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "erase",
+        abstract: "Remove erased entities from an archive that is no longer written.",
+        discussion: """
+            It needs no cluster, only the list from `holdfast cluster erasures`. The list may be from a cluster \
+            that was restored from this archive, also with more shards. It reads the whole archive twice, and can be \
+            repeated. The entities are then gone for good, also for restores to earlier moments.
+            """)
+
+    @Option(help: .archive, completion: .directory)
+    var from: String
+
+    @Option(help: ArgumentHelp("The list from `cluster erasures`.", valueName: "file"), completion: .file())
+    var erasures: String
+
+    @OptionGroup var store: StoreOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let list = try ErasureList(file: erasures)
+        let archive = try await Archive.open(store.location(from).open())
+        let erased = try await output.withBytesRead { try await archive.erase(list, progress: $0) }
+        output.show(
+            erased,
+            text: "\(from): \(counted(erased.entities, "entity", "entities")) newly erased, "
+                + "\(counted(erased.objects, "object")) replaced; no object has an entity of the list")
     }
 }
 
@@ -195,9 +238,9 @@ extension StoreOptions {
     /// The archive at an address that may also name a backup; nil if it does, or if there is no address.
     func archive(ifAt address: String?) async throws -> Archive? {
         if let address, address.contains("://") || Archive.isArchive(folderWith: Paths.entries(in: address)) {
-            return try await Archive.open(try location(address).open())
+            return try await Archive.open(location(address).open())
         }
-        guard endpoint == nil, region == nil, credentialsFile == nil, !isPathStyle else {
+        guard endpoint == nil, region == nil, credentialsFile == nil, credentialsCommand == nil, !isPathStyle else {
             throw CommandFailure.usage("the s3 options apply only to --from s3://BUCKET/PREFIX: leave them out")
         }
         return nil
@@ -208,8 +251,9 @@ extension Archive {
     func requireSound(_ problems: [String]) throws(CommandFailure) {
         guard !problems.isEmpty else { return }
         throw .corrupt(
-            "the archive in \(address) is damaged: \(counted(problems.count, "problem")). A restore that needs what is "
-                + "damaged refuses. Put the objects back from a copy, or begin a new archive while the cluster runs.")
+            "the archive in \(address) is damaged: \(counted(problems.count, "problem")). A restore uses an intact copy "
+                + "if there is one, and otherwise refuses. A running archiver copies again what the nodes still have. To "
+                + "undo the damage, put the objects back from a copy, or begin a new archive.")
     }
 }
 

@@ -103,7 +103,7 @@ struct JournalBackup: ParsableCommand {
         let total = try reader.rowCountMax()
         // Keeps a link, and creates the file that it points to.
         let target = try DurableFile.resolved(to)
-        let draft = target + "." + Drafts.name(for: "backup")
+        let draft = target + "." + DraftName.make(for: "backup")
         let drafts = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
         drafts.forEach(Drafts.add)
         defer { drafts.forEach(Drafts.remove) }
@@ -172,70 +172,40 @@ struct JournalRestore: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let shards = try shardCounts()
-        let folder = try NewFolder(data, for: "restore")
-        defer { folder.discard() }
+        var options = RestoreOptions(until: until.map(Moment.init))
+        (options.shards, options.kinds) = (try shardCounts(), Program.current.kinds)
+        (options.erasuresFile, options.cluster) = (erasures, cluster)
+        (options.isPartial, options.isDryRun) = (partial, dryRun)
+        let isQuiet = output.json
+        // The bars of all steps share one line.
+        let line = ProgressBar("", isQuiet: isQuiet)
+        options.steps = { Self.bar(for: $0, isQuiet: isQuiet).show }
+        options.onDraft = { Drafts.add($0) }
+        options.onPlan = { plan in
+            line.end()
+            if !isQuiet { Self.leftOut(plan).forEach(StandardError.line) }
+        }
+        let report: RestoreReport
         do {
-            let report: Report
+            defer { line.end() }
             if let archive = try await store.archive(ifAt: from) {
-                report = try await restore(archive, to: folder.draft, shards: shards)
+                report = try await archive.restore(to: data, options: options)
             } else {
-                report = Report(summary: try restore(from, until: until, to: folder.draft, shards: shards))
+                report = try Backups.restore(from, to: data, options: options)
             }
-            if !dryRun { try folder.moveIntoPlace() }
-            show(report)
-        } catch {
-            throw folder.explaining(error)
         }
+        report.notes?.forEach(StandardError.line)
+        show(report)
     }
 
-    private func restore(_ archive: Archive, to draft: String, shards: [String: Int]) async throws -> Report {
-        try requireCluster(archive.cluster)
-        // On the disk of the result, as a temporary folder may be too small.
-        let scratch = draft + "/archive"
-        defer { try? FileManager.default.removeItem(atPath: scratch) }
-        let journal = try await output.withBytesRead {
-            try await archive.writeJournal(in: scratch, until: until, isPartial: partial, progress: $0)
+    private static func bar(for step: RestoreOptions.Step, isQuiet: Bool) -> ProgressBar {
+        switch step {
+        case .downloading: ProgressBar("reading", .bytes, isQuiet: isQuiet)
+        case .verifying: ProgressBar("verifying", isQuiet: isQuiet)
+        case .surveying: ProgressBar("reading", .count("shards"), isQuiet: isQuiet)
+        case .copying: ProgressBar("restoring", isQuiet: isQuiet)
+        case .replaying: ProgressBar("replaying", isQuiet: isQuiet)
         }
-        journal.notes.forEach(StandardError.line)
-        return Report(
-            summary: try restore(journal.path, until: nil, to: draft, shards: shards), archive: journal.origin)
-    }
-
-    private func requireCluster(_ found: UniqueID?) throws {
-        guard let cluster, let found, found.description.lowercased() != cluster.lowercased() else { return }
-        throw CommandFailure(
-            .refused, "other-cluster", "\(from) belongs to cluster \(found), not to \(cluster). Nothing was made.")
-    }
-
-    private func restore(_ path: String, until: WallTime?, to draft: String, shards: [String: Int]) throws
-        -> Restoration.Summary
-    {
-        let source = try BackupSource(path)
-        let reader = source.reader
-        defer { reader.close() }
-        try requireCluster(try reader.identity().cluster)
-        try Restoration.check(shards: shards, in: reader)
-        _ = try output.withProgress("verifying") { try source.verify(replaying: Verification.kinds, progress: $0.show) }
-        let surveying = ProgressBar("reading", .count("shards"), isQuiet: output.json)
-        defer { surveying.end() }
-        var restoration = try Restoration(
-            reader, until: until, erasures: try erasures.map(Self.list), shards: shards, surveying: surveying.show)
-        surveying.end()
-        if !partial {
-            try restoration.requireAllShards(
-                otherwise: "Restore the backup of a node that had them all, or give --partial to start them empty.")
-        }
-        if dryRun { return restoration.summary }
-        // Printed before anything is removed, so that the user can still stop the command.
-        if !output.json { leftOut(restoration.summary).forEach(StandardError.line) }
-        let total = try reader.rowCountMax()
-        try output.withProgress("restoring") { bar in
-            try restoration.write(
-                to: draft, output.firstCheckpoints, verifying: ProgressBar("verifying", isQuiet: output.json).show,
-                progress: { bar.show($0, of: total) })
-        }
-        return restoration.summary
     }
 
     private func shardCounts() throws -> [String: Int] {
@@ -253,19 +223,7 @@ struct JournalRestore: AsyncParsableCommand {
         return counts
     }
 
-    private static func list(of path: String) throws -> ErasureList {
-        do {
-            return try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
-        } catch let error as JSONError {
-            throw CommandFailure.usage("\(path) is not a list from `cluster erasures`: \(error). Nothing was made.")
-        } catch WholeFile.ReadError.unreadable(let number) {
-            throw CommandFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). Nothing was made.")
-        } catch {
-            throw CommandFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
-        }
-    }
-
-    private func leftOut(_ summary: Restoration.Summary) -> [String] {
+    private static func leftOut(_ summary: RestoreReport) -> [String] {
         guard let count = summary.leftOut else { return [] }
         var lines = ["Nothing is left out: all records are of that time or earlier."]
         if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
@@ -280,26 +238,11 @@ struct JournalRestore: AsyncParsableCommand {
         return lines
     }
 
-    /// The summary's members, and `archive` if it is from one.
-    private struct Report: Encodable {
-        var summary: Restoration.Summary
-        var archive: ArchivedJournal.Origin?
-
-        private enum Key: CodingKey { case archive }
-
-        func encode(to encoder: any Encoder) throws {
-            try summary.encode(to: encoder)
-            var members = encoder.container(keyedBy: Key.self)
-            try members.encodeIfPresent(archive, forKey: .archive)
-        }
-    }
-
-    private func show(_ report: Report) {
-        guard !output.json else { return StandardOutput.json(report) }
-        let summary = report.summary
+    private func show(_ summary: RestoreReport) {
+        guard !output.json else { return StandardOutput.json(summary) }
         if dryRun {
             StandardOutput.line("\(from) can be restored: \(counted(summary.shards, "shard")). Nothing was made.")
-            for line in leftOut(summary) { StandardOutput.line(line) }
+            for line in Self.leftOut(summary) { StandardOutput.line(line) }
         } else {
             let entries = counted(summary.entries, "entry", "entries")
             StandardOutput.line(
@@ -309,7 +252,7 @@ struct JournalRestore: AsyncParsableCommand {
             StandardOutput.line(
                 "\(kind.kind) \(dryRun ? "would have" : "has") \(kind.to) shards instead of \(kind.from)")
         }
-        if let archive = report.archive { StandardOutput.line("The data is as of \(archive.asOf).") }
+        if let archive = summary.archive { StandardOutput.line("The data is as of \(archive.asOf).") }
         if let count = summary.erased {
             StandardOutput.line(
                 "\(counted(count, "entity was", "entities were")) erased since the backup, and "
@@ -318,11 +261,6 @@ struct JournalRestore: AsyncParsableCommand {
         for entity in summary.notErased ?? [] {
             StandardOutput.line(
                 "\(entity.kind)/\(entity.id) is NOT erased: \(entity.reason). Erase it once the cluster runs.")
-        }
-        for message in summary.lostMessages ?? [] {
-            StandardOutput.line(
-                "A message to \(message.kind)/\(message.id) is LOST: it was on its way, and its sender was erased later. "
-                    + "To keep it, restore with --until \(message.arrivedAt) or later.")
         }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if let shards = summary.unpinned { StandardOutput.line("No longer pinned to a node: \(Problem.list(shards))") }
@@ -347,7 +285,7 @@ struct JournalRestore: AsyncParsableCommand {
 }
 
 extension OutputOptions {
-    /// For a restore or import, with this program's kinds.
+    /// For an import, with this program's kinds.
     var firstCheckpoints: FirstCheckpoints {
         FirstCheckpoints(kinds: Verification.kinds, progress: ProgressBar("replaying", isQuiet: json).show)
     }

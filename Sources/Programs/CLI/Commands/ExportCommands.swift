@@ -118,7 +118,7 @@ final class LineSink {
         }
         let target = try DurableFile.resolved(path)
         self.target = target
-        draft = target + "." + Drafts.name(for: "export")
+        draft = target + "." + DraftName.make(for: "export")
         guard !FileManager.default.fileExists(atPath: target) else {
             throw CommandFailure.cannotWrite("\(path) already exists. Name another one.")
         }

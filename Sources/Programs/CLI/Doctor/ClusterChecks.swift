@@ -92,7 +92,9 @@ extension Finding {
             case .versionsDiffer, .formsDiffer: .versions
             case .kindUnserved, .quarantine, .keysFull, .keysHigh: .kinds
             case .backlogFull, .workFailing, .workParked: .outbox
-            case .consumerBehind, .consumerStopped, .readModelBehind, .readModelStopped, .archiveBehind: .readers
+            case .consumerBehind, .consumerStopped, .readModelBehind, .readModelStopped: .readers
+            case .archiveBehind, .archiveDamaged, .archiveSecondWriter, .archiveErasureOverdue, .archiveUpkeepFailing:
+                .readers
             case nil: .cluster
             }
         self = .problem(check, problem.message + (problem.since.map { " (since \($0))" } ?? ""), problem.advice)

@@ -178,8 +178,8 @@ struct MachineChecks {
         }
         return .ok(
             .sqlite, "SQLite \(sqlite) has the WAL-reset bug (https://sqlite.org/wal.html#walresetbug)",
-            "Nodes are safe from it, as each writes its journal through one connection; let no other program "
-                + "write to it.")
+            "Nodes are safe from it, as a read transaction keeps the log from being reset while they copy it; let no "
+                + "other program write to the journal.")
     }
 
     /// Versions from 3.7.0 to 3.51.2, except 3.44.6 and 3.50.7.

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJournal
 import HoldfastNode
+import HoldfastOperations
 import HoldfastProcesses
 
 /// The state of a node's folder, which is not changed.
@@ -56,7 +57,7 @@ struct FolderChecks {
 
     /// Writes and flushes pages of a test file; nil if that fails.
     private static func measure(_ folder: String) -> Double? {
-        let path = folder + "/" + Drafts.name(for: "doctor")
+        let path = folder + "/" + DraftName.make(for: "doctor")
         Drafts.add(path)
         defer {
             unlink(path)

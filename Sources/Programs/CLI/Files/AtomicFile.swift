@@ -15,7 +15,7 @@ package enum AtomicFile {
         let former = Paths.status(of: target)
         // Devices and pipes are written to, not replaced.
         if let former, former.st_mode & S_IFMT != S_IFREG { return try DurableFile.write(bytes, to: path) }
-        let draft = "\(target).\(Drafts.name(for: purpose))"
+        let draft = "\(target).\(DraftName.make(for: purpose))"
         // Before it exists, as a signal may arrive at any time.
         Drafts.add(draft)
         defer { Drafts.remove(draft) }
@@ -64,7 +64,7 @@ package enum AtomicFile {
             let isOld =
                 entry.hasPrefix(name + ".") && entry.hasSuffix(".new")
                 && Int32(entry.dropFirst(name.count + 1).dropLast(4)) != nil
-            if isOld || Drafts.isName(entry, prefix: name + ".", purpose: purpose) { unlink(folder + "/" + entry) }
+            if isOld || DraftName.matches(entry, prefix: name + ".", purpose: purpose) { unlink(folder + "/" + entry) }
         }
     }
 }

@@ -1,6 +1,6 @@
 import Dispatch
 import Foundation
-import HoldfastPrimitives
+import HoldfastOperations
 import Synchronization
 
 /// Temporary files and folders that get their real name when they are complete. They are deleted when the process
@@ -20,20 +20,6 @@ enum Drafts {
 
     private static let state = Mutex(State())
     private static let signals = [SIGINT, SIGTERM, SIGHUP]
-
-    /// A unique name. A process id is not enough, as it repeats at every start of a container.
-    static func name(for purpose: String) -> String {
-        "\(purpose)-\(getpid())-\(hexadecimal(UInt64.random(in: .min ... .max)))"
-    }
-
-    /// Whether a file has a name from `name(for:)` after `prefix`.
-    static func isName(_ name: String, prefix: String, purpose: String) -> Bool {
-        guard name.hasPrefix(prefix + purpose + "-") else { return false }
-        let parts = name.dropFirst(prefix.count + purpose.count + 1).split(
-            separator: "-", omittingEmptySubsequences: false)
-        guard parts.count == 2, !parts[0].isEmpty, parts[1].count == 16 else { return false }
-        return parts[0].allSatisfy { $0.isASCII && $0.isNumber } && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
-    }
 
     static func add(_ path: String) {
         state.withLock { state in
@@ -122,5 +108,12 @@ enum Drafts {
             return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
                 == unsafeBitCast(SIG_IGN, to: Int.self)
         #endif
+    }
+}
+
+extension NewFolder {
+    /// A folder whose draft is deleted when the command ends.
+    convenience init(_ path: String, for purpose: String) throws(CommandFailure) {
+        try self.init(path, for: purpose, onDraft: Drafts.add)
     }
 }

@@ -27,17 +27,28 @@ struct StoreOptions: ParsableArguments {
             valueName: "file"), completion: .file())
     var credentialsFile: String?
 
+    @Option(
+        name: .customLong("s3-credentials-command"),
+        help: ArgumentHelp(
+            "Prints keys as for AWS's credential_process. Default: HOLDFAST_S3_CREDENTIALS_COMMAND.",
+            valueName: "command"))
+    var credentialsCommand: String?
+
     /// - Parameter address: `FOLDER` or `s3://BUCKET/PREFIX`.
     func location(_ address: String, environment: [String: String] = ProcessInfo.processInfo.environment)
         throws(CommandFailure) -> StoreLocation
     {
         var options = S3Options(
             endpoint: endpoint, region: region, isPathStyle: isPathStyle, credentialsFile: credentialsFile)
+        options.credentialsCommand = credentialsCommand
         if address.contains("://") {
             func variable(_ key: String) -> String? { environment.nonEmpty(Setting.variable(key)) }
             options.endpoint = endpoint ?? variable("s3-endpoint")
             options.region = region ?? variable("s3-region")
-            options.credentialsFile = credentialsFile ?? variable("s3-credentials")
+            if credentialsFile == nil, credentialsCommand == nil {
+                options.credentialsFile = variable("s3-credentials")
+                options.credentialsCommand = variable("s3-credentials-command")
+            }
             if !isPathStyle, let text = variable("s3-path-style") {
                 guard let flag = Setting.ValueType.flag.value(of: text) as? Bool else {
                     throw .usage("\(Setting.variable("s3-path-style")) must be \(Setting.ValueType.flag)")

@@ -19,7 +19,7 @@ struct NodeSettings {
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
     var logLevelName, zone, preferredZone: String?
     var copyBytesPerSecond, entityMemoryBytes, stateBytesMax, keysMax: Int?
-    var archive, archiveReach, archiveEraseWithin, s3Endpoint, s3Region, s3Credentials: String?
+    var archive, archiveReach, archiveEraseWithin, s3Endpoint, s3Region, s3Credentials, s3CredentialsCommand: String?
     var archivePrune, s3PathStyle: Bool?
 
     var logLevel: Logger.Level? { logLevelName.flatMap { Logger.Level(rawValue: $0) } }
@@ -87,8 +87,9 @@ struct NodeSettings {
         var settings = ArchiveSettings()
         (settings.reach, settings.prunes) = (try duration("archive-reach", archiveReach), archivePrune ?? false)
         settings.eraseWithin = try duration("archive-erase-within", archiveEraseWithin) ?? settings.eraseWithin
-        let s3 = S3Options(
+        var s3 = S3Options(
             endpoint: s3Endpoint, region: s3Region, isPathStyle: s3PathStyle ?? false, credentialsFile: s3Credentials)
+        s3.credentialsCommand = s3CredentialsCommand
         try configuration.archive(to: archive, s3: s3, settings: settings)
     }
 

@@ -148,6 +148,9 @@ extension Setting {
             "s3-credentials", \.s3Credentials, .text, "file",
             "The bucket's keys, in the format of ~/.aws/credentials. Without it, the AWS_* variables."),
         Setting(
+            "s3-credentials-command", \.s3CredentialsCommand, .text, "command",
+            "A shell command that prints the bucket's keys as for AWS's credential_process, in place of that file."),
+        Setting(
             "checkpoint-entries", \.checkpointEntries, .number(1...1 << 30), "entries",
             sets: \.node.engine.checkpointEntries,
             "Write a shard's checkpoint after this many entries; a restart replays only later ones."),

@@ -139,14 +139,27 @@ extension JournalReader {
     }
 
     private func checkpointWithoutKeys(_ replica: Int64) throws(JournalError) -> WholeCheckpoint? {
+        guard var whole = try residentCheckpoint(replica) else { return nil }
+        let entity = try connection.prepare(try selectStates(of: replica))
+        while try entity.step() { whole.state.entities.append(try StateRows.entity(entity, replica, path: path)) }
+        return whole
+    }
+
+    /// The newest checkpoint without its states and keys, which may not fit in memory.
+    package func residentCheckpoint(of id: GroupID) throws(JournalError) -> WholeCheckpoint? {
+        try reading { () throws(JournalError) in
+            guard let replica = try group(id)?.replica else { return nil }
+            return try residentCheckpoint(replica)
+        }
+    }
+
+    func residentCheckpoint(_ replica: Int64) throws(JournalError) -> WholeCheckpoint? {
         let found = try checkpointRow(replica)
         guard found.point.index > .zero else { return nil }
         var state = ShardCheckpoint(
             index: found.point.index, term: found.point.term, checksum: found.point.checksum,
             forgottenOpened: found.forgottenOpened, keysForgottenThrough: found.keysForgottenThrough,
             meta: found.meta)
-        let entity = try connection.prepare(try selectStates(of: replica))
-        while try entity.step() { state.entities.append(try StateRows.entity(entity, replica, path: path)) }
         let session = try connection.prepare(
             "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
         while try session.step() { state.sessions.append(try StateRows.session(session)) }
@@ -154,6 +167,44 @@ extension JournalReader {
         (state.work, state.tombstones) = try StateRows.resident(of: replica, found, connection)
         return WholeCheckpoint(point: found.point, state: state)
     }
+
+    /// Reads the states and keys that `residentCheckpoint` leaves out, in parts; see `ShardCheckpoint.emptyPart`.
+    /// - Returns: false, without a part, if a running node has replaced that checkpoint.
+    package func forEachPart(
+        of checkpoint: WholeCheckpoint, in id: GroupID, _ body: (ShardCheckpoint) throws -> Void
+    ) throws -> Bool {
+        var (part, bytes) = (checkpoint.state.emptyPart, 0)
+        var failure: (any Error)?
+        func pass(ifOver limit: Int) {
+            guard bytes > limit else { return }
+            do { if failure == nil { try body(part) } } catch { failure = error }
+            (part, bytes) = (checkpoint.state.emptyPart, 0)
+        }
+        let isFound = try reading { () throws(JournalError) -> Bool in
+            guard let replica = try group(id)?.replica, try checkpointRow(replica).point.index == part.index else {
+                return false
+            }
+            let entity = try connection.prepare(try selectStates(of: replica))
+            while failure == nil, try entity.step() {
+                let row = try StateRows.entity(entity, replica, path: path)
+                part.entities.append(row)
+                bytes += row.entity.count + row.stored().state.count + Self.rowBytes
+                pass(ifOver: options.checkpointPartBytes)
+            }
+            try forEachKey(of: replica) { key in
+                part.keys.append(key)
+                bytes += key.entity.count + key.key.count + key.reply.outcome.json.count + Self.rowBytes
+                pass(ifOver: options.checkpointPartBytes)
+            }
+            return true
+        }
+        pass(ifOver: 0)
+        if let failure { throw failure }
+        return isFound
+    }
+
+    /// About what the numbers and lengths of a row take.
+    private static let rowBytes = 48
 
     /// Checks that a replica's rows of work and of erased entities are sound and complete.
     func checkResidentRows(of replica: Int64) throws(JournalError) {

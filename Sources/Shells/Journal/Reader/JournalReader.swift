@@ -30,7 +30,9 @@ public final class JournalReader {
 
     /// Opens a journal file of any name, such as a backup, for reading.
     public convenience init(file path: String) throws(JournalError) {
-        try self.init(path: path, index: nil)
+        var options = JournalOptions()
+        if SmallSteps.areOn { options.checkpointPartBytes = SmallSteps.checkpointPartBytes }
+        try self.init(path: path, index: nil, options: options)
     }
 
     /// - Parameter index: the writer's, if it is in this process.

@@ -86,7 +86,7 @@ def lose_the_store(life: Life) -> None:
 
 
 def stop_archiving(life: Life) -> None:
-    """For good. Afterwards the nodes must trim without it."""
+    """For good. Afterwards the nodes must trim without it, and an erasure reaches it only by `archive erase`."""
     store, cluster = _archive(life), life.cluster
     life.crowd.await_trouble()
     archive.stop_archiver(life, signal.SIGTERM)
@@ -94,5 +94,10 @@ def stop_archiving(life: Life) -> None:
     for node in cluster.nodes if store.is_by_nodes else []:
         programs.restart(life, node, node.program)
     cluster.operate("archive stop")
+    entities.erase(life)
     audit(life)
     audit_followers(life)
+    cluster.operate("cluster erasures", "--to", "erasures.json")
+    erased = cluster.run("archive erase", "--from", store.folder, "--erasures", "erasures.json")
+    life.judge.expect("verified", erased.code == 0, str(erased))
+    claims.erased_ids_are_gone(life, store.folder)

@@ -1,0 +1,111 @@
+public import HoldfastEntities
+
+/// What to restore from a backup or an archive: the options of `holdfast journal restore`.
+public struct RestoreOptions: Sendable {
+    /// Later records are left out; nil keeps all.
+    public var until: Moment?
+    /// New numbers of shards by kind, each a multiple of the old one: `["counter": 40]`.
+    public var shards: [String: Int] = [:]
+    /// Their states are checked against their events, and made now. For other kinds the first start makes them, with
+    /// all entries in memory.
+    public var kinds: [any Entity.Type] = []
+    /// The path of a list from `holdfast cluster erasures`. Its entities are not restored.
+    public var erasuresFile: String?
+    /// The UUID of the only cluster whose copy is accepted; nil for any.
+    public var cluster: String?
+    /// Whether to go on if a backup lacks shards, which then start empty, or an archive their newest entries.
+    public var isPartial = false
+    /// Whether to check the source and report what would be restored, without creating the folder.
+    public var isDryRun = false
+    /// Counts the entries that are copied.
+    public var progress: OperationProgress = { _, _ in }
+
+    package enum Step: Sendable { case downloading, verifying, surveying, copying, replaying }
+
+    /// The progress of each step, for the command line.
+    package var steps: (@Sendable (Step) -> OperationProgress)?
+    /// As in `NewFolder`.
+    package var onDraft: @Sendable (String) -> Void = { _ in }
+    /// Called before anything is copied, so that a user who sees what is left out can still stop.
+    package var onPlan: @Sendable (RestoreReport) -> Void = { _ in }
+    /// False for the functions of release 0.4 and before, which restore states that differ from their events.
+    var checksStates = true
+
+    /// Options that restore everything, or what was recorded up to a moment.
+    public init(until: Moment? = nil) { self.until = until }
+
+    package func progress(of step: Step) -> OperationProgress {
+        if let steps { return steps(step) }
+        return step == .copying ? progress : { @Sendable _, _ in }
+    }
+}
+
+/// What a restore has made, or would make. `holdfast journal restore --json` prints it.
+public struct RestoreReport: Encodable, Sendable {
+    /// The new cluster's UUID; empty after a dry run.
+    public internal(set) var cluster = ""
+    /// The new cluster's number of shards.
+    public internal(set) var shards = 0
+    /// The entries that are written.
+    public internal(set) var entries = 0
+    /// Shards that start empty.
+    public internal(set) var missing: [String] = []
+    /// What else the user should know about the result, as sentences; nil for nothing.
+    public package(set) var notes: [String]?
+    /// Nil for a backup.
+    public package(set) var archive: ArchiveOrigin?
+
+    /// For a backup with `until`: how many later records are left out.
+    public internal(set) var leftOut: Int?
+    /// In how many shards those are.
+    public internal(set) var leftOutShards: Int?
+    /// The time of the first of them, in ISO 8601.
+    public internal(set) var leftOutFrom: String?
+    /// The time of the last of them.
+    public internal(set) var leftOutTo: String?
+    /// Records with a later time that are kept, as a later entry has an earlier time: a clock was ahead.
+    public internal(set) var clockAhead: Int?
+
+    /// With a list of erasures: how many entities are left out.
+    public internal(set) var erased: Int?
+    /// Listed entities that are restored all the same; nil for none.
+    public internal(set) var notErased: [NotErased]?
+    /// The kinds that get more shards; nil for none.
+    public internal(set) var multiplied: [Multiplied]?
+    /// Handlers that were paused, and still are; nil for none.
+    public internal(set) var pausedEffects: [String]?
+    /// Shards that were pinned to a node of the old cluster; nil for none.
+    public internal(set) var unpinned: [String]?
+    /// Kinds whose states the first start must make, as this program lacks their code; nil for none.
+    public internal(set) var withoutStates: [String]?
+
+    /// Which part of an archive is restored.
+    public struct ArchiveOrigin: Encodable, Sendable {
+        /// The moment, in ISO 8601.
+        public let asOf: String
+        /// The last archived entry that is restored, by shard. Later erasures follow it.
+        public let ends: [String: UInt64]
+
+        package init(asOf: String, ends: [String: UInt64]) { (self.asOf, self.ends) = (asOf, ends) }
+    }
+
+    /// A kind that gets more shards.
+    public struct Multiplied: Encodable, Sendable {
+        /// The kind's name.
+        public let kind: String
+        /// Its old number of shards.
+        public let from: Int
+        /// Its new number of shards.
+        public let to: Int
+    }
+
+    /// An entity that the list of erasures names, and that is restored all the same.
+    public struct NotErased: Encodable, Sendable {
+        /// Its kind.
+        public let kind: String
+        /// Its id.
+        public let id: String
+        /// Why it cannot be left out.
+        public let reason: String
+    }
+}
