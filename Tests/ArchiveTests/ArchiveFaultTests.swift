@@ -122,11 +122,12 @@ import Testing
                 for damaged in isMarker ? [nil] : [nil, intact.prefix(intact.count / 2), altered] {
                     if let damaged { try damaged.write(to: file) } else { try FileManager.default.removeItem(at: file) }
                     let isHarmless = name.hasPrefix("ends/")
-                    #expect(await failureCode { try await test.restore() } == (isHarmless ? nil : "corrupt"), "\(name)")
-                    // A fetch needs no snapshot of shards that are not trimmed.
+                    // Shards that are not trimmed need no snapshot.
                     if isHarmless || name.hasPrefix("parts/") || name.hasPrefix("snapshots/") {
+                        #expect(try await test.restored() == [3], "\(name)")
                         #expect(try await test.hasFetched(3), "\(name)")
                     } else {
+                        #expect(await failureCode { try await test.restore() } == "corrupt", "\(name)")
                         #expect(await failureCode { try await test.hasFetched(3) } == "corrupt", "\(name)")
                     }
                     #expect(((try? await test.archive.verify().problems) == []) == isHarmless, "\(name)")

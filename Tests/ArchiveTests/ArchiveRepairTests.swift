@@ -29,7 +29,7 @@ import Testing
 
             let name = try #require(try await test.objects(prefix).first)
             try isLost ? test.lose(name) : test.alter(name)
-            #expect(await failureCode { try await test.restore() } == "corrupt")
+            #expect(await failureCode { try await test.restore() } == (prefix == "parts/" ? nil : "corrupt"))
             #expect(await archiver.keepUp())
             #expect(await archiver.problemTypes == [.archiveDamaged])
             if prefix != "archive.json" { #expect(await archiver.restorable == .zero) }
@@ -41,6 +41,60 @@ import Testing
             #expect(try await test.hasFetched(2))
             #expect(await archiver.keepUp())
             #expect(await archiver.upkeep.unrepaired == [])
+        }
+    }
+
+    @Test func `an object that is altered before the first check is found, also by the next archiver`() async throws {
+        try await ArchivedNode.run(retaining: 20) { test in
+            let archiver = test.archiver { $0.roundsPerMerge = 1_000 }
+            for _ in 0..<3 {
+                try await test.add(15)
+                try await archiver.round()
+            }
+            try await test.awaitTrimming(through: 20)
+            try test.alter(try await test.objects("log/")[1])
+            #expect(await archiver.keepUp())
+            try await archiver.round()
+            let next = test.archiver { $0.roundsPerMerge = 1_000 }
+            try await next.round()
+            #expect(await next.keepUp())
+            #expect(await [archiver.problemTypes, next.problemTypes] == [[.archiveDamaged], [.archiveDamaged]])
+        }
+    }
+
+    @Test func `a piece that is put back from a copy is searched for erased entities again`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver { $0.roundsPerMerge = 1_000 }
+            try await test.add(to: "alice")
+            try await archiver.round()
+            let (store, name) = (FolderStore(test.path), try await test.objects("log/")[0])
+            let copy = try #require(try await store.get(name))
+            _ = try await test.wallets["alice"].erase()
+            try await archiver.round()
+            #expect(await archiver.keepUp())
+            try await store.put(name, bytes: copy)
+            #expect(try await test.archive.status().pendingErasures == 1)
+            #expect(try await test.archive.erase(try await test.node.erasures()).objects == 1)
+            #expect(!test.hasBytes("alice", in: test.path))
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a clock that is set back hides no earlier moment`(beginsHistory: Bool) async throws {
+        try await ArchivedNode.run(retaining: 20) { test in
+            let archiver = test.archiver()
+            try await test.add(5)
+            let moment = try await test.moment()
+            try await test.add(5)
+            try await archiver.round()
+            test.clocks.set(cluster: .seconds(-3_600), archiver: .seconds(-3_600))
+            try await test.add(beginsHistory ? 40 : 1)
+            if beginsHistory { try await test.awaitTrimming(through: 32) }
+            try await archiver.round()
+            #expect(try await test.restored(until: moment) == [5])
+            test.clocks.set()
+            try await archiver.round()
+            #expect(try await test.restored(until: moment) == [5])
         }
     }
 
@@ -227,6 +281,8 @@ import Testing
             #expect(again.entities == 0 && again.objects == 0)
             #expect(try await test.archive.verify().pendingErasures == 0)
             #expect(try await test.restored(["a", "alice", "bob"]) == [2, 0, 2])
+            try test.alter(try await test.objects("parts/")[0])
+            #expect(await failureCode { try await test.archive.erase(list) } == "corrupt")
         }
     }
 

@@ -38,6 +38,15 @@ import Testing
         #expect(replica.checkpoints.written == replica.applied && !node.engine.isCheckpointing)
     }
 
+    @Test(arguments: [false, true])
+    func `a stop writes a final checkpoint, unless the disk is full`(isFull: Bool) throws {
+        let (node, replica) = try node(changing: 10, isReporting: true)
+        node.turn { $0.diskReported(isFull: isFull) }
+        node.turn { $0.handOver() }
+        for _ in 0..<3 { node.turn(after: .milliseconds(50)) { $0.tick() } }
+        #expect((replica.checkpoints.written == .zero) == isFull && !node.engine.isCheckpointing)
+    }
+
     @Test(arguments: [(100, true), (1_100, false)])
     func `a small checkpoint is written with its batch, as is any for a shell that reports nothing`(
         count: Int, isReporting: Bool

@@ -61,7 +61,7 @@ extension FuzzTarget {
         for snapshot in snapshots { _ = history.missingRound(after: snapshot) }
         let others: [[any ObjectName]] = [
             names(PartName.self), names(StartName.self), names(ErasuresName.self), names(SearchName.self),
-            names(KeysName.self),
+            names(KeysName.self), names(AlteredName.self),
         ]
         let count = log.count + snapshots.count + ends.count + others.joined().count
         guard count <= lines.count else { throw Ambiguous(description: "\(lines) are \(count) objects") }

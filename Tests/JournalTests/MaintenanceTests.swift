@@ -170,10 +170,37 @@ import Testing
         try file.write(trims())
         for step in 0..<1_000 where !file.dueJobs.isEmpty {
             _ = try file.maintain(after: nil)
-            try #require(!file.health.isFull, "step \(step)")
+            try #require(!file.health.isFull && file.health.freeBytes >= 1 << 20, "step \(step)")
             try copyWAL(of: file)
         }
         #expect(try count("SELECT count(*) FROM journal", in: file) == 4)
+    }
+
+    @Test(arguments: [false, true])
+    func `trimming ends a disk that is full beyond half of the reserve`(isOffline: Bool) throws {
+        let file = try open(shards: 4) { $0.reserveBytes = 2 << 20 }
+        defer { file.kill() }
+        for _ in 0..<20 { try write(entries(100, bytes: 500), to: file) }
+        let trim = batch { batch in for (group, entry) in newest { batch.trim(group, before: entry.index) } }
+        try file.write(
+            batch { batch in
+                for (group, entry) in newest {
+                    let (point, state) = checkpoint(entry)
+                    batch.checkpoint(group, at: point, state)
+                }
+            })
+        file.walHasErasedData = true
+        try copyWAL(of: file)
+        disk.setCapacity(try #require(disk.size(file.path)) + (1_000 << 10))
+        #expect(file.health.isFull)
+        #expect(throws: JournalError.self) { try file.write(entries(100, bytes: 500)) }
+        try file.write(trim)
+        if isOffline { try file.reclaimAll() }
+        for _ in 0..<1_000 where !file.dueJobs.isEmpty {
+            _ = try file.maintain(after: nil)
+            try copyWAL(of: file)
+        }
+        #expect(try count("SELECT count(*) FROM journal", in: file) == 4 && !file.health.isFull)
     }
 
     // MARK: The node's own reads

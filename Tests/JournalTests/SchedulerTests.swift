@@ -95,7 +95,8 @@ private let mebibyte = 1 << 20
         (200, 60, ["checkpoint", "erasure", "trimming", "keys", "index"]),
         (100, 1, ["checkpoint", "erasure", "trimming", "keys"]),
         (100, 5, ["checkpoint"]),
-        (31, 1, []),
+        (31, 1, ["erasure", "trimming", "keys"]),
+        (15, 1, []),
     ])
     func `the less space there is, the more jobs wait`(freeMiB: Int, walMiB: Int, jobs: [String]) {
         var situation = Scheduler.Situation(now: 0, due: MaintenanceJob.allCases)

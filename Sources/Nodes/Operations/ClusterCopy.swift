@@ -284,7 +284,7 @@ struct ClusterCopy {
                 begun[shard.group] ?? Log(shard.name, shard.group, voters: shard.voters), through: shard.point.index,
                 checksum: shard.point.checksum, from: shard.voters.filter { $0 != shard.owner } + [shard.owner])
         }
-        while try file.reclaim() { try file.copyWAL(isIdle: false) }
+        try file.reclaimAll()
     }
 
     private mutating func copy(_ log: Log, through end: LogIndex, checksum: UInt64? = nil, from nodes: [NodeID])

@@ -80,7 +80,7 @@ package struct FirstCheckpoints {
         var batch = WriteBatch()
         batch.checkpoint(group, at: point, state)
         try file.writeCopy(batch)
-        while try file.reclaim() { try file.copyWAL(isIdle: false) }
+        try file.reclaimAll()
         machine.checkpointWritten(state.index)
     }
 }

@@ -276,7 +276,11 @@ class Cluster:
 
     def note_omissions(self) -> None:
         """Release 0.3 sends a checkpoint without the retained entries. Call it when no node runs that release."""
-        for node in self.nodes:
+        self.note_beginnings(self.nodes)
+
+    def note_beginnings(self, nodes: list[Node]) -> None:
+        """These nodes' logs may be shorter than retention would leave them."""
+        for node in nodes:
             for shard, first in query(node.journal, "SELECT shard, first_index FROM shard_status"):
                 self.omitted_by_earlier[shard] = max(self.omitted_by_earlier.get(shard, 0), first - 1)
 

@@ -127,6 +127,7 @@ extension Engine {
     /// One group at a time, as a checkpoint is bulk work: the one that has been due longest. Every other turn goes to
     /// a group with a rebuild, whose caller cannot wait behind thousands.
     func beginCheckpoints() {
+        guard !skipsFinalCheckpoints else { return }
         let phase: Checkpoints.NodePhase = !isStopping ? .running : isHandingOver ? .handingOver : .stopping
         var waiting = activeReplicas.filter {
             $0.checkpoints.isDirty && !$0.isInstalling && mayWriteStates(of: $0)
@@ -168,6 +169,9 @@ extension Engine {
         !needsMigration && (settings.retainedEntries == nil || mayServe(replica))
     }
 
+    /// A final checkpoint only shortens the next start, so it must not use up the reserve of a full disk.
+    private var skipsFinalCheckpoints: Bool { isStopping && disk.isFull }
+
     /// Every replica writes a checkpoint at exactly this entry. One that cannot is left out of the comparison.
     func checkpointForComparison(_ replica: Replica) {
         guard membership.isRestored, !isStopping, mayServe(replica) else { return }
@@ -187,7 +191,9 @@ extension Engine {
     /// Whether a stop has checkpoints to wait for.
     public var isCheckpointing: Bool {
         replicas.contains {
-            let needsFinal = isStopping && $0.checkpoints.needsFinal && !$0.isAbsent && mayWriteStates(of: $0)
+            let needsFinal =
+                isStopping && !skipsFinalCheckpoints && $0.checkpoints.needsFinal && !$0.isAbsent
+                && mayWriteStates(of: $0)
             return !$0.isInstalling && ($0.checkpoints.stage != .idle || needsFinal)
         }
     }

@@ -12,6 +12,9 @@ struct ErasureSearch: Sendable {
     /// By name: the pieces that have no entity of that many erasures, although their names have a lower number.
     private var searched: [String: UInt64] = [:]
 
+    /// Listed pieces that are gone. Not stored, as somebody may put one back from a copy.
+    var replaced: Set<String> = []
+
     init() {}
 
     /// Without an intact one, all pieces are searched again.
@@ -34,7 +37,9 @@ struct ErasureSearch: Sendable {
     }
 
     /// How many erasures are applied to a piece.
-    func applied(to name: any PieceName) -> UInt64 { max(name.erasures, searched[name.text] ?? 0) }
+    func applied(to name: any PieceName) -> UInt64 {
+        replaced.contains(name.text) ? .max : max(name.erasures, searched[name.text] ?? 0)
+    }
 
     /// How many are applied to all.
     func applied(to contents: Contents) -> UInt64 { contents.pieces.map { applied(to: $0) }.min() ?? .max }
@@ -46,14 +51,18 @@ struct ErasureSearch: Sendable {
     mutating func search(
         _ name: any PieceName, in archive: Archive, for erasures: ArchivedErasures, _ filters: ArchivedErasures.Filters
     ) async throws -> Bool {
-        var hadEntity = false
-        if var piece = try await archive.read(name), try piece.apply(filters) {
-            try await archive.put(piece, as: name, without: erasures)
-            try await archive.store.delete(name.text)
-            hadEntity = true
+        guard var piece = try await archive.read(name) else {
+            replaced.insert(name.text)
+            return false
         }
-        searched[name.text] = erasures.count
-        return hadEntity
+        guard try piece.apply(filters) else {
+            searched[name.text] = erasures.count
+            return false
+        }
+        try await archive.put(piece, as: name, without: erasures)
+        try await archive.store.delete(name.text)
+        replaced.insert(name.text)
+        return true
     }
 
     /// Stores the progress, as a search of hours may be interrupted.

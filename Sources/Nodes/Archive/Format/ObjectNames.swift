@@ -160,6 +160,24 @@ extension KeysName {
     }
 }
 
+/// Says that a piece was found altered, so that the next archiver reads it at once.
+struct AlteredName: ObjectName {
+    static let folder = "altered"
+    /// XXH64 of the piece's name.
+    var hash: UInt64
+
+    var numbers: [UInt64] { [hash] }
+}
+
+extension AlteredName {
+    init(piece name: String) { hash = Checksum.xxh64(Array(name.utf8)) }
+
+    init?(numbers n: [UInt64]) {
+        guard n.count == 1 else { return nil }
+        hash = n[0]
+    }
+}
+
 /// Lists the pieces that were searched for the entities of this many erasures, and have none of them.
 struct SearchName: ObjectName {
     static let folder = "searches"

@@ -65,7 +65,8 @@ extension Archive {
             if history.first == nil, !hasSkipped { gaps.damage = history.missingStart }
             excerpt.beginHistory()
             while !reader.hasReached(limits),
-                !(excerpt.hasLaterRecords && selection.until.map(reader.hasPassed) == true)
+                !(excerpt.hasLaterRecords
+                    && selection.until.map { reader.hasPassed($0) && reader.stepBack(to: $0) == nil } == true)
             {
                 let wasInSnapshot = reader.isInSnapshot
                 let runs = try await reader.next { error in

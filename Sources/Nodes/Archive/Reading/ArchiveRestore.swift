@@ -75,7 +75,7 @@ extension Archive {
         in folder: String, until: WallTime? = nil, isPartial: Bool = false, progress: OperationProgress = { _, _ in }
     ) async throws -> ArchivedJournal {
         let contents = try await Contents(of: self)
-        let histories = try histories(in: contents, at: until)
+        let (histories, refusal) = try histories(in: contents, at: until)
         var notes: [String] = []
         var known: ArchivedErasures?
         do { known = try await erasures(for: contents) } catch  where error.isDamage {
@@ -103,13 +103,15 @@ extension Archive {
                     try FileManager.default.removeItem(atPath: folder)
                     // Older snapshots need the same log.
                     if found.isInLog { break }
-                } catch let found as BeginsLater {
-                    earliest = min(earliest ?? found.time, found.time)
+                } catch let found as LacksMoment {
+                    earliest = [earliest, found.time].compactMap { $0 }.min()
                     try FileManager.default.removeItem(atPath: folder)
                 }
             }
         }
-        guard let damage else { throw earliest.map(tooEarly) ?? damaged(histories[0].missingStart) }
+        guard let damage, refusal == nil else {
+            throw refusal ?? earliest.map(tooEarly) ?? damaged(histories.first?.missingStart ?? "it has no history")
+        }
         let advice = damage.intactThrough.map { "It is intact up to --until \($0.text)." }
         throw OperationFailure.corrupt(
             "\(damaged(damage.problem).message) Nothing was made. "
@@ -132,9 +134,10 @@ extension Archive {
         var intactThrough: WallTime?
     }
 
-    /// A source has records after the moment that it cannot leave out.
-    private struct BeginsLater: Error {
-        var time: WallTime
+    /// A source does not have the moment, although a wrong clock has named it so.
+    private struct LacksMoment: Error {
+        /// Its earliest moment, if that is later.
+        var time: WallTime?
     }
 
     private func writeJournal(
@@ -146,12 +149,18 @@ extension Archive {
         let file = try JournalFile.openRecovered(directory: folder)
         defer { try? file.close() }
         var draft = try JournalDraft(file, in: folder, of: cluster, until: until)
+        var hasPassedTwice = false
         do {
-            while !(until.map { draft.hasLaterRecords && reader.hasPassed($0) } ?? false),
-                let runs = try await reader.next()
-            {
+            while let runs = try await reader.next() {
                 try draft.add(runs)
+                if let moment = reader.moment { draft.note(moment.time) }
                 progress(reader.bytesRead, nil)
+                guard let until, draft.hasLaterRecords, reader.hasPassed(until) else { continue }
+                guard let step = reader.stepBack(to: until) else { break }
+                // After a jump over the moment, its records come when the clock is corrected.
+                guard draft.hasPassedSteadily(beforeStepBack: step) else { continue }
+                hasPassedTwice = true
+                break
             }
         } catch  where error.isDamage {
             // Damage after the moment does not matter. A moment beyond the history's end is of a wrong clock.
@@ -163,7 +172,11 @@ extension Archive {
         guard let moment = reader.moment else {
             throw Damage(problem: "its log has no complete round", isInLog: true, intactThrough: nil)
         }
-        if let until, let earliest = draft.earliest, until < earliest { throw BeginsLater(time: earliest) }
+        if let until, let earliest = draft.earliest, until < earliest { throw LacksMoment(time: earliest) }
+        if let until, until > history.through {
+            let newest = source.contents.histories.last(where: \.isComplete)?.through ?? .zero
+            guard draft.hasPassedSteadily(beforeStepBack: history.peak - newest) else { throw LacksMoment() }
+        }
         let limits = isPartial ? reader.ends.mapValues(\.index) : moment.ends
         // Again, as pieces may have been rewritten for erasures that came meanwhile.
         var later = ArchivedErasures()
@@ -173,6 +186,14 @@ extension Archive {
         if source.erasures != nil { later = try await erasures(for: source.contents, adding: later) }
         let (ends, counts) = try draft.finish(within: limits, erasing: later.filters(for: history.id))
         var notes = until != nil && counts.added > 0 ? [MessageCut.note(added: counts.added)] : []
+        if hasPassedTwice {
+            notes.append(
+                "The cluster's clock was later set back to before this time. This is the first moment with it.")
+        } else if draft.keepsLaterRecords {
+            notes.append(
+                "Records with a later time are restored too, as earlier times follow: the cluster's clock was set back. "
+                    + "`holdfast journal events` shows the times.")
+        }
         if until == nil, counts.leftOut > 0 {
             notes.append(
                 "Left out: \(counted(counts.leftOut, "later entry", "later entries")), as not all shards are archived that far. "
@@ -188,6 +209,9 @@ extension Archive {
             let isNewest = history.id == contents.histories.last?.id
             return isNewest ? [] : ["A newer history has begun in the archive, whose first copy is not complete."]
         }
+        if let next = contents.histories.first(where: { $0.id > history.id && $0.isComplete }), next.begun <= until {
+            return ["By the cluster's clock a later history had begun at \(next.begun.text), but it lacks this moment."]
+        }
         guard until < history.begun, let earlier = contents.histories.last(where: { $0.id < history.id }) else {
             return []
         }
@@ -200,28 +224,31 @@ extension Archive {
         ]
     }
 
-    /// The histories that have the moment, oldest first, as a later one lacks what a recovery has lost. Never empty.
-    private func histories(in contents: Contents, at until: WallTime?) throws -> [History] {
-        let complete = contents.histories.filter { $0.moments != nil }
+    /// The histories that may have the moment, in the order in which to try them.
+    /// - Returns: also why the archive lacks it, if only a wrong clock can have put it into one of them.
+    private func histories(in contents: Contents, at until: WallTime?) throws -> ([History], refusal: OperationFailure?)
+    {
+        let complete = contents.histories.filter(\.isComplete)
         guard let newest = complete.last else {
             throw OperationFailure.noSuchThing(
                 "the archive in \(address) has no complete copy of its cluster yet. Nothing was made.")
         }
-        guard let until else { return [newest] }
-        // By a wrong clock, a history may seem to go on after the next has begun.
+        guard let until else { return ([newest], nil) }
+        // Oldest first, as a later one lacks what a recovery has lost. By a wrong clock, a history may seem to go on
+        // after the next has begun, or to end too soon: those come last.
         let current = complete[(complete.lastIndex { $0.begun <= until } ?? 0)...]
-        let found = current.filter { history in
-            history.moments?.contains(until) == true && (history.snapshots.map(\.from).min() ?? .zero) <= until
-        }
-        guard found.isEmpty else { return found }
+        let possible = complete.filter { ($0.snapshots.map(\.from).min() ?? .zero) <= until && until <= $0.peak }
+        let likely = possible.filter { history in until <= history.through && current.contains { $0.id == history.id } }
+        let all = likely + possible.filter { history in !likely.contains { $0.id == history.id } }
+        guard likely.isEmpty else { return (all, nil) }
         if let next = current.flatMap(\.snapshots).map(\.from).filter({ until < $0 }).min(), until <= newest.through {
-            throw tooEarly(next)
+            return (all, tooEarly(next))
         }
-        if let history = current.first(where: { until <= $0.through }) { throw damaged(history.missingStart) }
-        throw OperationFailure(
+        let tooLate = OperationFailure(
             .refused, "too-late",
             "the archive in \(address) ends at \(newest.through.text): the cluster has been idle since, or is not "
                 + "archived further. Nothing was made. Leave out --until to restore all that it has.")
+        return (all, tooLate)
     }
 
     private func tooEarly(_ next: WallTime) -> OperationFailure {
@@ -234,6 +261,10 @@ extension Archive {
     /// Newest first, as an older one gives the same result with more of the log; those that lack a part come last.
     private func snapshots(of history: History, in contents: Contents, at until: WallTime?) -> [SnapshotName] {
         let usable = history.snapshots.filter { $0.from <= until ?? $0.from }.reversed()
+        // If no shard was trimmed when the history began, its log needs no snapshot.
+        let none = SnapshotName(history: history.id, id: 0, round: 0, from: .zero, parts: 0)
+        let mayDoWithout = history.log.first?.firstRound == 1 && history.first?.from ?? .zero == .zero
         return usable.filter { contents.parts(of: $0) != nil } + usable.filter { contents.parts(of: $0) == nil }
+            + (mayDoWithout ? [none] : [])
     }
 }

@@ -50,7 +50,8 @@ extension Archive {
             cluster: cluster.description, from: histories.first?.from, through: histories.last?.through,
             histories: histories, objects: all.count, bytes: all.reduce(0) { $0 &+ $1.bytes },
             erasures: erasures.distinctCount,
-            pendingErasures: erasures.count - min(erasures.count, applied), problems: problems)
+            pendingErasures: min(erasures.count - min(erasures.count, applied), UInt64(max(erasures.distinctCount, 1))),
+            problems: problems)
     }
 
     /// Reads every object that a restore or fetch can need, and follows every log from its first entry to its last.

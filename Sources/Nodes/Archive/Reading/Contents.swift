@@ -137,6 +137,9 @@ struct History: Sendable {
         return rounds.filter { $0.through <= limit ?? $0.through }.max { $0 < $1 }?.through ?? .zero
     }
 
+    /// The latest time in it. That is after `through` if a clock was set back.
+    var peak: WallTime { log.map { max($0.time, $0.through) }.reduce(end?.through ?? .zero, max) }
+
     /// From this time on it replaces earlier histories. Its id may be later, as ids never go back after a wrong clock.
     var begun: WallTime {
         min(WallTime(of: id), log.first { $0.through > .zero }?.through ?? WallTime(of: id))

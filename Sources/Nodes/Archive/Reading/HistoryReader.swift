@@ -57,10 +57,15 @@ struct HistoryReader {
 
     var isInSnapshot: Bool { nextPart < snapshot?.parts ?? 0 }
 
-    /// Whether all entries that were recorded up to a time are read. A clock that was ahead may have been set back.
-    func hasPassed(_ time: WallTime) -> Bool {
-        let limit = time.adding(Self.margin)
-        return moment.map { $0.time > limit } == true && unread.allSatisfy { $0.through > limit }
+    /// Whether the clock has passed a time, by more than the margin.
+    func hasPassed(_ time: WallTime) -> Bool { moment.map { $0.time > time.adding(Self.margin) } ?? false }
+
+    /// How far the clock is set back in the unread pieces; nil unless it goes back to that time.
+    func stepBack(to time: WallTime) -> Span? {
+        guard let now = moment?.time, let earliest = unread.lazy.map(\.through).filter({ $0 > .zero }).min(),
+            earliest <= time.adding(Self.margin), earliest < now
+        else { return nil }
+        return now - earliest
     }
 
     /// Whether every log is read up to these entries; false if there are none.

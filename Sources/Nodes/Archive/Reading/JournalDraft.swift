@@ -15,6 +15,8 @@ struct JournalDraft {
         var base = LogIndex.zero
         /// Its last record up to the moment. Entries before that happened earlier, whatever their times are.
         var lastInTime = LogIndex.zero
+        /// The latest time of its records so far.
+        var latest = WallTime.zero
         /// The time of its last record up to `base`.
         var baseTime: WallTime?
         var term = Term.zero
@@ -34,6 +36,27 @@ struct JournalDraft {
     var earliest: WallTime? {
         let bases = logs.filter { $0.key != .directory }.compactMap(\.value.baseTime)
         return (bases + [founded].compactMap { $0 }).max()
+    }
+
+    /// The times that were read last before the moment, and first after it, when the clock first passed it.
+    private var passing: (before: WallTime?, after: WallTime?) = (nil, nil)
+    /// Whether a shard has a record up to the moment after a later one, which is then restored too.
+    private(set) var keepsLaterRecords = false
+
+    /// Whether the clock ran past the moment, and did not jump over it, if it was set back by this much afterwards.
+    func hasPassedSteadily(beforeStepBack step: Span) -> Bool {
+        guard let before = passing.before, let after = passing.after else { return false }
+        return (after - before).milliseconds < step.milliseconds / 2
+    }
+
+    /// Notes a reading of the cluster's clock.
+    mutating func note(_ time: WallTime) {
+        guard let until else { return }
+        if time <= until {
+            passing.before = max(passing.before ?? time, time)
+        } else {
+            passing.after = min(passing.after ?? time, time)
+        }
     }
 
     /// Whether every checkpoint is written.
@@ -82,6 +105,12 @@ struct JournalDraft {
         guard let until, let time = entry.recordedAt else { return }
         if group == .directory, log.base == .zero, founded == nil { founded = time }
         if time <= until { log.lastInTime = entry.index } else { hasLaterRecords = true }
+        // Owners' clocks differ a little.
+        if group != .directory, time <= until, log.latest > until, log.latest > time.adding(HistoryReader.margin) {
+            keepsLaterRecords = true
+        }
+        log.latest = max(log.latest, time)
+        note(time)
     }
 
     /// Where the logs end at the moment, before messages move them forward.

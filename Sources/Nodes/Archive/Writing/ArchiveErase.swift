@@ -21,16 +21,28 @@ extension Archive {
     ///
     /// The list's shards and peppers may differ from the archive's, so this reads all pieces for the ids, stores
     /// erasures of its own at the archive's end, and then searches as an archiver does. It can be repeated.
+    /// - Throws: `corrupt` if a piece is damaged, after it has erased from all others.
     package func erase(_ list: ErasureList, progress: OperationProgress = { _, _ in }) async throws -> ErasedFromArchive
     {
         let contents = try await Contents(of: self)
         var known = try await erasures(for: contents)
         let total = 2 &* (contents.log.values.reduce(0, &+) &+ contents.parts.values.reduce(0, &+))
         var (finder, done) = (ListedEntities(list), Int64(0))
+        var unread: [String] = []
+        let advice = "Put what is damaged back from a copy, or delete it, and run this again."
         for name in contents.pieces {
-            guard var piece = try await read(name) else { continue }
-            try piece.apply(known.filters(for: name.history))
-            for run in piece.runs { try finder.look(in: run) }
+            do {
+                guard var piece = try await read(name) else { continue }
+                try piece.apply(known.filters(for: name.history))
+                for run in piece.runs { try finder.look(in: run) }
+            } catch  where error.isDamage {
+                // Only the newest piece shows where the logs end.
+                guard name.text != contents.log.keys.max()?.text else {
+                    throw OperationFailure.corrupt(
+                        "\(OperationFailure.describing(error).message) Nothing was changed. \(advice)")
+                }
+                unread.append(name.text)
+            }
             done &+= contents.bytes(of: name)
             progress(done, total)
         }
@@ -40,7 +52,7 @@ extension Archive {
             known.add(part)
         }
         var (search, objects) = (try await ErasureSearch(in: self), 0)
-        let pieces = contents.pieces.filter { search.applied(to: $0) < known.count }
+        let pieces = contents.pieces.filter { search.applied(to: $0) < known.count && !unread.contains($0.text) }
         (search.target, search.time) = (known.count, .now)
         for name in pieces {
             if try await search.search(name, in: self, for: known, known.filters(for: name.history)) { objects += 1 }
@@ -48,6 +60,11 @@ extension Archive {
             progress(done, total)
         }
         if !pieces.isEmpty { try await search.store(in: self, for: contents) }
+        guard unread.isEmpty else {
+            throw OperationFailure.corrupt(
+                "\(damaged("\(Problem.list(unread)) cannot be read").message) The entities are erased from all other "
+                    + "objects. \(advice)")
+        }
         return ErasedFromArchive(entities: new.count, objects: objects)
     }
 }

@@ -225,6 +225,10 @@ package actor Archiver {
                 let last = head.take()
                 if let error = error as? BrokenHistory {
                     if error.hasOtherEntries, let last { try yieldToSecondWriter(of: last, wasOvertaken) }
+                    // While the cluster has an archive, nodes trim only what was in it.
+                    if error.isTrimmed, last?.moment != nil, clusterHasArchive.load(ordering: .relaxed) {
+                        upkeep.noteRepair(of: "it lacks entries that it once had, as if an older copy had replaced it")
+                    }
                     broken = error
                 }
                 guard error is BrokenHistory || error is Overtaken else { throw error }
@@ -275,6 +279,8 @@ package actor Archiver {
         }
         let lists = erasures.sources
         let contents = try await Contents(of: archive)
+        // What it writes from now on is new to its first check.
+        upkeep.tags = upkeep.tags ?? contents.tags
         try await loadErasures(of: archive, for: contents, expecting: lists)
         if upkeep.erasuresDamage != nil { try await repairErasures(of: archive) }
         let found: Head

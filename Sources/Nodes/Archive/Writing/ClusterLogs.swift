@@ -14,6 +14,8 @@ struct BrokenHistory: Error {
     var history: UInt64?
     /// Whether the archive has entries that the cluster lacks.
     var hasOtherEntries = false
+    /// Whether the cluster has trimmed entries that the archive lacks.
+    var isTrimmed = false
 }
 
 /// Reads the logs of a running cluster, without pausing its commands.
@@ -104,7 +106,8 @@ struct ClusterLogs {
                 return
             }
             if source == nil, let first = firsts.min(), first > next {
-                throw BrokenHistory(reason: "entry \(next) of \(shard.shard) was trimmed before it was archived")
+                throw BrokenHistory(
+                    reason: "entry \(next) of \(shard.shard) is trimmed, and not in the archive", isTrimmed: true)
             }
             // An entry is committed a moment before it is on the owner's disk.
             try await Task.sleep(for: .milliseconds(20))

@@ -113,6 +113,7 @@ extension Archiver {
         let known = erasures
         guard contents.pieces.contains(where: { $0.erasures < known.count }) else { return upkeep.pendingSince = nil }
         var search = upkeep.search
+        search.replaced = []
         if !upkeep.isSearchCurrent { search.add(try await ErasureSearch(in: archive)) }
         func noteProgress() {
             (upkeep.search, upkeep.isSearchCurrent) = (search, true)

@@ -6,7 +6,7 @@ import Logging
 
 /// What the archiver knows of the stored objects between two runs of its upkeep.
 struct Upkeep {
-    /// Whether it has listed the objects since it took the lease.
+    /// Whether it has checked the objects since it took the lease.
     var hasChecked = false
     /// Whether anything was stored since the last listing.
     var hasChanges = true
@@ -23,6 +23,8 @@ struct Upkeep {
     var turn: (name: String, since: ContinuousClock.Instant)?
     /// What is wrong with objects that are listed, by their names.
     var damaged: [String: String] = [:]
+    /// The store's markers of those.
+    var marked: Set<AlteredName> = []
     /// The damage of which no later history has a copy.
     var unrepaired: [String] = []
     var erasuresDamage: String?
@@ -108,7 +110,6 @@ extension Archiver {
             var merged: Set<String> = []
             await attempt("merge") { try await merge(in: archive, intact(contents), replaced: &merged) }
             await attempt("check") { try await check(archive, contents, except: merged) }
-            noteDamage(in: contents)
             await attempt("erase") { try await erase(in: archive, contents, at: try await readLogs().time.now) }
             await attempt("snapshot") { try await takeSnapshotIfDue(in: archive, intact(contents)) }
             await attempt("prune") { try await prune(in: archive, contents) }
@@ -146,7 +147,7 @@ extension Archiver {
             throw OperationFailure.storeUnavailable("the archive is no longer in \(archive.address)")
         }
         try await loadErasures(of: archive, for: contents, expecting: lists)
-        (upkeep.objects, upkeep.hasChecked) = (contents.tags.count, true)
+        upkeep.objects = contents.tags.count
         upkeep.damaged = upkeep.damaged.filter { contents.tags[$0.key] != nil }
         return contents
     }
@@ -159,6 +160,10 @@ extension Archiver {
         let all = (contents.pieces.map(\.text) + contents.erasureLists.map(\.text)).sorted()
         var wanted = upkeep.tags.map { tags in all.filter { tags[$0] != contents.tags[$0] } } ?? []
         if upkeep.tags == nil { upkeep.tags = contents.tags }
+        if !upkeep.hasChecked {
+            upkeep.marked = Set(try await archive.names(AlteredName.self).keys)
+            if !upkeep.marked.isEmpty { wanted += all.filter { upkeep.marked.contains(AlteredName(piece: $0)) } }
+        }
         if let turn = upkeep.turn, turn.name >= all.last ?? "", .now - turn.since >= Self.rereadInterval {
             upkeep.turn = nil
         }
@@ -178,6 +183,12 @@ extension Archiver {
             upkeep.tags?[name] = contents.tags[name]
         }
         upkeep.tags = contents.tags
+        noteDamage(in: contents)
+        upkeep.hasChecked = true
+        let markers = Set(upkeep.damaged.keys.map(AlteredName.init(piece:)))
+        for marker in markers.subtracting(upkeep.marked) { try await archive.mark(marker) }
+        try await archive.delete(upkeep.marked.subtracting(markers))
+        upkeep.marked = markers
     }
 
     /// Damage in the newest history makes the next round begin a new one, with all that the nodes still have. Until that

@@ -12,7 +12,7 @@ package struct ErasureStatus: Encodable, Sendable {
     package var pending: [ErasureProgress.PendingNode] = []
 
     /// Shards that are asked at once. Each is polled until its nodes are clean.
-    fileprivate static let shardsAtOnce = 32
+    fileprivate static let shardsAtOnce = 256
 
     fileprivate mutating func add(_ progress: ErasureProgress) {
         shards += 1

@@ -11,7 +11,7 @@ extension JournalFile {
         // Dropped entries can be deleted only once segments list them.
         rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush)
         try transaction {}
-        while try reclaim() { try copyWAL(isIdle: false) }
+        try reclaimAll()
         let draft = path + ".compact"
         options.files.removeDatabase(draft)
         var isDone = false

@@ -9,7 +9,7 @@ extension JournalFile {
         health.freeBytes = space.freeBytes
         health.walBytes = walBytes
         health.uncopiedBytes = uncopiedBytes
-        health.isFull = space.spareBytes < options.reserveBytes
+        health.isFull = !space.allowsCommands(reserve: options.reserveBytes)
         // Once all of the WAL is copied, it starts over. Without the space for that, no reader is to blame.
         health.isWALHeld = health.walBytes > options.walAlarmBytes && health.uncopiedBytes > 0 && space.allowsCopy
         health.ownReadSeconds = Int(readGate.longestMilliseconds / 1_000)
@@ -19,9 +19,10 @@ extension JournalFile {
         return health
     }
 
-    func requireSpace() throws(JournalError) {
+    func requireSpace(isSmall: @autoclosure () -> Bool = false) throws(JournalError) {
         let space = space
-        guard !space.allowsWrites(reserve: options.reserveBytes) else { return }
+        if space.allowsWrites(reserve: options.reserveBytes) { return }
+        if space.allowsRecovery(reserve: options.reserveBytes), isSmall() { return }
         throw .full(path, free: space.spareBytes, reserve: options.reserveBytes)
     }
 
@@ -107,6 +108,17 @@ extension JournalFile {
         return true
     }
 
+    /// Takes all those steps. On a low disk it keeps the WAL short, as a node does.
+    package func reclaimAll() throws(JournalError) {
+        while try reclaim() {
+            let situation = try situation()
+            if situation.wal.fileBytes > scheduler.shortWALBytes, situation.space.allowsCopy, try restartWAL() {
+                continue
+            }
+            try copyWAL(isIdle: false)
+        }
+    }
+
     func take(_ step: Scheduler.Step) throws(JournalError) {
         let began = monotonicMilliseconds()
         var done = 0
@@ -119,5 +131,18 @@ extension JournalFile {
         case .erasure: done = try continueScrubs() ? options.scrubRowsMax : 0
         }
         scheduler.finished(step, rows: done, began: began, now: monotonicMilliseconds())
+    }
+}
+
+extension WriteBatch {
+    /// Whether it has no states, and few bytes of entries.
+    var isSmall: Bool {
+        payloadBytes <= 64 << 10
+            && operations.allSatisfy {
+                switch $0 {
+                case .checkpoint, .stage, .installSnapshot: false
+                default: true
+                }
+            }
     }
 }

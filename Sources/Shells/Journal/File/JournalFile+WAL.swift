@@ -8,15 +8,18 @@ extension JournalFile {
 
     var space: DiskSpace {
         let free = options.files.freeBytes(directory) ?? .max
-        var promised = uncopiedBytes
-        // Most frames repeat pages. That only matters on a small disk, so others save the call.
-        if scheduler.isLow(DiskSpace(freeBytes: free, promisedBytes: UInt64(promised))),
-            let wal = connection.walExtent(), let size = options.files.size(path)
-        {
-            // A copy that a reader has cut short may have left holes in the file.
-            promised = min(promised, max(0, wal.pages * Self.pageBytes - size) + options.walIdleBytes)
+        var space = DiskSpace(freeBytes: free, promisedBytes: UInt64(uncopiedBytes))
+        // The rest only matters on a low disk, so others save the calls.
+        guard scheduler.isLow(space) else { return space }
+        // Most frames repeat pages. A copy that a reader has cut short may have left holes in the file.
+        if let wal = connection.walExtent(), let size = options.files.size(path) {
+            let growth = max(0, wal.pages * Self.pageBytes - size) + options.walIdleBytes
+            space.promisedBytes = min(space.promisedBytes, UInt64(growth))
         }
-        return DiskSpace(freeBytes: free, promisedBytes: UInt64(promised))
+        if failure == nil, let pages = try? connection.integer("PRAGMA freelist_count") {
+            space.reusableBytes = UInt64(clamping: pages) * UInt64(Self.pageBytes)
+        }
+        return space
     }
 
     /// - Throws: if a copy has failed.
@@ -86,7 +89,7 @@ extension JournalFile {
     /// Not by SQLite's truncating checkpoint, which truncates before it writes the new header. After a power cut in
     /// between, a file system may have kept a part of the old round, which would look like damage.
     /// - Returns: false if a reader still needs the frames, or erased data is left.
-    private func restartWAL() throws(JournalError) -> Bool {
+    func restartWAL() throws(JournalError) -> Bool {
         if walHasErasedData { scheduler.walHistory.wipeTriedAt = monotonicMilliseconds() }
         try requireFolder()
         sqlite3_busy_timeout(connection.handle, 0)

@@ -163,7 +163,7 @@ public final class JournalFile {
             }
             return
         }
-        try requireSpace()
+        try requireSpace(isSmall: batches.allSatisfy(\.isSmall))
         // Skipped if the files were checked a moment ago, after the previous batch. `finish` checks them again.
         try watchFolder(every: Self.commitWatchMilliseconds)
         try transaction { () throws(JournalError) in

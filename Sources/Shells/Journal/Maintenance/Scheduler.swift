@@ -170,13 +170,14 @@ struct Scheduler {
 
     private func lacksSpace(for job: MaintenanceJob, in situation: Situation) -> Bool {
         guard isLow(situation.space) else { return false }
-        guard situation.space.allowsWrites(reserve: options.reserveBytes) else { return true }
+        let (space, reserve) = (situation.space, options.reserveBytes)
         switch job {
-        case .checkpoint: return false
+        case .checkpoint: return !space.allowsWrites(reserve: reserve)
         // It only adds pages, and nothing depends on it.
         case .index: return true
         // They need space only for the WAL, which is shortened between their steps.
-        case .erasure, .trimming, .keys: return situation.wal.fileBytes > shortWALBytes
+        case .erasure, .trimming, .keys:
+            return !space.allowsRecovery(reserve: reserve) || situation.wal.fileBytes > shortWALBytes
         }
     }
 }
@@ -186,12 +187,24 @@ struct DiskSpace {
     var freeBytes = UInt64.max
     /// What the database grows by when the WAL is copied into it.
     var promisedBytes: UInt64 = 0
+    /// The free pages within the database, which new rows use before it grows. Counted only on a low disk.
+    var reusableBytes: UInt64 = 0
 
     /// What new writes may use, so that the WAL can always be copied.
     var spareBytes: UInt64 { freeBytes - min(freeBytes, promisedBytes) }
     var allowsCopy: Bool { freeBytes >= promisedBytes }
 
-    /// Writes end when half of the reserve is used. The node stopped accepting commands long before; the rest is for a
-    /// recovery.
-    func allowsWrites(reserve: UInt64) -> Bool { spareBytes >= reserve / 2 }
+    /// Commands are refused below the reserve. Free pages count, while the WAL has room.
+    func allowsCommands(reserve: UInt64) -> Bool { has(reserve, forTheWAL: reserve / 8 * 3) }
+
+    /// What the node has accepted is written until half of the reserve is used.
+    func allowsWrites(reserve: UInt64) -> Bool { has(reserve / 2, forTheWAL: reserve / 4) }
+
+    /// The next quarter is for the small writes by which a node serves reads again and frees pages: elections and
+    /// trimming.
+    func allowsRecovery(reserve: UInt64) -> Bool { spareBytes >= reserve / 4 }
+
+    private func has(_ bytes: UInt64, forTheWAL least: UInt64) -> Bool {
+        spareBytes >= max(least, bytes - min(bytes, reusableBytes))
+    }
 }

@@ -172,6 +172,9 @@ def restore(life: Life) -> None:
         words += ["--erasures", "erasures.json"]
         erased = erased_between(life, cut, None)
     said = make(life, node, "journal restore", words)
+    if "--until" in words:
+        # The backup has the entries that were retained at its end, not at that moment.
+        life.cluster.note_beginnings([node])
     is_silent = backup.has_pins and "No longer pinned" not in said.output + said.errors
     life.judge.expect("operator-choices", not is_silent, f"the nodes that shards were pinned to are gone, and {said}")
     go_on_with(life, node, cut, erased, was_paused=was_paused, said=said)
