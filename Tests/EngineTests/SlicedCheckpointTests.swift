@@ -40,7 +40,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func `a stop writes a final checkpoint, unless the disk is full`(isFull: Bool) throws {
-        let (node, replica) = try node(changing: 10, isReporting: true)
+        let (node, replica) = try node(changing: 10, isReporting: true, ticks: false)
         node.turn { $0.diskReported(isFull: isFull) }
         node.turn { $0.handOver() }
         for _ in 0..<3 { node.turn(after: .milliseconds(50)) { $0.tick() } }
