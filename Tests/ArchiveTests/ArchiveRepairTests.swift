@@ -98,6 +98,48 @@ import Testing
         }
     }
 
+    @Test func `merging hides no correction of the clock`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            var moments: [WallTime] = []
+            // The second round is a day ahead, and the fourth is well after the third.
+            for ahead in [.zero, .days(1), .zero, .seconds(600)] as [Duration] {
+                test.clocks.set(cluster: ahead)
+                try await test.add()
+                moments.append(try await test.moment())
+                try await archiver.round()
+                if moments.count == 2 { #expect(await archiver.keepUp()) }
+            }
+            let range = FetchSelection(since: moments[1], until: moments[2])
+            for _ in 0..<2 {
+                // The first two rounds then have no room for others.
+                let bytes = try await test.archive.names(LogName.self).values.max() ?? 0
+                #expect(await test.archiver { $0.pieceBytes = Int(bytes) }.keepUp())
+                #expect(try await test.restored(until: moments[2]) == [3])
+                #expect(try await test.fetched("SELECT count(*) FROM events WHERE kind = 'wallet'", range) == 1)
+            }
+        }
+    }
+
+    /// With the cluster's clock behind, its records look like those after a clock that was ahead.
+    @Test func `records that are ahead of the clock are restored by their rounds, or refused`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            test.clocks.set(cluster: .seconds(-3_600))
+            var rounds: [WallTime] = []
+            for _ in 0..<2 {
+                try await test.add(2)
+                try await archiver.round()
+                rounds.append(try #require(await archiver.head?.through))
+            }
+            #expect(try await test.restored(until: rounds[0]) == [2])
+            let between = rounds[0].adding(.milliseconds(1))
+            #expect(await failureCode { try await test.restore(until: between) } == "too-early")
+            let range = FetchSelection(since: rounds[0], until: rounds[1])
+            #expect(await failureCode { try await test.fetched("SELECT 1", range) } == "too-early")
+        }
+    }
+
     @Test func `an altered snapshot is passed over for an older one`() async throws {
         try await ArchivedNode.run(retaining: 20) { test in
             let archiver = test.archiver { $0.pieceBytes = 1_000 }

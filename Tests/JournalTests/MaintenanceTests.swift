@@ -214,18 +214,19 @@ import Testing
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         let (journal, _) = try Journal.open(directory: folder.path, options: options, logger: logger, hop: { $0() })
         defer { journal.close() }
-        var log = LogMaker()
+        let log = Mutex(LogMaker())
         let state = StoredState(revision: 1, state: Array("{}".utf8))
         let rows = (0..<64).map { EntityRow(entity: Array("e\($0)".utf8), stored: state) }
         let left = Mutex(200)
         for _ in 0..<200 {
-            let next = batch { $0.append(group1, [log.entry(1, .record, Array(repeating: 9, count: 20_000))]) }
             let calls = Mutex(0)
             let write: @Sendable () -> Bool = {
                 // The first call comes before the transaction.
                 guard calls.withLock({ exchange(&$0, with: $0 + 1) }) == 1 else { return true }
+                // Made only now, as a list whose time is over ends without this call, and the log must have no gap.
+                let entry = log.withLock { $0.entry(1, .record, Array(repeating: 9, count: 20_000)) }
                 let written = DispatchSemaphore(value: 0)
-                journal.write(next) { _ in written.signal() }
+                journal.write(batch { $0.append(group1, [entry]) }) { _ in written.signal() }
                 written.wait()
                 return true
             }

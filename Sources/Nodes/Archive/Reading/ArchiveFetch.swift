@@ -66,7 +66,7 @@ extension Archive {
             excerpt.beginHistory()
             while !reader.hasReached(limits),
                 !(excerpt.hasLaterRecords
-                    && selection.until.map { reader.hasPassed($0) && reader.stepBack(to: $0) == nil } == true)
+                    && selection.until.map(reader.hasPassed) == true && reader.setBackTo == nil)
             {
                 let wasInSnapshot = reader.isInSnapshot
                 let runs = try await reader.next { error in

@@ -153,13 +153,13 @@ extension Archive {
         do {
             while let runs = try await reader.next() {
                 try draft.add(runs)
-                if let moment = reader.moment { draft.note(moment.time) }
+                if let moment = reader.moment { draft.endRound(at: moment) }
                 progress(reader.bytesRead, nil)
                 guard let until, draft.hasLaterRecords, reader.hasPassed(until) else { continue }
-                guard let step = reader.stepBack(to: until) else { break }
+                guard let earlier = reader.setBackTo, let now = reader.moment?.time else { break }
                 // After a jump over the moment, its records come when the clock is corrected.
-                guard draft.hasPassedSteadily(beforeStepBack: step) else { continue }
-                hasPassedTwice = true
+                guard draft.hasPassedSteadily(beforeStepBack: now - earlier) else { continue }
+                hasPassedTwice = earlier <= until
                 break
             }
         } catch  where error.isDamage {
@@ -177,6 +177,14 @@ extension Archive {
             let newest = source.contents.histories.last(where: \.isComplete)?.through ?? .zero
             guard draft.hasPassedSteadily(beforeStepBack: history.peak - newest) else { throw LacksMoment() }
         }
+        let doubt = draft.doubt.map { shard, after, before in
+            "\(shard) has records with times ahead of the cluster's clock, as after a clock was ahead, so it may lack "
+                + "commands from before that time. These moments are exact: "
+                + [after, before].compactMap { $0.map { "--until \($0.text)" } }.joined(separator: " and ") + "."
+        }
+        if let doubt, !isPartial {
+            throw OperationFailure(.refused, "too-early", "\(doubt) Nothing was made. Choose one, or give --partial.")
+        }
         let limits = isPartial ? reader.ends.mapValues(\.index) : moment.ends
         // Again, as pieces may have been rewritten for erasures that came meanwhile.
         var later = ArchivedErasures()
@@ -186,7 +194,8 @@ extension Archive {
         if source.erasures != nil { later = try await erasures(for: source.contents, adding: later) }
         let (ends, counts) = try draft.finish(within: limits, erasing: later.filters(for: history.id))
         var notes = until != nil && counts.added > 0 ? [MessageCut.note(added: counts.added)] : []
-        if hasPassedTwice {
+        if let doubt { notes.append(doubt) }
+        if hasPassedTwice || draft.hasPassedTwice == true {
             notes.append(
                 "The cluster's clock was later set back to before this time. This is the first moment with it.")
         } else if draft.keepsLaterRecords {

@@ -11,6 +11,8 @@ struct Gaps {
         var from, through: WallTime?
         /// Nil if the archive never had them, or they are pruned.
         var damage: String?
+        /// If the entries are there, but ahead of the cluster's clock: the latest of their times.
+        var recordedUpTo: WallTime?
 
         var sentence: String {
             let times = (from.map { " after \($0.text)" } ?? "") + (through.map { " up to \($0.text)" } ?? "")
@@ -18,6 +20,11 @@ struct Gaps {
                 return damage == nil
                     ? "The archive has nothing\(times): the cluster has been idle since, or is not archived further."
                     : "All shards may lack entries\(times), as the archive is damaged."
+            }
+            if let recordedUpTo {
+                return
+                    "Entries \(entries.lowerBound) to \(entries.upperBound) of \(id) were made\(times), but have times "
+                    + "up to \(recordedUpTo.text), as a clock was ahead."
             }
             let cause =
                 damage == nil ? "were trimmed before they were archived, or are pruned" : "are in a damaged object"
@@ -34,6 +41,8 @@ struct Gaps {
     private var found: [Gap] = []
     /// The positions in `found` of the gaps that no record has followed yet.
     private var open: [GroupID: [Int]] = [:]
+    /// What each shard has recorded since the last round.
+    private var recorded: [GroupID: Gap] = [:]
     private var forks: [(shard: ShardID, index: LogIndex)] = []
     private var shardCounts: [String: Int] = [:]
 
@@ -53,6 +62,11 @@ struct Gaps {
             forks.append((shard, end.index))
         }
         ends[run.group] = run.end
+        if let latest = run.entries.compactMap(\.recordedAt).max() {
+            let first = min(recorded[run.group]?.shard?.entries.lowerBound ?? run.end.index, run.start.index.next)
+            let time = max(latest, recorded[run.group]?.recordedUpTo ?? latest)
+            recorded[run.group] = Gap(shard: (shard, first...run.end.index), from: completeThrough, recordedUpTo: time)
+        }
         guard open[run.group] != nil, let time = run.entries.lazy.compactMap(\.recordedAt).first else { return }
         for position in open.removeValue(forKey: run.group) ?? [] { limit(position, to: time) }
     }
@@ -72,6 +86,11 @@ struct Gaps {
         damage = nil
         guard let time, time != completeThrough else { return }
         limitOpenGaps(to: time)
+        for var gap in exchange(&recorded, with: [:]).values
+        where gap.recordedUpTo ?? time > time.adding(HistoryReader.margin) {
+            gap.through = time
+            found.append(gap)
+        }
         (open, completeThrough) = ([:], time)
     }
 
@@ -83,6 +102,7 @@ struct Gaps {
         if let last = selection.until ?? selection.since, last > end { all.append(Gap(from: end)) }
         return all.filter { gap in
             guard gap.shard.map({ isSelected($0.id, selection) }) ?? true else { return false }
+            if let recorded = gap.recordedUpTo, recorded <= selection.until ?? recorded { return false }
             if let since = selection.since, let through = gap.through, through < since { return false }
             // A lower bound after the upper one is of a wrong clock.
             guard let until = selection.until, let from = gap.from, from <= gap.through ?? from else { return true }

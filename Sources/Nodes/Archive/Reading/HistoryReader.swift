@@ -60,12 +60,10 @@ struct HistoryReader {
     /// Whether the clock has passed a time, by more than the margin.
     func hasPassed(_ time: WallTime) -> Bool { moment.map { $0.time > time.adding(Self.margin) } ?? false }
 
-    /// How far the clock is set back in the unread pieces; nil unless it goes back to that time.
-    func stepBack(to time: WallTime) -> Span? {
-        guard let now = moment?.time, let earliest = unread.lazy.map(\.through).filter({ $0 > .zero }).min(),
-            earliest <= time.adding(Self.margin), earliest < now
-        else { return nil }
-        return now - earliest
+    /// The time to which the clock is set back in the unread pieces; nil if it is not.
+    var setBackTo: WallTime? {
+        let earliest = unread.lazy.map(\.through).filter { $0 > .zero }.min()
+        return earliest.flatMap { $0.adding(Self.margin) < moment?.time ?? .zero ? $0 : nil }
     }
 
     /// Whether every log is read up to these entries; false if there are none.

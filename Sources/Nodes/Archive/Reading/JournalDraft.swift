@@ -23,6 +23,15 @@ struct JournalDraft {
         var last = LogIndex.zero
     }
 
+    private struct Passing {
+        var before, after: WallTime?
+
+        func isSteady(beforeStepBack step: Span) -> Bool {
+            guard let before, let after else { return false }
+            return (after - before).milliseconds < step.milliseconds / 2
+        }
+    }
+
     private let file: JournalFile
     private let folder: String
     private let until: WallTime?
@@ -39,18 +48,44 @@ struct JournalDraft {
     }
 
     /// The times that were read last before the moment, and first after it, when the clock first passed it.
-    private var passing: (before: WallTime?, after: WallTime?) = (nil, nil)
+    private var passing = Passing()
+    /// The last round's time, and `passing` as of then.
+    private var lastRound: (time: WallTime, passing: Passing)?
+    /// Whether the clock had run past the moment before it was set back; nil until a shard shows that it was.
+    private(set) var hasPassedTwice: Bool?
+    /// A shard whose records are ahead of the clock, and the rounds between which it cannot be cut.
+    private(set) var doubt: (shard: String, after: WallTime?, before: WallTime)?
     /// Whether a shard has a record up to the moment after a later one, which is then restored too.
     private(set) var keepsLaterRecords = false
 
     /// Whether the clock ran past the moment, and did not jump over it, if it was set back by this much afterwards.
-    func hasPassedSteadily(beforeStepBack step: Span) -> Bool {
-        guard let before = passing.before, let after = passing.after else { return false }
-        return (after - before).milliseconds < step.milliseconds / 2
+    func hasPassedSteadily(beforeStepBack step: Span) -> Bool { passing.isSteady(beforeStepBack: step) }
+
+    /// Notes the moment of the piece that was added last.
+    ///
+    /// A shard's time never goes back, so after a clock was ahead its records stay ahead for a while. Then only the
+    /// rounds show which of them precede the moment.
+    mutating func endRound(at moment: RestorableMoment) {
+        guard let until, moment.time != lastRound?.time else { return }
+        for (group, log) in logs where group != .directory && log.latest > moment.time.adding(HistoryReader.margin) {
+            guard let end = moment.ends[group], end > max(log.lastInTime, log.base) else { continue }
+            hasPassedTwice =
+                hasPassedTwice ?? lastRound?.passing.isSteady(beforeStepBack: log.latest - moment.time) ?? false
+            guard hasPassedTwice == false else { continue }
+            let earlier = lastRound.flatMap { $0.time < moment.time ? $0.time : nil }
+            if moment.time <= until {
+                logs[group]?.lastInTime = end
+            } else if earlier ?? .zero < until {
+                doubt = doubt ?? (log.name, earlier, moment.time)
+            }
+        }
+        founded = founded.map { min($0, moment.time) }
+        note(moment.time)
+        lastRound = (moment.time, passing)
     }
 
     /// Notes a reading of the cluster's clock.
-    mutating func note(_ time: WallTime) {
+    private mutating func note(_ time: WallTime) {
         guard let until else { return }
         if time <= until {
             passing.before = max(passing.before ?? time, time)
