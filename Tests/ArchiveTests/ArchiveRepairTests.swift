@@ -122,10 +122,11 @@ import Testing
     }
 
     /// With the cluster's clock behind, its records look like those after a clock that was ahead.
-    @Test func `records that are ahead of the clock are restored by their rounds, or refused`() async throws {
+    @Test(arguments: [3_600, 30])
+    func `records that are ahead of the clock are restored by their rounds, or refused`(seconds: Int) async throws {
         try await ArchivedNode.run { test in
             let archiver = test.archiver()
-            test.clocks.set(cluster: .seconds(-3_600))
+            test.clocks.set(cluster: .seconds(-seconds))
             var rounds: [WallTime] = []
             for _ in 0..<2 {
                 try await test.add(2)
@@ -203,11 +204,11 @@ import Testing
             let listing = store.requests - before - marking
 
             var upkeep = await archiver.upkeep
-            // Up to a TiB. S3 lists a thousand objects at once, and a put first reads.
+            // Up to a TiB. S3 lists a thousand objects at once, a put first reads, and the marker is read 720 times.
             for objects in [10, 13_000, 131_000] {
                 upkeep.objects = objects
                 let runs = Duration.days(1) / upkeep.pause(shortest: .seconds(30), eraseWithin: .days(1))
-                #expect(runs * Double(listing + objects / 1_000) + 96 * Double(marking + 1) < 2_000)
+                #expect(runs * Double(listing + objects / 1_000) + 96 * Double(marking + 1) + 720 < 2_000)
             }
         }
     }
@@ -325,6 +326,35 @@ import Testing
             #expect(try await test.restored(["a", "alice", "bob"]) == [2, 0, 2])
             try test.alter(try await test.objects("parts/")[0])
             #expect(await failureCode { try await test.archive.erase(list) } == "corrupt")
+        }
+    }
+
+    @Test func `an archiver does not continue a history from which entities were erased by hand`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            try await test.add(2)
+            try await archiver.round()
+            let (node, wallets) = try await ArchivedNode.start(try await test.restore())
+            _ = try await wallets["a"].erase()
+            #expect(try await test.archive.erase(try await node.erasures()).entities == 1)
+            await node.stop()
+            try await test.add()
+            try await archiver.round()
+            #expect(try await test.restored() == [3])
+        }
+    }
+
+    @Test func `the restorable moment advances only when the store has answered`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            test.clocks.set(cluster: .seconds(50))
+            try await archiver.round()
+            test.clocks.set()
+            try await archiver.round()
+            let confirmed = try #require(await archiver.restorable)
+            #expect(try await confirmed <= test.moment())
+            try await archiver.round()
+            #expect(await archiver.restorable == confirmed)
         }
     }
 

@@ -97,6 +97,8 @@ import Testing
             #expect(try await test.fetched(count, FetchSelection(since: since, until: until)) == 4)
             #expect(try await test.fetched(count, FetchSelection(kind: "wallet", entity: "a", since: since)) == 5)
             #expect(await failureCode { try await test.fetched(count, FetchSelection(kind: "walet")) } == "not-found")
+            let misspelt = FetchSelection(kind: "walet", until: until)
+            #expect(await failureCode { try await test.fetched(count, misspelt) } == "not-found")
         }
     }
 

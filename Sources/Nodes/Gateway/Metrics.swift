@@ -249,7 +249,7 @@ package struct Metric: Sendable {
         Metric(
             "holdfast_archive_restorable_time_seconds", .gauge,
             "A restore from the archive has every command answered before this Unix time. Only on the coordinator.",
-            concern: "more than a minute ago: the archive is behind or damaged"
+            concern: "over three minutes ago: the archive is behind or damaged"
         ) { ($0.node?.engine.archiveRestorable).map { $0 / 1_000 } },
         Metric("holdfast_wal_bytes", .gauge, "Bytes of SQLite's write-ahead log.") { $0.node?.walBytes },
         Metric(

@@ -13,6 +13,8 @@ struct ArchivedErasure: Codable, Sendable {
     var erasure: Erasure
     /// When it was archived, in milliseconds since 1970; nil from release 0.4.
     var time: Int64?
+    /// True if `archive erase` has added it after the history's last entry. No archiver may continue that history.
+    var closesHistory: Bool?
 
     /// Stands for an erasure that is lost, in the count of erasures. It belongs to no history.
     static func filler(number: UInt64) -> ArchivedErasure {
@@ -39,6 +41,8 @@ struct ArchivedErasures: Sendable {
     private var times: [Int64] = []
     /// Without those that a new history repeats.
     private(set) var distinctCount = 0
+    /// See `ArchivedErasure.closesHistory`.
+    private(set) var closedHistories: Set<UInt64> = []
     /// The objects that they were read from.
     var sources: Set<ErasuresName> = []
     /// Whether to keep an erasure's idempotency keys. They can be many, and only a restore needs some.
@@ -63,6 +67,7 @@ struct ArchivedErasures: Sendable {
         var erasure = one.erasure
         if !keepsKeys(one) { erasure.keys = [] }
         own[one.history, default: [:]][one.group, default: ErasureFilter()].add(erasure, before: one.index)
+        if one.closesHistory == true { closedHistories.insert(one.history) }
         times.append(one.time ?? .min)
         if !isRepeated, one.group != .directory { distinctCount += 1 }
         return true

@@ -35,12 +35,15 @@ protocol PieceName: ObjectName {
 struct LogName: PieceName {
     static let folder = "log"
     var history, firstRound, lastRound: UInt64
-    /// When its last round began, or the time of its newest record if that is later.
+    /// When its last round began; or the latest time of its records, if those were ahead of the clock.
     var time: WallTime
     /// The last moment that can be restored with the log up to here; zero if there is none.
     var through: WallTime
     var erasures: UInt64 = 0
     var hash: UInt64 = 0
+
+    /// False if a round has no moment, or its records were ahead of the clock.
+    var isInTime: Bool { time <= through }
 
     var numbers: [UInt64] { [history, firstRound, lastRound, time.number, through.number, erasures, hash] }
 }

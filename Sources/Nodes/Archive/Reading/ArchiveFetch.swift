@@ -79,15 +79,16 @@ extension Archive {
                 if wasInSnapshot, gaps.damage == nil, let from = history.first?.from, from > .zero {
                     gaps.limitOpenGaps(to: from)
                 }
-                if let moment = reader.moment { gaps.endRound(at: moment.time <= history.through ? moment.time : nil) }
+                if let moment = reader.moment {
+                    gaps.endRound(
+                        at: moment.time <= history.through ? moment.time : nil, hasRecordsAhead: reader.hasRecordsAhead)
+                }
                 progress(done + reader.bytesRead, nil)
             }
             done += reader.bytesRead
         }
-        if let kind = selection.kind, !excerpt.kinds.contains(kind), selection.until == nil, gaps.damage == nil {
-            throw OperationFailure.noSuchThing(
-                "the archive has no kind “\(kind)”, only \(excerpt.kinds.sorted().joined(separator: ", ")). Nothing "
-                    + "was made.")
+        if let kind = selection.kind, !excerpt.kinds.contains(kind), gaps.damage == nil {
+            try await requireKind(kind, in: newest, besides: excerpt.kinds)
         }
         let missing = gaps.missing(from: selection, end: newest.through)
         if !selection.isPartial { try refuse(missing, selection) }
@@ -96,6 +97,17 @@ extension Archive {
         return Fetched(
             entries: excerpt.entries, notes: missing.map(\.sentence) + gaps.undone(in: selection),
             through: newest.through.text)
+    }
+
+    /// The newest piece also has the kinds that were registered after the selected time.
+    private func requireKind(_ kind: String, in history: History, besides seen: Set<String>) async throws {
+        guard let name = history.log.max(by: { $0.lastRound < $1.lastRound }), let piece = try? await read(name) else {
+            return
+        }
+        let kinds = seen.union(piece.runs.filter { $0.group != .directory }.map(\.descriptor.kind))
+        guard !kinds.contains(kind) else { return }
+        throw OperationFailure.noSuchThing(
+            "the archive has no kind “\(kind)”, only \(kinds.sorted().joined(separator: ", ")). Nothing was made.")
     }
 
     /// A fetch of everything gets what there is, with notes, unless the archive is damaged.

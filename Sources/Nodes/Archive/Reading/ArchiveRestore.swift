@@ -153,7 +153,7 @@ extension Archive {
         do {
             while let runs = try await reader.next() {
                 try draft.add(runs)
-                if let moment = reader.moment { draft.endRound(at: moment) }
+                if let moment = reader.moment { draft.endRound(at: moment, hasRecordsAhead: reader.hasRecordsAhead) }
                 progress(reader.bytesRead, nil)
                 guard let until, draft.hasLaterRecords, reader.hasPassed(until) else { continue }
                 guard let earlier = reader.setBackTo, let now = reader.moment?.time else { break }

@@ -82,12 +82,12 @@ struct Gaps {
 
     /// A piece of the log has a run for every shard, so all gaps before it are known.
     /// - Parameter time: the newest moment so far; nil if a wrong clock has named it.
-    mutating func endRound(at time: WallTime?) {
+    mutating func endRound(at time: WallTime?, hasRecordsAhead: Bool) {
         damage = nil
         guard let time, time != completeThrough else { return }
         limitOpenGaps(to: time)
-        for var gap in exchange(&recorded, with: [:]).values
-        where gap.recordedUpTo ?? time > time.adding(HistoryReader.margin) {
+        for var gap in exchange(&recorded, with: [:]).values where hasRecordsAhead {
+            guard gap.recordedUpTo ?? time > time.adding(ClusterTime.tolerance) else { continue }
             gap.through = time
             found.append(gap)
         }

@@ -27,6 +27,9 @@ struct HistoryReader {
     private(set) var ends: [GroupID: LogPlace] = [:]
     /// The newest in the pieces read so far.
     private(set) var moment: RestorableMoment?
+    /// Whether the piece that has it was archived with records ahead of the clock.
+    private(set) var hasRecordsAhead = false
+    private var lastName: LogName?
     private(set) var bytesRead: Int64 = 0
 
     /// How long after a moment the log is read on. It covers the differences between clocks, and messages under way.
@@ -87,7 +90,9 @@ struct HistoryReader {
             ends[run.group] = rest.end
             return rest
         }
-        if let found = piece.moment, found.follows(moment) { moment = found }
+        if let found = piece.moment, found.follows(moment) {
+            (moment, hasRecordsAhead) = (found, lastName?.isInTime == false)
+        }
         return runs
     }
 
@@ -119,6 +124,7 @@ struct HistoryReader {
                 if let name, let piece = try await archive.read(name) {
                     if let round {
                         read.insert(unread.removeFirst())
+                        lastName = round
                         nextRound = max(nextRound, round.lastRound + 1)
                     } else {
                         nextPart += 1

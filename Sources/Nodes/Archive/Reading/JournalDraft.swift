@@ -65,9 +65,10 @@ struct JournalDraft {
     ///
     /// A shard's time never goes back, so after a clock was ahead its records stay ahead for a while. Then only the
     /// rounds show which of them precede the moment.
-    mutating func endRound(at moment: RestorableMoment) {
+    mutating func endRound(at moment: RestorableMoment, hasRecordsAhead: Bool) {
         guard let until, moment.time != lastRound?.time else { return }
-        for (group, log) in logs where group != .directory && log.latest > moment.time.adding(HistoryReader.margin) {
+        for (group, log) in logs where hasRecordsAhead && group != .directory {
+            guard log.latest > moment.time.adding(ClusterTime.tolerance) else { continue }
             guard let end = moment.ends[group], end > max(log.lastInTime, log.base) else { continue }
             hasPassedTwice =
                 hasPassedTwice ?? lastRound?.passing.isSteady(beforeStepBack: log.latest - moment.time) ?? false
@@ -141,7 +142,7 @@ struct JournalDraft {
         if group == .directory, log.base == .zero, founded == nil { founded = time }
         if time <= until { log.lastInTime = entry.index } else { hasLaterRecords = true }
         // Owners' clocks differ a little.
-        if group != .directory, time <= until, log.latest > until, log.latest > time.adding(HistoryReader.margin) {
+        if group != .directory, time <= until, log.latest > until, log.latest > time.adding(ClusterTime.tolerance) {
             keepsLaterRecords = true
         }
         log.latest = max(log.latest, time)

@@ -47,9 +47,20 @@ extension Archive {
             progress(done, total)
         }
         let new = contents.histories.last.map { finder.erasures(in: $0.id, besides: known) } ?? []
+        guard try await names(EndName.self) == contents.ends else {
+            throw OperationFailure(
+                .unavailable, "in-use",
+                "an archiver still writes to \(address). Nothing was changed. Erase the entities in its cluster instead."
+            )
+        }
         for part in ArchivedErasures.parts(of: new) {
             _ = try await put(part)
             known.add(part)
+        }
+        if !new.isEmpty, let end = contents.histories.last?.end {
+            // An archiver that is only idle then reads the erasures before it writes again.
+            try await mark(EndName(history: end.history, round: end.round, through: end.through))
+            try await delete(contents.ends.keys.filter { $0.history == end.history })
         }
         var (search, objects) = (try await ErasureSearch(in: self), 0)
         let pieces = contents.pieces.filter { search.applied(to: $0) < known.count && !unread.contains($0.text) }
@@ -126,7 +137,8 @@ private struct ListedEntities {
                 let keys = listing.pepper == pepper ? listing.erased.keys.compactMap { UInt64($0, radix: 16) } : []
                 let erasure = Erasure(
                     entity: hash, pepper: pepper, revision: revision, entries: [], keys: keys, first: index.rawValue)
-                return ArchivedErasure(history: history, group: group, index: index, erasure: erasure)
+                return ArchivedErasure(
+                    history: history, group: group, index: index, erasure: erasure, closesHistory: true)
             }
         }
     }

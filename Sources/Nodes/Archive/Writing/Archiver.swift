@@ -24,6 +24,8 @@ package actor Archiver {
         /// Whether it was read from the store, and no round has continued it yet.
         var isResumed = false
         var erasedKeys = PendingKeys()
+        /// When the store last showed that it has `marker`; nil before the first round.
+        var confirmedAt: ContinuousClock.Instant?
     }
 
     let cluster: any ClusterAccess
@@ -53,6 +55,8 @@ package actor Archiver {
     private static let interval = Duration.seconds(5)
     /// How often the archive of an idle cluster notes that it is still complete.
     private static let idleInterval = Duration.seconds(900)
+    /// How often it asks whether the store still has that note.
+    private static let idleCheckInterval = Duration.seconds(120)
     /// How often a round reads on for the erasures of entries that it found blank.
     private static let passesMax = 5
 
@@ -251,7 +255,7 @@ package actor Archiver {
         current.isResumed = false
         (head, secondWriter) = (current, SecondWriter())
         // Upkeep may have found damage meanwhile.
-        if problem == nil, broken == nil { restorable = time }
+        if let time, problem == nil, broken == nil { restorable = time }
         return (current.ends, problem)
     }
 
@@ -283,6 +287,9 @@ package actor Archiver {
         upkeep.tags = upkeep.tags ?? contents.tags
         try await loadErasures(of: archive, for: contents, expecting: lists)
         if upkeep.erasuresDamage != nil { try await repairErasures(of: archive) }
+        if let last = contents.histories.last, erasures.closedHistories.contains(last.id), broken == nil {
+            throw BrokenHistory(reason: "`holdfast archive erase` has erased entities from it", history: last.id)
+        }
         let found: Head
         // Another archiver may have begun a new history already.
         if let history = contents.histories.last, broken.map({ $0.history ?? .max < history.id }) ?? true {
@@ -325,11 +332,12 @@ package actor Archiver {
         return found
     }
 
-    /// - Returns: when it began, and why some shards are not up to date; nil if all are.
-    private func copyNewEntries(to archive: Archive, _ head: inout Head) async throws -> (WallTime, problem: String?) {
+    /// - Returns: when it began, or nil if it has not asked the store; and why some shards are not up to date, if so.
+    private func copyNewEntries(to archive: Archive, _ head: inout Head) async throws -> (WallTime?, problem: String?) {
+        let began = ContinuousClock.now
         var (logs, clock) = try await readLogs()
         // Another coordinator's clock may be slightly behind. A larger step back corrects a wrong clock.
-        let time = head.through < clock.now.adding(HistoryReader.margin) ? max(clock.now, head.through) : clock.now
+        let time = head.through < clock.now.adding(ClusterTime.tolerance) ? max(clock.now, head.through) : clock.now
         let first = await logs.ends()
         for shard in logs.shards {
             guard let end = first[shard.group], let known = head.ends[shard.group] else { continue }
@@ -341,7 +349,7 @@ package actor Archiver {
         moment.ends[.directory] = head.moment?.ends[.directory]
         // Ends that have not moved since the last round need no second reading; see `RestorableMoment`.
         var targets = moment.ends == head.moment?.ends ? first : await logs.ends()
-        var batch = RoundBatch(after: head.ends)
+        var batch = RoundBatch(after: head.ends, began: began)
         var problem: String?
         for pass in 1...Self.passesMax {
             let directory = try await logs.directoryEnd(after: head.ends[.directory] ?? LogPlace())
@@ -370,8 +378,13 @@ package actor Archiver {
             let markers = try await markers(in: archive, endingWith: head)
             head.through = time
             try await markEnd(of: &head, in: archive, replacing: markers)
+        } else if let marker = head.marker, head.confirmedAt.map({ began - $0 >= Self.idleCheckInterval }) ?? true {
+            guard try await store.get(marker.text) != nil else { throw Overtaken() }
+        } else {
+            return (nil, problem)
         }
-        return (time, problem)
+        head.confirmedAt = began
+        return (clock.now, problem)
     }
 
     private func markers(in archive: Archive, endingWith head: Head) async throws -> [EndName] {
@@ -390,9 +403,9 @@ package actor Archiver {
         try await keys.store(in: archive, of: head.history)
         head.round += 1
         head.through = piece.moment?.time ?? head.through
-        let newestRecord = piece.runs.flatMap { $0.entries.compactMap(\.recordedAt) }.max() ?? time
+        let isAhead = batch.latest > time.adding(.now - batch.began + ClusterTime.tolerance)
         let name = LogName(
-            history: head.history, firstRound: head.round, lastRound: head.round, time: max(time, newestRecord),
+            history: head.history, firstRound: head.round, lastRound: head.round, time: isAhead ? batch.latest : time,
             through: head.through)
         try await archive.put(piece, as: name, without: erasures)
         upkeep.hasChanges = true
@@ -419,7 +432,11 @@ private struct RoundBatch {
     var moment: RestorableMoment?
     var hasBlanks = false
 
-    init(after ends: [GroupID: LogPlace]) { starts = ends }
+    let began: ContinuousClock.Instant
+    /// The latest time of a record that was taken.
+    private(set) var latest = WallTime.zero
+
+    init(after ends: [GroupID: LogPlace], began: ContinuousClock.Instant) { (starts, self.began) = (ends, began) }
 
     mutating func include(_ shard: ClusterStatus.ShardState) {
         guard runs[shard.group] == nil else { return }
@@ -442,6 +459,9 @@ private struct RoundBatch {
     }
 
     mutating func take() -> Piece {
+        for run in runs.values where run.group != .directory {
+            latest = run.entries.lazy.compactMap(\.recordedAt).reduce(latest, max)
+        }
         defer { (runs, bytes) = (runs.mapValues { Run($0.group, name: $0.name, after: $0.end) }, 0) }
         return Piece(runs: runs.values.sorted { $0.group < $1.group }, moment: moment)
     }

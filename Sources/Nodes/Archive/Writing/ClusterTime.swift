@@ -7,6 +7,8 @@ struct ClusterTime {
     /// Why nothing may be deleted by this time; nil if all clocks agree.
     var doubt: String?
 
+    /// How far the readings of two nodes may differ without a wrong clock.
+    static let tolerance = Duration.seconds(2)
     /// As for the problem `clocks-apart`.
     private static let membersApartMax = 1_000.0
     /// The status may have been on its way for a while.

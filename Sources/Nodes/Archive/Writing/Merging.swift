@@ -46,11 +46,12 @@ extension Archiver {
         }
         var sets: [[LogName]] = []
         var open: (block: Range<UInt64>?, bytes: Int64, lastRound: UInt64) = (nil, 0, 0)
-        var (previous, isSetBack) = (WallTime.zero, false)
+        var (previous, isSetBack): (LogName?, Bool) = (nil, false)
         for name in history.log where name.lastRound >= history.snapshots.first?.round ?? 0 {
-            // Readers see in the names that a clock was set back, so the piece that shows it takes no later ones.
-            if isSetBack { open.block = nil }
-            (previous, isSetBack) = (name.through, name.through.adding(HistoryReader.margin) < previous)
+            // Readers see in the names that a clock was set back or records were ahead, so merging must not hide that.
+            if isSetBack || name.isInTime != previous?.isInTime { open.block = nil }
+            isSetBack = name.through.adding(ClusterTime.tolerance) < previous?.through ?? .zero
+            previous = name
             let (block, bytes) = (block(of: name), contents.log[name] ?? 0)
             // A piece whose rounds another has too is merged whatever their size, or it would stay forever.
             let fits = name.firstRound == open.lastRound + 1 && open.bytes &+ bytes <= settings.pieceBytes

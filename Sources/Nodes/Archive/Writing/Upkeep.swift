@@ -64,13 +64,13 @@ struct Upkeep {
 
     /// The time between two runs. Each lists all objects, so it grows with their number.
     ///
-    /// With a request for each thousand objects, an idle day takes fewer than 1,500. A busy archive of 100 GiB or more
+    /// With a request for each thousand objects, an idle day takes fewer than 750. A busy archive of 100 GiB or more
     /// pays under a tenth of its storage for them.
     func pause(shortest: Duration, eraseWithin: Duration) -> Duration {
         let longest = Duration.seconds(1_200)
         let pause =
             hasChanges || failedRuns > 0
-            ? min(shortest * max(1, objects / 200), longest) : max(longest, .seconds(60) * (objects / 1_000 + 9))
+            ? min(shortest * max(1, objects / 200), longest) : max(longest, .seconds(120) * (objects / 1_000 + 9))
         return pendingSince == nil ? pause : min(pause, max(shortest, eraseWithin / 8))
     }
 }
