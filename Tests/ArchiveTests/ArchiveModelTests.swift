@@ -103,6 +103,7 @@ private struct ModelRun {
 
     private mutating func erase() async throws {
         let offset = roll(ids.count)
+        guard counts[ids[offset]] != 0 else { return }
         _ = try await test.wallets[ids[offset]].erase()
         erased[ids[offset]] = false
         ids[offset] = "w\(counts.count)"

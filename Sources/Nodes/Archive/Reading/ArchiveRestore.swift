@@ -125,6 +125,17 @@ extension Archive {
         var snapshot: SnapshotName
         /// Nil if their list is damaged.
         var erasures: ArchivedErasures?
+
+        /// If the history can have the moment only because a clock was set back: the time that it was set to.
+        func setBackTo(before until: WallTime) -> WallTime? {
+            let complete = contents.histories.filter(\.isComplete)
+            // A later history that began while the clock was ahead shows the correction only in its later pieces.
+            let later = complete.filter { $0.id > history.id }.flatMap { [$0.begun] + $0.log.map(\.through) }
+            let replaced = later.filter {
+                $0 > .zero && ($0 <= until || $0.adding(HistoryReader.margin) < history.peak)
+            }.min()
+            return replaced ?? (until > history.through ? complete.last?.through : nil)
+        }
     }
 
     /// Why a source does not reach the moment.
@@ -163,8 +174,11 @@ extension Archive {
                 break
             }
         } catch  where error.isDamage {
-            // Damage after the moment does not matter. A moment beyond the history's end is of a wrong clock.
-            let time = reader.moment.flatMap { $0.time <= history.through && draft.isWhole ? $0.time : nil }
+            // Damage after the moment does not matter, unless only a clock that was ahead has reached the moment.
+            var time = reader.moment.flatMap { $0.time <= history.through && draft.isWhole ? $0.time : nil }
+            if let now = time, let earlier = reader.setBackTo, !draft.hasPassedSteadily(beforeStepBack: now - earlier) {
+                time = nil
+            }
             guard let until, let time, time >= until else {
                 throw Damage(problem: problem(in: error), isInLog: !reader.isInSnapshot, intactThrough: time)
             }
@@ -173,9 +187,10 @@ extension Archive {
             throw Damage(problem: "its log has no complete round", isInLog: true, intactThrough: nil)
         }
         if let until, let earliest = draft.earliest, until < earliest { throw LacksMoment(time: earliest) }
-        if let until, until > history.through {
-            let newest = source.contents.histories.last(where: \.isComplete)?.through ?? .zero
-            guard draft.hasPassedSteadily(beforeStepBack: history.peak - newest) else { throw LacksMoment() }
+        if let until, let setBackTo = source.setBackTo(before: until),
+            !draft.hasPassedSteadily(beforeStepBack: history.peak - setBackTo)
+        {
+            throw LacksMoment()
         }
         let doubt = draft.doubt.map { shard, after, before in
             "\(shard) has records with times ahead of the cluster's clock, as after a clock was ahead, so it may lack "
