@@ -118,7 +118,7 @@ extension Archive {
                 + (advice ?? "`holdfast journal verify --from` lists all that is wrong with it."))
     }
 
-    /// One way to a moment.
+    /// A snapshot and the log after it, from which a restore is tried.
     private struct Source {
         var contents: Contents
         var history: History
@@ -145,7 +145,7 @@ extension Archive {
         var intactThrough: WallTime?
     }
 
-    /// A source does not have the moment, although a wrong clock has named it so.
+    /// A source does not have the moment, although the names of its objects say so.
     private struct LacksMoment: Error {
         /// Its earliest moment, if that is later.
         var time: WallTime?
@@ -212,7 +212,7 @@ extension Archive {
         if let doubt { notes.append(doubt) }
         if hasPassedTwice || draft.hasPassedTwice == true {
             notes.append(
-                "The cluster's clock was later set back to before this time. This is the first moment with it.")
+                "The cluster's clock was later set back to before this time. The earlier of the two is restored.")
         } else if draft.keepsLaterRecords {
             notes.append(
                 "Records with a later time are restored too, as earlier times follow: the cluster's clock was set back. "
@@ -249,7 +249,7 @@ extension Archive {
     }
 
     /// The histories that may have the moment, in the order in which to try them.
-    /// - Returns: also why the archive lacks it, if only a wrong clock can have put it into one of them.
+    /// - Returns: also the error to throw if none has it; nil if one should have it.
     private func histories(in contents: Contents, at until: WallTime?) throws -> ([History], refusal: OperationFailure?)
     {
         let complete = contents.histories.filter(\.isComplete)

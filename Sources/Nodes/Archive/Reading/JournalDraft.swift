@@ -23,6 +23,7 @@ struct JournalDraft {
         var last = LogIndex.zero
     }
 
+    /// The clock's closest readings before and after the moment.
     private struct Passing {
         var before, after: WallTime?
 
@@ -47,7 +48,6 @@ struct JournalDraft {
         return (bases + [founded].compactMap { $0 }).max()
     }
 
-    /// The times that were read last before the moment, and first after it, when the clock first passed it.
     private var passing = Passing()
     /// The last round's time, and `passing` as of then.
     private var lastRound: (time: WallTime, passing: Passing)?
@@ -58,7 +58,8 @@ struct JournalDraft {
     /// Whether a shard has a record up to the moment after a later one, which is then restored too.
     private(set) var keepsLaterRecords = false
 
-    /// Whether the clock ran past the moment, and did not jump over it, if it was set back by this much afterwards.
+    /// Whether the clock ran past the moment instead of jumping over it. This is an estimate: a gap between its
+    /// readings counts as a jump if it is at least half of the later step back.
     func hasPassedSteadily(beforeStepBack step: Span) -> Bool { passing.isSteady(beforeStepBack: step) }
 
     /// Notes the moment of the piece that was added last.
