@@ -21,6 +21,7 @@ let package = Package(
         .library(name: "HoldfastClient", targets: ["HoldfastClient"]),
         .library(name: "HoldfastCommands", targets: ["HoldfastCommands"]),
         .library(name: "HoldfastHTTP", targets: ["HoldfastHTTP"]),
+        .library(name: "HoldfastLedger", targets: ["HoldfastLedger"]),
         .library(name: "HoldfastMacros", targets: ["HoldfastMacros"]),
         .library(name: "HoldfastTesting", targets: ["HoldfastTesting"]),
         .library(name: "HoldfastWebhooks", targets: ["HoldfastWebhooks"]),
@@ -63,6 +64,10 @@ let package = Package(
         .module("Core/Primitives"),
         .module("Core/JSON"),
         .module("Core/Entities", ["HoldfastPrimitives", "HoldfastJSON"]),
+        // Without package access, so that it uses only what an application can.
+        .target(
+            name: "HoldfastLedger", dependencies: ["HoldfastEntities"], path: "Sources/Core/Ledger",
+            packageAccess: false),
         .module("Core/Raft", ["HoldfastPrimitives", .dequeModule]),
         .module("Core/Directory", ["HoldfastPrimitives", "HoldfastJSON"]),
         .module(
@@ -117,13 +122,14 @@ let package = Package(
         .module(
             "Nodes/Gateway",
             core(
-                "HoldfastTransport", "HoldfastNode", "HoldfastSchemas", .coreMetrics, .httpTypes, .nioCore, .nioPosix,
+                "HoldfastTransport", "HoldfastNode", "HoldfastLedger", "HoldfastSchemas", .coreMetrics, .httpTypes,
+                .nioCore, .nioPosix,
                 .logging, .serviceLifecycle, .tracing),
             resources: [.embedInCode("Dashboard/dashboard.html")]),
         // Operations on journals and backups, and loads of files, for the command line and for Swift.
         .module(
             "Nodes/Operations",
-            core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses", "HoldfastSchemas", .logging)),
+            core("HoldfastJournal", "HoldfastLedger", "HoldfastNode", "HoldfastProcesses", "HoldfastSchemas", .logging)),
         // The continuous archive, in any store of objects.
         .module(
             "Nodes/Archive", core("HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging, .serviceLifecycle)),
@@ -154,10 +160,12 @@ let package = Package(
             core(
                 "HoldfastProcesses", "HoldfastSchemas", "HoldfastStarter", "HoldfastCrashTesting", "Holdfast",
                 "HoldfastNode", "HoldfastOperations", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal",
-                "HoldfastLinearizability",
+                "HoldfastLedger", "HoldfastLinearizability",
                 "HoldfastSimulator", .argumentParser, .product(name: "Yams", package: "Yams"), .coreMetrics, .logging,
                 .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle")),
-            resources: [.embedInCode("TypedClients/Runtime/client.py"), .embedInCode("TypedClients/Runtime/client.ts")]),
+            resources: ["client.py", "client.ts", "reservation.py", "reservation.ts"].map {
+                .embedInCode("TypedClients/Runtime/\($0)")
+            }),
 
         .executableTarget(
             name: "HoldfastBinary",
@@ -238,6 +246,7 @@ let package = Package(
         .suite("PrimitivesTests", ["HoldfastPrimitives"]),
         .suite("JSONTests", ["HoldfastJSON"]),
         .suite("EntitiesTests", ["HoldfastEntities"]),
+        .suite("LedgerTests", ["HoldfastLedger", "HoldfastTesting"]),
         .suite("RaftTests", ["HoldfastRaft"], exclude: ["Transcripts"]),
         .suite("DirectoryTests", ["HoldfastDirectory"], exclude: ["Transcripts"]),
         .suite("ShardsTests", ["HoldfastShards"], exclude: ["Transcripts"]),
@@ -264,8 +273,10 @@ let package = Package(
         .target(name: "Fragile", dependencies: ["Holdfast"], path: "Tests/Support/Fragile"),
         .executableTarget(name: "FragileNode", dependencies: ["Fragile"], path: "Tests/Support/FragileNode"),
         // An application and its next version, whose accounts are those of the tutorial. The first has the example's.
-        .application("BankBefore", in: "Bank/Before", ["HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
-        .application("Bank", in: "Bank/After", ["HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
+        .application(
+            "BankBefore", in: "Bank/Before", ["HoldfastLedger", "HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
+        .application(
+            "Bank", in: "Bank/After", ["HoldfastLedger", "HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
         .application("Baskets", in: "Baskets"),
         // The two versions of the tutorial's ticket shop.
         .application("ShopBefore", in: "Shop/Before", ["HoldfastMacros", "HoldfastReadModels"]),

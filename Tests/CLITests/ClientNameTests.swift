@@ -1,4 +1,5 @@
 import HoldfastEntities
+import HoldfastLedger
 import TestSupport
 import Testing
 
@@ -21,7 +22,7 @@ import Testing
         mutating func apply(_ event: Event) {}
     }
 
-    private let client = TypedClient(program: "shop", kinds: [House.self, Numbers.self])
+    private let client = TypedClient(program: "shop", kinds: [House.self, Numbers.self, Ledger.self])
 
     @Test(arguments: TypedClient.Language.allCases)
     func `every type name that a client uses is reserved`(language: TypedClient.Language) {
@@ -32,8 +33,9 @@ import Testing
         let generated = client.kinds.map(\.type) + client.declarations.map(\.name)
         // Type parameters and keys, which a kind's type cannot hide.
         let local = ["Accept", "Authorization", "Data", "Event", "Item", "Reply", "Result", "State", "Type"]
+        let reserved = TypedClient.reservedTypes.union(TypedClient.reservationTypes)
         #expect(used.contains("Receipt"))
-        #expect(used.subtracting(generated + local).subtracting(TypedClient.reservedTypes) == [])
+        #expect(used.subtracting(generated + local).subtracting(reserved) == [])
     }
 
     @Test func `kinds named array and property do not shadow built-in names`() throws {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastEntities
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -27,6 +28,16 @@ import Testing
     }
 
     private func settings(_ json: String) async throws -> NodeSettings { try await resolve(json).settings }
+
+    @Test func `ledgers run only if the setting kinds names them`() async throws {
+        #expect(try await resolve().settings.chosenKinds().map { $0.kind } == ["counter"])
+        let chosen = try await resolve(nil, "--kinds", "ledger, counter").settings.chosenKinds()
+        #expect(chosen.map { $0.kind } == ["counter", "ledger"])
+        for (text, word) in [("counter,ledgers", "it has counter,ledger"), ("ledger", "must have counter"), ("", "“”")]
+        {
+            await refuses(word) { try await resolve(nil, "--data", "d", "--kinds", text).settings.check() }
+        }
+    }
 
     private func refuses(
         _ word: String, at line: Int = #line, _ body: () async throws -> Void

@@ -56,6 +56,53 @@ extension EndToEnd {
             }
         }
 
+        @Test func `customer support sees balances, holds and expiries with a limited token`() async throws {
+            try await Stage.run { stage in
+                let tokens = "\(stage.folder)/tokens.json"
+                let created = try await stage.run(
+                    ["token", "create", "support", "--role", "read", "--prefix", "acme", "--file", tokens])
+                var launch = try stage.launch(
+                    "node1", arguments: ["--kinds", "counter,ledger", "--http-tokens", tokens])
+                launch.httpPort = try FreePorts.pick(1)[0]
+                let node = try await stage.start(launch)
+                let commands = [
+                    "ledger add acme --by 1000 --note invoice", "ledger reserve acme a --by -100",
+                    "ledger settle acme a --by -37", "ledger reserve acme open --by -5", "ledger add zeta --by 1",
+                    "counter increment acme:28 --by 3", "counter increment acme:05 --by 4 --expires-in 600",
+                    "counter increment acme:10", "counter increment acme:05 --by 2",
+                ]
+                for command in commands {
+                    let result = try await stage.run(
+                        command.split(separator: " ").map(String.init) + ["--connect", node.address])
+                    try #require(result.exit == .code(0), "\(result)")
+                }
+                var page = try await Browser(stage: stage)
+                do {
+                    try await page.open("http://127.0.0.1:\(launch.httpPort!)/#kind=ledger&id=acme")
+                    try await page.expect("$('access').hidden", has: "false")
+                    _ = try await page.value(of: "($('token').value = '\(created.line)', $('access').requestSubmit())")
+                    try await page.expect("$('summary').textContent", has: "This token is limited")
+                    try await page.expect("$('figures').textContent", has: "balance 963, held 5, available 958")
+                    try await page.expect("$('total').textContent", has: "Its balance is 963.")
+                    try await page.expect("$('pending').textContent", has: "open-5")
+                    let balances = "[...$('rows').rows].map(row => row.cells[3].textContent).join(' ')"
+                    try await page.expect(balances, has: "963 963 1,000 1,000")
+                    _ = try await page.value(of: "go({ kind: 'counter', id: 'acme:05' })")
+                    let ids = "[...$('entities').rows].map(row => row.cells[0].textContent)"
+                    try await page.expect(ids, has: "acme:05,acme:10,acme:28")
+                    try await page.expect("$('total').textContent", has: "All 3 have a balance of 10.")
+                    try await page.expect(balances, has: "6 4")
+                    try await page.expect("$('pending').textContent", has: "the balance returns to 0")
+                    _ = try await page.value(of: "find(null, 2).then(() => $('more').click())")
+                    try await page.expect("$('found').textContent + \(ids)", has: "3 found.acme:05,acme:10,acme:28")
+                } catch {
+                    await page.end()
+                    throw error
+                }
+                await page.end()
+            }
+        }
+
         @Test func `unknown values during a failover are not shown as numbers, or as up`() async throws {
             try await run { page, address in
                 try await page.open(address)

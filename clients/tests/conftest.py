@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from drivers import COMMANDS, Driver
+from shell import Shell
 
 
 class Clients:
@@ -42,3 +43,8 @@ def certificate(tmp_path_factory: pytest.TempPathFactory) -> Path:
     words = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node -keyout - -addext"
     file.write_bytes(subprocess.check_output([*words.split(), "subjectAltName=IP:127.0.0.1"], stderr=subprocess.PIPE))
     return file
+
+
+@pytest.fixture
+def shell(tmp_path: Path, pytestconfig: pytest.Config) -> Shell:
+    return Shell(tmp_path, pytestconfig.getoption("--holdfast-program"))

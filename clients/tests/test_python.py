@@ -21,19 +21,19 @@ DOWN = mocks.error(503, "no-majority", mocks.LATER)
 
 def parameters(owner: type) -> dict[str, Any]:
     return {
-        name: inspect.signature(member).parameters if inspect.isfunction(member) else None
+        name: list(inspect.signature(member).parameters.values())[1:] if inspect.isfunction(member) else None
         for name, member in inspect.getmembers(owner)
         if not name.startswith("_") and name != "aclose"
     }
 
 
-@pytest.mark.parametrize("name", ["Client", "Kind", "Counter"])
+@pytest.mark.parametrize("name", ["Client", "Kind", "Counter", "Ledger"])
 def test_the_asynchronous_client_has_the_same_calls(name: str) -> None:
     assert parameters(getattr(holdfast, "Async" + name)) == parameters(getattr(holdfast, name))
 
 
 def test_the_package_exports_the_types_of_the_built_in_kinds() -> None:
-    assert {name for name in vars(holdfast._printed) if name.startswith("Counter")} <= set(holdfast.__all__)
+    assert {name for name in vars(holdfast._printed) if name.startswith(("Counter", "Ledger"))} <= set(holdfast.__all__)
 
 
 async def arrival(script: mocks.Script) -> None:

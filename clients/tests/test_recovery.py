@@ -1,6 +1,5 @@
 """The page "Test recovery" holds, and `crash-test --run` ends with the right verdict and leaves nothing running."""
 
-import json
 import os
 import re
 import signal
@@ -10,9 +9,9 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
 
 import pytest
+from shell import Shell
 
 PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
 SERVICE, CORRECTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
@@ -22,36 +21,6 @@ WINDOWS += " | holdfast entity load counter add -"
 ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
 
 
-class Shell:
-    def __init__(self, folder: Path, program: str) -> None:
-        self.folder = folder
-        (folder / "holdfast").symlink_to(program)
-        (folder / "check.sh").write_text(CHECK)
-        path = os.pathsep.join([str(folder), str(Path(sys.executable).parent), os.environ["PATH"]])
-        self.environment = os.environ | {"PATH": path, "TMPDIR": str(folder)}
-
-    def start(self, line: str) -> subprocess.Popen[str]:
-        words = ["sh", "-c", f"exec {line.strip()} --json"]
-        return subprocess.Popen(words, cwd=self.folder, env=self.environment, stdout=subprocess.PIPE, text=True)
-
-    def run(self, line: str) -> Any:
-        process = self.start(line)
-        report = json.loads(process.communicate(timeout=240)[0])
-        assert process.returncode == (0 if report["passed"] else 1), report
-        return report
-
-    def leftovers(self) -> list[str]:
-        """The processes that work in the folder."""
-        return [link.parent.name for link in Path("/proc").glob("[0-9]*/cwd") if _leads_to(link, self.folder)]
-
-
-def _leads_to(link: Path, folder: Path) -> bool:
-    try:
-        return link.readlink() == folder
-    except OSError:
-        return False
-
-
 def eventually(condition: Callable[[], object]) -> bool:
     end = time.monotonic() + 60
     while not condition() and time.monotonic() < end:
@@ -59,9 +28,9 @@ def eventually(condition: Callable[[], object]) -> bool:
     return bool(condition())
 
 
-@pytest.fixture
-def shell(tmp_path: Path, pytestconfig: pytest.Config) -> Shell:
-    return Shell(tmp_path, pytestconfig.getoption("--holdfast-program"))
+@pytest.fixture(autouse=True)
+def check_script(shell: Shell) -> None:
+    (shell.folder / "check.sh").write_text(CHECK)
 
 
 def test_each_of_ten_seeds_finds_the_bug(shell: Shell) -> None:

@@ -174,10 +174,10 @@ class Postgres(System):
         # SIGKILL would leave its children and shared memory behind.
         self.stop(signal.SIGQUIT)
 
-    def load(self, callers, seconds, reads=0, script="increment"):
+    def load(self, callers, seconds, reads=0, script="increment", keys=KEYS):
         output_of(
             self.bin / "pgbench", "-n", "-M", "prepared", "-f", HERE / f"postgres/{'read' if reads else script}.sql",
-            "-D", f"keys={KEYS}", "-c", callers, "-j", min(2, callers), "-T", seconds + self.WARM_UP_SECONDS, "-l",
+            "-D", f"keys={keys}", "-c", callers, "-j", min(2, callers), "-T", seconds + self.WARM_UP_SECONDS, "-l",
             self.address, cwd=self.folder)
         # When each transaction ended, and its milliseconds.
         found = []

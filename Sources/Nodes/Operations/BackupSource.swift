@@ -59,7 +59,7 @@ package struct BackupSource {
         replaying kinds: [KindRuntime] = [], progress: @escaping OperationProgress = { _, _ in }
     ) throws -> Verification {
         let total = try reader.rowCountMax()
-        let found = try reader.verify(replaying: kinds) { progress($0, total) }
+        let found = try reader.verify(replaying: reader.applicable(kinds)) { progress($0, total) }
         guard found.isSound else { throw damaged(found.problems[0]) }
         guard let manifest else { return found }
         let identity = try reader.identity()

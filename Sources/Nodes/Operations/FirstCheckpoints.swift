@@ -34,6 +34,7 @@ package struct FirstCheckpoints {
         let replicas = try reader.shards().filter { $0.checkpointIndex == .zero && $0.lastIndex > .zero }
         let total = replicas.reduce(Int64(0)) { $0 + Int64($1.lastIndex.rawValue) }
         guard total >= entriesMin else { return [] }
+        let kinds = try reader.applicable(kinds)
         var (done, absent) = (Int64(0), Set<String>())
         for replica in replicas {
             defer { done += Int64(replica.lastIndex.rawValue) }

@@ -2,6 +2,8 @@ package import ArgumentParser
 import Foundation
 import HoldfastCrashTesting
 package import HoldfastEntities
+import HoldfastGateway
+import HoldfastLedger
 package import HoldfastNode
 import HoldfastOperations
 import HoldfastTestSwitches
@@ -10,7 +12,7 @@ package import ServiceLifecycle
 /// A program with Holdfast's commands: `holdfast` itself, or an application's own.
 package struct Program: Sendable {
     package var name: String
-    /// The kinds that its nodes run.
+    /// The kinds that its nodes run by default.
     package var kinds: [any Entity.Type]
     /// The handlers of its entities' effects.
     package var effects = EffectHandlers()
@@ -39,6 +41,15 @@ package struct Program: Sendable {
         name: "holdfast", kinds: TestSwitch.brokenKind.isOn ? [Counter.self, Broken.self] : [Counter.self])
 
     var isBuiltIn: Bool { name == Self.builtIn.name }
+
+    /// With those that its nodes run only if the setting `kinds` names them.
+    var allKinds: [any Entity.Type] { kinds + (isBuiltIn ? [Ledger.self] : []) }
+
+    /// This program's code for a kind of a cluster. An application's kind `ledger` is not the built-in one.
+    func code(of kind: String, in cluster: Cluster, timeout: Duration) async throws(Failure) -> (any Entity.Type)? {
+        guard isBuiltIn, kind == Ledger.kind else { return kinds.first { $0.kind == kind } }
+        return try await cluster.hasBuiltInLedgers(timeout: timeout) ? Ledger.self : nil
+    }
 
     /// Runs the command that the arguments name, and ends the process with its exit code.
     package func main() async -> Never {
@@ -76,7 +87,8 @@ package struct Program: Sendable {
             isBuiltIn ? command : nil
         }
         let all: [(any ParsableCommand.Type)?] = [
-            NodeCommand.self, builtInOnly(CounterCommand.self), EntityGroup.self, EventsCommand.self,
+            NodeCommand.self, builtInOnly(CounterCommand.self), builtInOnly(LedgerCommand.self), EntityGroup.self,
+            EventsCommand.self,
             ConsumerCommand.self, OutboxCommand.self, EffectsCommand.self, TimersCommand.self, KindsCommand.self,
             CheckCommand.self, DoctorCommand.self, ClusterCommand.self, JournalCommand.self, ArchiveCommand.self,
             ProjectionCommand.self,

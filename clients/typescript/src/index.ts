@@ -13,6 +13,8 @@ export interface ErrorDetails {
   requestID?: string;
   refusal?: unknown;
   oldestPosition?: string;
+  /** From `reserve` with several ledgers: the one that failed. */
+  id?: string;
 }
 
 /** Any error. `status` is the HTTP status, or 0 if no node answered. */
@@ -916,11 +918,239 @@ export interface CounterSet {
   to: number;
 }
 
+export interface LedgerStateHold {
+  by: number;
+  until: number;
+}
+
+export interface LedgerExpired {
+  by: number;
+  until: number;
+}
+
+export interface LedgerChange {
+  kind?: "ledger" | "counter" | null;
+  id: string;
+  by: number;
+  hold?: string | null;
+}
+
+export interface LedgerStateUndelivered {
+  revision: number;
+  change: LedgerChange;
+  reason: string;
+}
+
+export interface LedgerState {
+  balance: number;
+  held: number;
+  available: number;
+  holds: Record<string, LedgerStateHold>;
+  expired: Record<string, LedgerExpired>;
+  undelivered: Array<LedgerStateUndelivered>;
+}
+
+export interface LedgerAlso {
+  kind?: "ledger" | "counter" | null;
+  id: string;
+  by: number;
+  hold?: string | null;
+}
+
+export interface LedgerAdded {
+  by: number;
+  balance: number;
+  note?: string | null;
+  from?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerReserved {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+  until: number;
+  note?: string | null;
+}
+
+export interface LedgerExtended {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+  until: number;
+  note?: string | null;
+}
+
+export interface LedgerSettled {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+  late?: boolean | null;
+  note?: string | null;
+  from?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerReleased {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+}
+
+export interface LedgerEventExpired {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+}
+
+export interface LedgerForgotten {
+  by: number;
+  balance: number;
+  through: number;
+}
+
+export interface LedgerEventUndelivered {
+  by: number;
+  balance: number;
+  revision: number;
+  change: LedgerChange;
+  reason: string;
+}
+
+export type LedgerEvent =
+  | Change<"added", LedgerAdded>
+  | Change<"reserved", LedgerReserved>
+  | Change<"extended", LedgerExtended>
+  | Change<"settled", LedgerSettled>
+  | Change<"released", LedgerReleased>
+  | Change<"expired", LedgerEventExpired>
+  | Change<"forgotten", LedgerForgotten>
+  | Change<"undelivered", LedgerEventUndelivered>;
+
+export interface LedgerAdd {
+  min?: number | null;
+  max?: number | null;
+  by: number;
+  note?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerAddReply {
+  balance: number;
+  held: number;
+  available: number;
+}
+
+export interface LedgerRefusal {
+  reason: "limit" | "unknown-hold" | "hold-differs" | "wrong-sign" | "too-many-holds" | "overflow";
+  balance: number;
+  held: number;
+  available: number;
+  by?: number | null;
+  min?: number | null;
+  max?: number | null;
+  hold?: string | null;
+  estimate?: number | null;
+}
+
+export interface LedgerReserve {
+  hold: string;
+  by: number;
+  min?: number | null;
+  max?: number | null;
+  releaseIn?: number | null;
+  note?: string | null;
+}
+
+export interface LedgerReserveReply {
+  balance: number;
+  held: number;
+  available: number;
+  until: number;
+}
+
+export interface LedgerSettle {
+  hold: string;
+  by: number;
+  note?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerSettleReply {
+  balance: number;
+  held: number;
+  available: number;
+  overrun: number;
+  late: boolean;
+}
+
+export interface LedgerRelease {
+  hold: string;
+}
+
+export interface LedgerReleaseReply {
+  balance: number;
+  held: number;
+  available: number;
+}
+
+export interface LedgerBalanceReply {
+  balance: number;
+  held: number;
+  available: number;
+}
+
+export interface LedgerHolds {
+  after?: string | null;
+}
+
+export interface LedgerHoldsReplyHold {
+  hold: string;
+  by: number;
+  until: number;
+}
+
+export interface LedgerHoldsReply {
+  balance: number;
+  held: number;
+  available: number;
+  holds: Array<LedgerHoldsReplyHold>;
+  next?: string | null;
+}
+
+export interface LedgerUndelivered {
+  of?: number | null;
+}
+
+export interface LedgerUndeliveredReplyUndelivered {
+  revision: number;
+  change: LedgerChange;
+  reason: string;
+}
+
+export interface LedgerUndeliveredReply {
+  balance: number;
+  held: number;
+  available: number;
+  undelivered: Array<LedgerUndeliveredReplyUndelivered>;
+}
+
 interface _Refusals {
   "counter": {
     "increment": CounterRefusal;
     "add": CounterAddRefusal;
     "set": any;
+  };
+  "ledger": {
+    "add": LedgerRefusal;
+    "reserve": LedgerRefusal;
+    "settle": LedgerRefusal;
+    "release": LedgerRefusal;
   };
 }
 
@@ -959,12 +1189,181 @@ export class Counter extends Entity<CounterState> {
   }
 }
 
+export class Ledger extends Entity<LedgerState> {
+  /** The refusal is LedgerRefusal. */
+  add(body: LedgerAdd, options: SendOptions = {}): Promise<Receipt<LedgerAddReply>> {
+    return this._send("add", body, options);
+  }
+  /** The refusal is LedgerRefusal. */
+  reserve(body: LedgerReserve, options: SendOptions = {}): Promise<Receipt<LedgerReserveReply>> {
+    return this._send("reserve", body, options);
+  }
+  /** The refusal is LedgerRefusal. */
+  settle(body: LedgerSettle, options: SendOptions = {}): Promise<Receipt<LedgerSettleReply>> {
+    return this._send("settle", body, options);
+  }
+  /** The refusal is LedgerRefusal. */
+  release(body: LedgerRelease, options: SendOptions = {}): Promise<Receipt<LedgerReleaseReply>> {
+    return this._send("release", body, options);
+  }
+  balance(body: Record<string, never> = {}, options: AskOptions = {}): Promise<LedgerBalanceReply> {
+    return this._ask("balance", body, options);
+  }
+  holds(body: LedgerHolds = {}, options: AskOptions = {}): Promise<LedgerHoldsReply> {
+    return this._ask("holds", body, options);
+  }
+  undelivered(body: LedgerUndelivered = {}, options: AskOptions = {}): Promise<LedgerUndeliveredReply> {
+    return this._ask("undelivered", body, options);
+  }
+  /** Its commands and queries, for a batch. */
+  get prepare() {
+    return {
+      add: (body: LedgerAdd, options: _PrepareOptions = {}) => this._prepareCommand<LedgerAddReply>("add", body, options),
+      reserve: (body: LedgerReserve, options: _PrepareOptions = {}) => this._prepareCommand<LedgerReserveReply>("reserve", body, options),
+      settle: (body: LedgerSettle, options: _PrepareOptions = {}) => this._prepareCommand<LedgerSettleReply>("settle", body, options),
+      release: (body: LedgerRelease, options: _PrepareOptions = {}) => this._prepareCommand<LedgerReleaseReply>("release", body, options),
+      balance: (body: Record<string, never> = {}) => this._prepareQuery<LedgerBalanceReply>("balance", body),
+      holds: (body: LedgerHolds = {}) => this._prepareQuery<LedgerHoldsReply>("holds", body),
+      undelivered: (body: LedgerUndelivered = {}) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", body),
+    };
+  }
+  /** Its events up to now, after a revision or from the first one on. */
+  events(options: { after?: number } = {}): AsyncIterableIterator<Recorded<LedgerEvent>> {
+    return this._events(options);
+  }
+  /** Erases its state and events on all nodes. */
+  erase(options: { key?: string } = {}): Promise<Erased> {
+    return this._erase(options);
+  }
+}
+
+/** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
+export interface LedgerEstimate {
+  by: number;
+  min?: number | null;
+  max?: number | null;
+}
+
+export interface LedgerReservationOptions {
+  /** The call's id. Of several reservations with the same key and first ledger, only one is charged. */
+  key?: string;
+  /** Seconds after which the holds run out; 300 by default. */
+  releaseIn?: number;
+  note?: string;
+}
+
+/** The holds of one call of `reserve`. */
+export class LedgerReservation {
+  /** New for each reservation, so that two attempts of a call never end each other's holds. */
+  readonly name = newKey().slice(0, 20);
+  /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
+  also: LedgerAlso[] = [];
+  note?: string;
+  /** Afterwards: the first ledger's receipt; undefined if an earlier reservation with this key was charged instead. */
+  receipt?: Receipt<LedgerSettleReply>;
+  private _cost?: number | Record<string, number>;
+  private _mayBeHeld: string[] = [];
+
+  /** @internal */
+  constructor(private readonly _cluster: Cluster, private readonly _estimates: Record<string, LedgerEstimate>, private readonly _options: LedgerReservationOptions) {
+    checkOptions(_options, ["key", "releaseIn", "note"]);
+    // The ledger that is settled, and the most that its `also` can reach.
+    within("the number of ledgers", Object.keys(_estimates).length, 1, 17);
+    // The node would refuse it only after the work is done.
+    const { key } = _options;
+    if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
+      throw new RangeError(`the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`);
+    }
+    this.note = _options.note;
+  }
+
+  /** The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate. */
+  get cost(): number | Record<string, number> | undefined {
+    return this._cost;
+  }
+
+  set cost(cost: number | Record<string, number> | undefined) {
+    this._amounts(cost);
+    this._cost = cost;
+  }
+
+  /** What each ledger is charged, with the sign of its estimate. */
+  private _amounts(cost: number | Record<string, number> | undefined): Array<{ id: string; by: number }> {
+    const ids = Object.keys(this._estimates);
+    const isById = Object.prototype.toString.call(cost) === "[object Object]";
+    const costs = isById ? Object.entries(cost!) : ids.map((id) => [id, cost] as const);
+    for (const [id, amount] of costs) {
+      if (!ids.includes(id)) throw new RangeError(`nothing is reserved on “${id}”`);
+      if (!Number.isSafeInteger(amount) || amount < 0) throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
+    }
+    return Object.entries(this._estimates).map(([id, { by }]) => ({ id, by: Math.sign(by) * (costs.find(([other]) => other === id)?.[1] ?? Math.abs(by)) }));
+  }
+
+  private _ledger(id: string): Ledger {
+    return new Ledger(this._cluster, "ledger", id);
+  }
+
+  /** @internal */
+  async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
+    let result: Result;
+    try {
+      await this._reserve();
+      result = await work(this);
+    } catch (error) {
+      await this._release();
+      throw error;
+    }
+    await this._settle();
+    return result;
+  }
+
+  private async _reserve(): Promise<void> {
+    const common = { hold: this.name, releaseIn: this._options.releaseIn, note: this.note };
+    const ids = Object.keys(this._estimates);
+    const requests = ids.map((id) => this._ledger(id).prepare.reserve({ ...this._estimates[id]!, ...common }, { key: this.name }));
+    const results = await this._cluster._caller.performBatch(requests);
+    this._mayBeHeld = ids.filter((_, place) => !(results[place] instanceof HoldfastError) || results[place] instanceof OutcomeUnknown);
+    for (const [place, result] of results.entries()) {
+      if (!(result instanceof HoldfastError)) continue;
+      result.details.id = ids[place];
+      throw result;
+    }
+  }
+
+  /** Ignores failures: a hold that stays runs out by itself. */
+  private async _release(): Promise<void> {
+    const options = { key: `release:${this.name}` };
+    await this._cluster._caller.performBatch(this._mayBeHeld.map((id) => this._ledger(id).prepare.release({ hold: this.name }, options)));
+  }
+
+  private async _settle(): Promise<void> {
+    const [first, ...others] = this._amounts(this._cost ?? {});
+    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
+    const options = { key: `settle:${this._options.key ?? this.name}` };
+    try {
+      this.receipt = await this._ledger(first!.id).settle({ hold: this.name, by: first!.by, note: this.note, also }, options);
+    } catch (error) {
+      // Only another reservation's settlement can have used the key.
+      if (!(error instanceof HoldfastError) || error.code !== "request-id-conflict") throw error;
+      await this._release();
+    }
+  }
+}
+
 /** The entities of the program. */
 export class Client extends Cluster {
   readonly counter = kindOf<Counter, CounterState, CounterEvent>(this, "counter", Counter);
+  readonly ledger = kindOf<Ledger, LedgerState, LedgerEvent>(this, "ledger", Ledger);
 
   /** Sends any number of requests in parts, and returns the result or error of each, in their order. A batch is not atomic. */
   batch<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
     return this._batch(requests);
+  }
+
+  /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
+  reserve<Result>(
+    estimates: Record<string, LedgerEstimate>, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
+  ): Promise<Result> {
+    return new LedgerReservation(this, estimates, options)._run(work);
   }
 }

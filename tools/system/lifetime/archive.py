@@ -129,13 +129,15 @@ def catch_up(life: Life, archive: Archive) -> float:
     since, moment = time.monotonic(), now()
     # Events have the median of the members' clocks, which is behind by the time that their reports took.
     recently = now(seconds_ago=5)
+    # A range from before the archive began may lack trimmed events, and is then refused.
+    times = ["--since", recently] if archive.began and archive.began < recently else []
     account = next(iter(life.probes.values()))
     receipt = life.customers.send(account, "deposit", {"cents": 1}).receipt
 
     def problem() -> str | None:
         if (through := status(life, archive)["through"]) < moment:
             return f"at {now()} the archive ends at {through}, and a command was answered after {moment}"
-        events = fetch(life, archive, "--kind", account.kind, "--entity", account.id, "--since", recently)
+        events = fetch(life, archive, "--kind", account.kind, "--entity", account.id, *times)
         life.judge.expect("archive-complete", {each["id"] for each in events} <= {account.id}, f"fetched {events[:3]}")
         return None if receipt and any(each["index"] == receipt.entry for each in events) else f"no entry {receipt}"
 

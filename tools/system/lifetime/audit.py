@@ -5,7 +5,7 @@ import signal
 import time
 from datetime import UTC, datetime
 
-from . import archive, books, claims, counters, questions
+from . import archive, books, claims, counters, ledgers, questions
 from .cluster import Node, query
 from .descriptions import DESCRIPTIONS, difference
 from .life import Life, Moment
@@ -25,6 +25,8 @@ def audit(life: Life) -> Moment:
     replicas = claims.settle(life)
     claims.every_node_answers(life)
     life.judge.eventually("balances", lambda: books.balances(life))
+    if life.cluster.is_upgraded:
+        life.judge.eventually("ledgers", lambda: ledgers.wrong_balance(life))
     cut = life.model.note_rest(time.monotonic())
     quiet_since = datetime.now(UTC)
     life.judge.eventually("orders", lambda: books.orders(life, awaits_timers=False))
@@ -95,7 +97,7 @@ def _disk_excess(life: Life, node: Node) -> str | None:
     if settings.retain is not None and settings.checkpoint_entries and not life.cluster.commands_killed:
         most = settings.retain + 2 * settings.checkpoint_entries
         for shard, (first, last) in held.items():
-            if shard.startswith(("account", "order", "counter")) and last - first > most:
+            if shard.startswith(("account", "order", "counter", "ledger")) and last - first > most:
                 return f"{node.name} keeps entries {first} to {last} of {shard}, which every consumer has read"
     return None
 
@@ -119,6 +121,7 @@ def last_audit(life: Life) -> None:
     life.judge.eventually("orders", lambda: books.orders(life, awaits_timers=True))
     if life.cluster.is_upgraded:
         life.judge.eventually("counters", lambda: counters.unexpired(life))
+        life.judge.eventually("ledgers", lambda: ledgers.open_hold(life))
     if life.cluster.archive and life.cluster.archive.began:
         archive.check(life, life.cluster.archive)
     audit_followers(life)

@@ -28,7 +28,10 @@ EVENTS = {
     "place": {"placed"},
     "pay": {"paid"},
     "increment": {"incremented"},
-    "add": {"incremented"},
+    "add": {"incremented", "added"},
+    "reserve": {"reserved"},
+    "settle": {"settled"},
+    "release": {"released"},
     "set": {"incremented"},
 }
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from .cluster import IN_DOUBT, REFUSED, UNAVAILABLE, USAGE
 from .gateway import Answer
+from .ledgers import charge_on_the_command_line
 from .life import Life
 from .model import METERS, Entity, KeyWindow, Load
 from .plan import KEY_WINDOWS
@@ -127,7 +128,13 @@ def correct_a_meter(life: Life, dice: random.Random) -> None:
     customers.repeat(step)
 
 
-CHORES: dict[Chore, int] = {load_a_file: 4, erase_many: 2, change_a_key_window: 2, correct_a_meter: 1}
+CHORES: dict[Chore, int] = {
+    load_a_file: 4,
+    erase_many: 2,
+    change_a_key_window: 2,
+    correct_a_meter: 1,
+    charge_on_the_command_line: 1,
+}
 
 
 def do_chore(life: Life, chore: Chore, seed: int) -> None:

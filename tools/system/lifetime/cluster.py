@@ -126,6 +126,7 @@ class Cluster:
         words = ["--data", node.folder, "--listen", node.address, *(["--name", node.name] if node.is_named else [])]
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
         words += ["--zone", node.zone] if node.zone else []
+        words += ["--kinds", "account,order,counter,ledger"] if node.program.startswith("bin/") else []
         if self.archive and self.archive.is_by_nodes and node.program.startswith("bin/"):
             words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds
@@ -162,7 +163,7 @@ class Cluster:
     # Commands
 
     def line(self, command: str, *words: object, program: str | None = None) -> list[str]:
-        usual = "bin/holdfast" if command.startswith("counter ") else self.program(is_upgraded=True)
+        usual = "bin/holdfast" if command.startswith(("counter ", "ledger ")) else self.program(is_upgraded=True)
         return [program or usual, *command.split(), *map(str, words)]
 
     def _execute(self, words: Sequence[str], interruption: Interruption | None = None) -> Result:

@@ -7,7 +7,7 @@ import time
 import unicodedata
 from collections.abc import Callable
 
-from . import claims
+from . import claims, ledgers
 from .customers import receipt_of
 from .life import Life
 from .model import CLOSED, METERS, MORE_THAN_ANYBODY_HAS, NEVER_MILLISECONDS, Command, Entity, Outcome
@@ -164,6 +164,18 @@ def meters(life: Life, dice: random.Random) -> None:
         _race_for_a_quota(life, dice)
 
 
+def credits(life: Life, dice: random.Random) -> None:
+    """Paid calls side by side, and ledgers that are erased with an open hold. The earlier bank has none."""
+    if not life.cluster.is_upgraded:
+        return
+    actions = [ledgers.paid_call, ledgers.paid_call, ledgers.top_up_or_transfer]
+    _visit(life, dice, [functools.partial(each, life, dice) for each in actions], 1)
+    if dice.random() < 0.2:
+        purse = Entity("ledger", f"purse{life.customers.number()}-")
+        ledgers.reserve(life, dice, purse, "last", -1)
+        _erase(life, dice, purse)
+
+
 def batches(life: Life, dice: random.Random) -> None:
     """Of counters and accounts together, and now and then the same again."""
     if not life.cluster.is_upgraded:
@@ -192,6 +204,7 @@ VISITS: dict[Callable[[Life, random.Random], None], int] = {
     payments: 3,
     guests: 4,
     meters: 2,
+    credits: 3,
     batches: 1,
     orders: 2,
     long_history: 2,

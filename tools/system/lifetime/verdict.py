@@ -22,6 +22,7 @@ CLAIMS = {
     "replays": "An answer to a repeated key says so, and an undisturbed first answer does not.",
     "batches": "A batch answers each request as if it came alone, and keeps the order of one entity's.",
     "counters": "A counter changes by its commands and its expiry alone, keeps its limits, and never expires early.",
+    "ledgers": "No credit is lost or made, no reservation passes a limit, a hold is charged once, and none stays open.",
     "loads": "Each line of a file counts once, however often it is loaded, and the loader's figures say so.",
     "erasing-many": "An erasure by prefix and condition takes those that it has counted, and only with --yes.",
     "questions": "Sums, counts, sorted lists and states at a time agree with the states that were checked.",

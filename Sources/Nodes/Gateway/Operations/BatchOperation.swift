@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -59,6 +60,11 @@ struct Batch {
                 let item = try item.get()
                 key = item.key
                 let request = try request(for: item)
+                if !http.limits.isEmpty, Ledger.takesChanges(kind: item.subject.kind, command: item.name),
+                    await http.responder.kinds.names(of: item.subject.kind).mayBeLedger
+                {
+                    try http.limits.checkChanges(in: item.payload)
+                }
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
                 admitted.append(Admitted(item: item, request: request, slot: slot))
             } catch {

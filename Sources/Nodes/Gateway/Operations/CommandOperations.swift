@@ -2,6 +2,7 @@ internal import Foundation
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -47,7 +48,7 @@ private let receipt = JSONValue.record(["shard": .text, "index": .count, "term":
 private let commandResponses = Responses.common.errors(413, 415)
     .adding(200, "Durable on a majority of the shard's replicas", .record(["reply": "{reply}", "receipt": receipt]))
     .adding(
-        202, "Durable, but what it began has not ended: retry under the same key to wait again",
+        202, "Durable, but what it began has not ended, or a ledger's `also` was refused: `unfinished` says which",
         .record(["reply": "{reply}", "receipt": receipt, "unfinished": .text])
     )
     .adding(409, "The key was used for another command")
@@ -63,6 +64,7 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
     return try request.withBody { payload in
+        if request.takesChanges { try request.limits.checkChanges(in: payload) }
         guard let condition else { return send(request, payload, key: key, revision: nil, wait: wait) }
         if let revision = condition.onlyRevision {
             return send(request, payload, key: key, revision: revision, wait: wait)
@@ -90,6 +92,14 @@ private func send(_ request: APIRequest, _ payload: [UInt8], key: RequestID?, re
     }
 }
 
+extension APIRequest {
+    /// Whether the command may have a ledger's `also`. Routing has looked up the kind's names.
+    fileprivate var takesChanges: Bool {
+        Ledger.takesChanges(kind: target.kind, command: target.name)
+            && responder.kinds.knownNames(of: target.kind)?.mayBeLedger ?? true
+    }
+}
+
 extension Response {
     fileprivate var isUnknownCommand: Bool {
         guard case .failed(let failed) = self else { return false }
@@ -112,6 +122,10 @@ private func followUp(_ response: Response, of request: APIRequest, hasKey: Bool
         do throws(Failure) {
             try await request.backend.waitForFlow(
                 of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
+            if request.takesChanges {
+                unfinished = try await request.backend.undeliveredChanges(
+                    of: target.id, at: receipt.revision, timeout: request.timeout)
+            }
         } catch {
             unfinished = error.message
         }

@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastLedger
 internal import HoldfastSchemas
 internal import HoldfastShards
 
@@ -12,7 +13,7 @@ struct APIDescription {
 
     init(kinds: [KindRuntime], application: [HTTPOperation] = []) {
         for kind in kinds {
-            let schema = kind.entity == Counter.self ? Self.counterSchema : EntitySchema(kind.entity)
+            let schema = Self.schema(of: kind.entity)
             for operation in HTTPOperation.all where operation.path.contains("{kind}") {
                 let messages: [EntitySchema.Message?] =
                     operation.path.hasSuffix("{command}")
@@ -26,12 +27,18 @@ struct APIDescription {
         for operation in application { add(operation, Placeholders()) }
     }
 
-    /// A derived schema shows neither ranges nor which members are refused. Those of the built-in kind are known.
-    private static var counterSchema: EntitySchema {
-        var schema = EntitySchema(Counter.self)
+    /// A derived schema shows neither ranges nor which members are refused. Those of the built-in kinds are known.
+    private static func schema(of kind: any Entity.Type) -> EntitySchema {
+        var schema = EntitySchema(kind)
+        guard kind == Counter.self || kind == Ledger.self else { return schema }
+        let hold = JSONValue.matching("[!-~]{1,\(Ledger.Limit.holdName.upperBound)}")
+        let limited: JSONObject = [
+            "expiresIn": .nullable(.integer(in: Counter.Add.expiryRange)),
+            "releaseIn": .nullable(.integer(in: Ledger.Limit.releaseIn)), "hold": hold,
+        ]
         for (position, command) in schema.commands.enumerated() where command.name != "increment" {
             var members = command.body["properties"]?.object ?? [:]
-            if members["expiresIn"] != nil { members["expiresIn"] = .nullable(.integer(in: Counter.Add.expiryRange)) }
+            for member in limited.members where members[member.key] != nil { members[member.key] = member.value }
             schema.commands[position].body = command.body.adding("properties", .object(members)).closed
         }
         return schema

@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import HoldfastLedger
 internal import HoldfastShards
 internal import Synchronization
 
@@ -224,6 +225,8 @@ final class KindNames: Sendable {
         var isRunning = false
         var commands: Set<String> = []
         var queries: Set<String> = []
+        /// Also true if this node does not run the kind, so that a token's limits are checked in case of doubt.
+        var mayBeLedger = true
     }
 
     private let backend: any GatewayBackend
@@ -241,7 +244,8 @@ final class KindNames: Sendable {
         return known.withLock { known in
             for runtime in running {
                 known[runtime.name] = Names(
-                    isRunning: true, commands: Set(runtime.commands), queries: Set(runtime.queries))
+                    isRunning: true, commands: Set(runtime.commands), queries: Set(runtime.queries),
+                    mayBeLedger: runtime.entity == Ledger.self)
             }
             return known[kind] ?? Names()
         }

@@ -173,7 +173,7 @@ struct JournalRestore: AsyncParsableCommand {
 
     func run() async throws {
         var options = RestoreOptions(until: until.map(Moment.init))
-        (options.shards, options.kinds) = (try shardCounts(), Program.current.kinds)
+        (options.shards, options.kinds) = (try shardCounts(), Program.current.allKinds)
         (options.erasuresFile, options.cluster) = (erasures, cluster)
         (options.isPartial, options.isDryRun) = (partial, dryRun)
         let isQuiet = output.json

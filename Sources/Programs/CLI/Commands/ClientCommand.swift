@@ -17,7 +17,7 @@ struct ClientCommand: ShowingCommand {
 
     func run() {
         let program = Program.current
-        let source = TypedClient(program: program.name, kinds: program.kinds).source(in: language)
+        let source = TypedClient(program: program.name, kinds: program.allKinds).source(in: language)
         if output.json { return StandardOutput.json(Printed(language: language.rawValue, source: source)) }
         // Without the last line end, which `line` adds.
         StandardOutput.line(String(source.dropLast()))

@@ -377,14 +377,14 @@ extension OutputOptions {
     func verify(_ reader: JournalReader, label: String = "verifying") throws -> Verification {
         let total = try reader.rowCountMax()
         return try withProgress(label) { bar in
-            try reader.verify(replaying: Verification.kinds) { bar.show($0, of: total) }
+            try reader.verify(replaying: reader.applicable(Verification.kinds)) { bar.show($0, of: total) }
         }
     }
 }
 
 extension Verification {
     /// The kinds whose states this program can rebuild.
-    static var kinds: [KindRuntime] { KindRuntime.withForms(Program.current.kinds + SystemKinds.all) }
+    static var kinds: [KindRuntime] { KindRuntime.withForms(Program.current.allKinds + SystemKinds.all) }
 
     var text: String {
         "\(counted(entries, "entry", "entries")) of \(counted(groups, "group")), \(counted(entities, "entity state"))"

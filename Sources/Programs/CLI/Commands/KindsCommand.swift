@@ -24,9 +24,16 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let own = Dictionary(Program.current.kinds.map { ($0.kind, $0.version) }) { $1 }
-        let kinds = try await cluster.withCluster {
-            try await KindDocument.all(of: $0, own: own, timeout: cluster.limit)
+        let timeout = cluster.limit
+        let kinds = try await cluster.withCluster { cluster in
+            var kinds = try await KindDocument.all(of: cluster, own: [:], timeout: timeout)
+            for (position, kind) in kinds.enumerated() {
+                // A kind that nobody serves must still be listed.
+                let code = try? await Program.current.code(
+                    of: kind.kind, in: cluster, timeout: min(timeout, .seconds(1)))
+                kinds[position].program = code?.version
+            }
+            return kinds
         }
         guard !output.json else { return kinds.forEach { StandardOutput.json($0) } }
         var table = TextTable(

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastLedger
 import HoldfastNode
 import HoldfastOperations
 import Synchronization
@@ -82,7 +83,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         options.refusedPath = refused
         options.skipsDoubtful = skipDoubtful
         options.timeout = cluster.longLimit
-        let kinds = Program.current.kinds
+        let kinds = dryRun ? Self.offlineKinds(for: command) : [try await cluster.code(of: kind)].compactMap { $0 }
         guard !dryRun else {
             let report = try checking {
                 try FileLoad.check(
@@ -104,6 +105,11 @@ struct LoadOptions: ParsableArguments, Sendable {
                 note(start + "Finishing the lines under way. A second Ctrl-C stops at once.")
             }
         }
+    }
+
+    /// Without a cluster, only the command's name can tell a built-in ledger from an application's.
+    private static func offlineKinds(for command: String) -> [any Entity.Type] {
+        Ledger.commands.offered.contains { $0.name == command } ? Program.current.allKinds : Program.current.kinds
     }
 
     /// Shows a progress bar, unless the file is small.

@@ -46,6 +46,14 @@ struct ClusterOptions: ParsableArguments {
         return try await cluster.closing(after: body)
     }
 
+    /// This program's code for a kind. Connects to the cluster only if the name alone does not tell.
+    func code(of kind: String) async throws -> (any Entity.Type)? {
+        let program = Program.current
+        if let own = program.kinds.first(where: { $0.kind == kind }) { return own }
+        guard program.allKinds.contains(where: { $0.kind == kind }) else { return nil }
+        return try await withCluster { try await program.code(of: kind, in: $0, timeout: limit) }
+    }
+
     /// Connects to the cluster for a change that `cluster log` records.
     func act<Value>(_ body: (LocalOperator) async throws -> Value) async throws -> Value {
         try await withCluster { try await body(LocalOperator(cluster: $0, timeout: limit)) }

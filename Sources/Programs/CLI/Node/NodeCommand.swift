@@ -13,7 +13,8 @@ struct NodeCommand: AsyncParsableCommand {
         CommandConfiguration(
             commandName: "node",
             abstract: Program.current.isBuiltIn
-                ? "Run a node with the built-in counter kind." : "Run a node with the entities of this program.",
+                ? "Run a node with counters, and with --kinds also ledgers."
+                : "Run a node with the entities of this program.",
             discussion: """
                 On an empty folder, the node founds a new cluster, or joins the cluster of its --seed nodes, waiting \
                 for them if necessary. With --found, nodes that name each other as seeds found a cluster together. A \
@@ -58,7 +59,8 @@ struct NodeCommand: AsyncParsableCommand {
         try await checkShards(settings)
         let heals = settings.heal ?? false
         try await NodeRun(
-            configuration: configuration, httpPort: httpPort, kinds: program.kinds, shards: settings.shards,
+            configuration: configuration, httpPort: httpPort, kinds: try settings.chosenKinds(),
+            shards: settings.shards,
             isJSON: output.json,
             services: { try await program.allServices(of: $0) + (heals ? [Healing(node: $0, logger: logger)] : []) }
         ).run()
@@ -74,7 +76,7 @@ struct NodeCommand: AsyncParsableCommand {
         else { return }
         let map = try? await cluster.clusterMap(timeout: .seconds(1))
         await cluster.close()
-        let own = Program.current.kinds.map { $0.kind }
+        let own = try settings.chosenKinds().map { $0.kind }
         guard let kind = map?.kinds.first(where: { own.contains($0.name) && !$0.accepts(shards: shards) }) else {
             return
         }
@@ -119,7 +121,7 @@ struct NodeRepair: AsyncParsableCommand {
         let bar = ProgressBar("filling", .count("replicas"), isQuiet: output.json)
         defer { bar.end() }
         let done = try await NodeReplacement.replace(
-            configuration, Program.current.kinds, replaces, timeout.duration,
+            configuration, try settings.chosenKinds(), replaces, timeout.duration,
             { path in
                 if !output.json { StandardOutput.line("\(data) is set aside as \(path)") }
                 StandardOutput.flush()

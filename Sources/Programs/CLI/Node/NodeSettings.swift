@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastArchive
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastGateway
 import HoldfastNode
 import HoldfastOperations
@@ -17,7 +18,7 @@ struct NodeSettings {
     var shards, httpRequestsMax, retain, retainUnread, checkpointEntries: Int?
     var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
-    var logLevelName, zone, preferredZone: String?
+    var logLevelName, zone, preferredZone, kinds: String?
     var copyBytesPerSecond, entityMemoryBytes, stateBytesMax, keysMax: Int?
     var archive, archiveReach, archiveEraseWithin, s3Endpoint, s3Region, s3Credentials, s3CredentialsCommand: String?
     var archivePrune, s3PathStyle: Bool?
@@ -45,6 +46,7 @@ struct NodeSettings {
                 throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
             }
         }
+        _ = try chosenKinds()
         try checkHTTP()
         try checkHealing()
         var node = parts.node
@@ -55,6 +57,23 @@ struct NodeSettings {
                 "heartbeat-interval-milliseconds must be at most half of election-timeout-milliseconds, or "
                     + "every delay causes an election")
         }
+    }
+
+    /// The kinds that the node runs.
+    func chosenKinds() throws(CommandFailure) -> [any Entity.Type] {
+        let program = Program.current
+        guard let kinds else { return program.kinds }
+        let names = kinds.split(separator: ",", omittingEmptySubsequences: false).map {
+            $0.trimmingCharacters(in: .whitespaces)
+        }
+        let known = program.allKinds.map { $0.kind }
+        if let unknown = names.first(where: { !known.contains($0) }) {
+            throw .usage("kinds has “\(unknown)”, which this program lacks; it has \(known.joined(separator: ","))")
+        }
+        guard !program.isBuiltIn || names.contains(Counter.kind) else {
+            throw .usage("kinds must have counter, as ledgers can add to counters: write --kinds counter,ledger")
+        }
+        return program.allKinds.filter { names.contains($0.kind) }
     }
 
     /// Checked at every start, as the mistake would otherwise only show once the folder is lost.

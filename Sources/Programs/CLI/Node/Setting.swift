@@ -113,6 +113,10 @@ extension Setting {
             "copy-bytes-per-second", \.copyBytesPerSecond, .number(1 << 16...1 << 40), "bytes",
             sets: \.node.engine.copyBytesPerSecondMax, "The most that the node sends to new replicas of its shards."),
         Setting(
+            "kinds", \.kinds, .text, "names",
+            "The kinds to run, with commas between: counter,ledger adds ledgers. Without it, counters, or all kinds of "
+                + "an application."),
+        Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
             "Shards of each new kind. Only `journal restore --shards` changes them later, and the earlier number "

@@ -15,11 +15,13 @@ struct PythonSource {
             + [""]
         for declaration in client.declarations { lines += [""] + declare(declaration) + [""] }
         for kind in client.kinds { lines += [""] + preparer(kind) + ["", ""] + entity(kind) + [""] }
+        if client.hasLedgers { lines += ["", String(decoding: PackageResources.reservation_py, as: UTF8.self)] }
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]
         var names = UniqueNames(reserved: Self.keywords)
         // A member named `property` hides the decorator from all members after it.
         let members = client.kinds.map { (name: names.claim(Words.snake($0.name)), kind: $0) }
         lines += ["", "    \(names.claim("batch")) = Cluster._batch"]
+        if client.hasLedgers { lines.append("    \(names.claim("reserve")) = _reserve") }
         for (name, kind) in members.filter({ $0.name != "property" }) + members.filter({ $0.name == "property" }) {
             lines += [
                 "", "    @property",

@@ -18,6 +18,7 @@ struct TypeScriptSource {
         for declaration in client.declarations { lines += declare(declaration) + [""] }
         lines += refusals + [""]
         for kind in client.kinds { lines += entity(kind) + [""] }
+        if client.hasLedgers { lines.append(String(decoding: PackageResources.reservation_ts, as: UTF8.self)) }
         lines += ["/** The entities of the program. */", "export class Client extends Cluster {"]
         // `await` calls a method `then` if there is one.
         var names = UniqueNames(reserved: ["constructor", "then"])
@@ -35,6 +36,18 @@ struct TypeScriptSource {
                 return this._batch(requests);
               }
             """)
+        if client.hasLedgers {
+            lines.append(
+                """
+
+                  /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
+                  \(names.claim("reserve"))<Result>(
+                    estimates: Record<string, LedgerEstimate>, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
+                  ): Promise<Result> {
+                    return new LedgerReservation(this, estimates, options)._run(work);
+                  }
+                """)
+        }
         return (lines + ["}"]).joined(separator: "\n") + "\n"
     }
 

@@ -1,5 +1,6 @@
 package import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastLedger
 internal import HoldfastSchemas
 
 /// The source text of a client for a program's kinds in another language.
@@ -31,10 +32,13 @@ package struct TypedClient {
     let program: String
     let kinds: [Kind]
     let declarations: [Declaration]
+    /// Whether the program has the built-in ledgers, for which a client can reserve in a block.
+    let hasLedgers: Bool
 
     package init(program: String, kinds: [any Entity.Type]) {
         self.program = program
-        var types = TypeCatalog(reserved: Self.reservedTypes)
+        hasLedgers = kinds.contains { $0 == Ledger.self }
+        var types = TypeCatalog(reserved: Self.reservedTypes.union(hasLedgers ? Self.reservationTypes : []))
         self.kinds = kinds.map { Self.kind($0, &types) }
         declarations = types.declarations
     }
@@ -65,6 +69,9 @@ package struct TypedClient {
                     refusal: message.refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") })
             })
     }
+
+    /// Further names that `Runtime/reservation.*` declare or use.
+    static let reservationTypes: Set<String> = ["LedgerEstimate", "LedgerReservation", "LedgerReservationOptions"]
 
     /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it
     /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. A new name

@@ -1,6 +1,7 @@
 import Foundation
 import Holdfast
 import HoldfastCommands
+import HoldfastLedger
 import HoldfastS3
 
 /// Nodes with accounts and orders, `Bank node --data data/1`, and workers beside them, `Bank work mailer out.txt`.
@@ -18,7 +19,7 @@ struct Program {
 }
 
 extension Program {
-    /// The lifetime test also runs the built-in kind.
+    /// The lifetime test also runs the built-in kinds.
     static let counters: [any Entity.Type] =
-        ProcessInfo.processInfo.environment["HOLDFAST_BANK_COUNTERS"] == "1" ? [Counter.self] : []
+        ProcessInfo.processInfo.environment["HOLDFAST_BANK_COUNTERS"] == "1" ? [Counter.self, Ledger.self] : []
 }

@@ -19,6 +19,31 @@ from ._printed import (
     CounterState,
     Erased,
     HoldfastError,
+    LedgerAdd,
+    LedgerAdded,
+    LedgerAddReply,
+    LedgerBalanceReply,
+    LedgerEstimate,
+    LedgerEvent,
+    LedgerEventExpired,
+    LedgerEventUndelivered,
+    LedgerExtended,
+    LedgerForgotten,
+    LedgerHolds,
+    LedgerHoldsReply,
+    LedgerRelease,
+    LedgerReleased,
+    LedgerReleaseReply,
+    LedgerReservation,
+    LedgerReserve,
+    LedgerReserved,
+    LedgerReserveReply,
+    LedgerSettle,
+    LedgerSettled,
+    LedgerSettleReply,
+    LedgerState,
+    LedgerUndelivered,
+    LedgerUndeliveredReply,
     Listed,
     Prepared,
     Receipt,
@@ -30,6 +55,7 @@ from ._printed import (
     _Feed,
     _Filters,
     _known,
+    _LedgerPreparer,
     _list_page,
     _Page,
     _search,
@@ -39,6 +65,16 @@ _Result = TypeVar("_Result")
 _State = TypeVar("_State")
 _Entity = TypeVar("_Entity")
 _Event = TypeVar("_Event")
+_LedgerRecorded = (
+    Recorded[Literal["added"], LedgerAdded]
+    | Recorded[Literal["reserved"], LedgerReserved]
+    | Recorded[Literal["extended"], LedgerExtended]
+    | Recorded[Literal["settled"], LedgerSettled]
+    | Recorded[Literal["released"], LedgerReleased]
+    | Recorded[Literal["expired"], LedgerEventExpired]
+    | Recorded[Literal["forgotten"], LedgerForgotten]
+    | Recorded[Literal["undelivered"], LedgerEventUndelivered]
+)
 
 
 def key_of(error: BaseException) -> str:
@@ -195,6 +231,53 @@ class AsyncCounter(AsyncEntity[CounterState]):
         return reply
 
 
+class AsyncLedger(AsyncEntity[LedgerState]):
+    """One entity of the kind `ledger`. The refusal of its commands is LedgerRefusal."""
+
+    @property
+    def prepare(self) -> _LedgerPreparer:
+        """Its commands and queries, for a batch."""
+        return _LedgerPreparer(self._requests)
+
+    def events(self, *, after: int = 0) -> AsyncIterator[_LedgerRecorded]:
+        """Its events up to now, after a revision or from the first one on."""
+        return _items(self._cluster, self._requests.events(after))
+
+    async def add(
+        self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[LedgerAddReply]:
+        return await self._send("add", body, key, if_revision, wait)
+
+    async def reserve(
+        self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[LedgerReserveReply]:
+        return await self._send("reserve", body, key, if_revision, wait)
+
+    async def settle(
+        self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[LedgerSettleReply]:
+        return await self._send("settle", body, key, if_revision, wait)
+
+    async def release(
+        self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+    ) -> Receipt[LedgerReleaseReply]:
+        return await self._send("release", body, key, if_revision, wait)
+
+    async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> LedgerBalanceReply:
+        reply: LedgerBalanceReply = await self._requests.ask("balance", body, is_local)
+        return reply
+
+    async def holds(self, body: LedgerHolds | None = None, *, is_local: bool = False) -> LedgerHoldsReply:
+        reply: LedgerHoldsReply = await self._requests.ask("holds", body, is_local)
+        return reply
+
+    async def undelivered(
+        self, body: LedgerUndelivered | None = None, *, is_local: bool = False
+    ) -> LedgerUndeliveredReply:
+        reply: LedgerUndeliveredReply = await self._requests.ask("undelivered", body, is_local)
+        return reply
+
+
 class AsyncClient(AsyncCluster):
     """The built-in kinds, for asyncio. Close it with `async with` or `aclose`."""
 
@@ -204,6 +287,34 @@ class AsyncClient(AsyncCluster):
         A batch is not atomic. If it is cancelled, pass the same objects again: they have the keys.
         """
         return await self._perform_batch(requests)
+
+    @contextlib.asynccontextmanager
+    async def reserve(
+        self,
+        estimates: dict[str, LedgerEstimate],
+        *,
+        key: str | None = None,
+        release_in: int | None = None,
+        note: str | None = None,
+    ) -> AsyncIterator[LedgerReservation]:
+        """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
+
+        An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
+        `key`: the call's id; of several blocks with the same key and first ledger, only one is charged.
+        A `Refused` names its ledger in `details["id"]`.
+        """
+        hold = LedgerReservation(self, estimates, key, release_in, note)
+        try:
+            await hold._reserve()
+            yield hold
+        except BaseException:
+            await hold._release()
+            raise
+        await hold._settle()
+
+    @property
+    def ledger(self) -> AsyncKind[AsyncLedger, LedgerState, LedgerEvent]:
+        return AsyncKind(self, "ledger", AsyncLedger)
 
     @property
     def counter(self) -> AsyncKind[AsyncCounter, CounterState, CounterEvent]:

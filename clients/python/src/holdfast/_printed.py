@@ -1160,6 +1160,238 @@ class CounterSet(TypedDict):
     to: int
 
 
+class LedgerStateHold(TypedDict):
+    by: int
+    until: int
+
+
+class LedgerExpired(TypedDict):
+    by: int
+    until: int
+
+
+class LedgerChange(TypedDict):
+    kind: NotRequired[Literal["ledger", "counter"] | None]
+    id: str
+    by: int
+    hold: NotRequired[str | None]
+
+
+class LedgerStateUndelivered(TypedDict):
+    revision: int
+    change: LedgerChange
+    reason: str
+
+
+class LedgerState(TypedDict):
+    balance: int
+    held: int
+    available: int
+    holds: dict[str, LedgerStateHold]
+    expired: dict[str, LedgerExpired]
+    undelivered: list[LedgerStateUndelivered]
+
+
+class LedgerAlso(TypedDict):
+    kind: NotRequired[Literal["ledger", "counter"] | None]
+    id: str
+    by: int
+    hold: NotRequired[str | None]
+
+
+LedgerAdded = TypedDict(
+    "LedgerAdded",
+    {
+        "by": int,
+        "balance": int,
+        "note": NotRequired[str | None],
+        "from": NotRequired[str | None],
+        "also": NotRequired[list[LedgerAlso] | None],
+    },
+)
+
+
+class LedgerReserved(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+    until: int
+    note: NotRequired[str | None]
+
+
+class LedgerExtended(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+    until: int
+    note: NotRequired[str | None]
+
+
+LedgerSettled = TypedDict(
+    "LedgerSettled",
+    {
+        "by": int,
+        "balance": int,
+        "hold": str,
+        "estimate": int,
+        "late": NotRequired[bool | None],
+        "note": NotRequired[str | None],
+        "from": NotRequired[str | None],
+        "also": NotRequired[list[LedgerAlso] | None],
+    },
+)
+
+
+class LedgerReleased(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+
+
+class LedgerEventExpired(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+
+
+class LedgerForgotten(TypedDict):
+    by: int
+    balance: int
+    through: int
+
+
+class LedgerEventUndelivered(TypedDict):
+    by: int
+    balance: int
+    revision: int
+    change: LedgerChange
+    reason: str
+
+
+LedgerEvent = (
+    Change[Literal["added"], LedgerAdded]
+    | Change[Literal["reserved"], LedgerReserved]
+    | Change[Literal["extended"], LedgerExtended]
+    | Change[Literal["settled"], LedgerSettled]
+    | Change[Literal["released"], LedgerReleased]
+    | Change[Literal["expired"], LedgerEventExpired]
+    | Change[Literal["forgotten"], LedgerForgotten]
+    | Change[Literal["undelivered"], LedgerEventUndelivered]
+)
+
+
+class LedgerAdd(TypedDict):
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    by: int
+    note: NotRequired[str | None]
+    also: NotRequired[list[LedgerAlso] | None]
+
+
+class LedgerAddReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+
+
+class LedgerRefusal(TypedDict):
+    reason: Literal["limit", "unknown-hold", "hold-differs", "wrong-sign", "too-many-holds", "overflow"]
+    balance: int
+    held: int
+    available: int
+    by: NotRequired[int | None]
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    hold: NotRequired[str | None]
+    estimate: NotRequired[int | None]
+
+
+class LedgerReserve(TypedDict):
+    hold: str
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    releaseIn: NotRequired[int | None]
+    note: NotRequired[str | None]
+
+
+class LedgerReserveReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    until: int
+
+
+class LedgerSettle(TypedDict):
+    hold: str
+    by: int
+    note: NotRequired[str | None]
+    also: NotRequired[list[LedgerAlso] | None]
+
+
+class LedgerSettleReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    overrun: int
+    late: bool
+
+
+class LedgerRelease(TypedDict):
+    hold: str
+
+
+class LedgerReleaseReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+
+
+class LedgerBalanceReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+
+
+class LedgerHolds(TypedDict):
+    after: NotRequired[str | None]
+
+
+class LedgerHoldsReplyHold(TypedDict):
+    hold: str
+    by: int
+    until: int
+
+
+class LedgerHoldsReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    holds: list[LedgerHoldsReplyHold]
+    next: NotRequired[str | None]
+
+
+class LedgerUndelivered(TypedDict):
+    of: NotRequired[int | None]
+
+
+class LedgerUndeliveredReplyUndelivered(TypedDict):
+    revision: int
+    change: LedgerChange
+    reason: str
+
+
+class LedgerUndeliveredReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    undelivered: list[LedgerUndeliveredReplyUndelivered]
+
+
 class _CounterPreparer(_Preparer):
     """For batches of the kind `counter`."""
 
@@ -1209,11 +1441,210 @@ class Counter(Entity[CounterState]):
         return reply
 
 
+class _LedgerPreparer(_Preparer):
+    """For batches of the kind `ledger`."""
+
+    def add(self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None) -> Prepared[Receipt[LedgerAddReply]]:
+        return self._send("add", body, key, if_revision)
+
+    def reserve(self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None) -> Prepared[Receipt[LedgerReserveReply]]:
+        return self._send("reserve", body, key, if_revision)
+
+    def settle(self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None) -> Prepared[Receipt[LedgerSettleReply]]:
+        return self._send("settle", body, key, if_revision)
+
+    def release(self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None) -> Prepared[Receipt[LedgerReleaseReply]]:
+        return self._send("release", body, key, if_revision)
+
+    def balance(self, body: dict[str, Any] | None = None) -> Prepared[LedgerBalanceReply]:
+        return self._ask("balance", body)
+
+    def holds(self, body: LedgerHolds | None = None) -> Prepared[LedgerHoldsReply]:
+        return self._ask("holds", body)
+
+    def undelivered(self, body: LedgerUndelivered | None = None) -> Prepared[LedgerUndeliveredReply]:
+        return self._ask("undelivered", body)
+
+
+class Ledger(Entity[LedgerState]):
+    """One entity of the kind `ledger`."""
+
+    @property
+    def prepare(self) -> _LedgerPreparer:
+        """Its commands and queries, for a batch."""
+        return _LedgerPreparer(self._requests)
+
+    def events(self, *, after: int = 0) -> Iterator[Recorded[Literal["added"], LedgerAdded] | Recorded[Literal["reserved"], LedgerReserved] | Recorded[Literal["extended"], LedgerExtended] | Recorded[Literal["settled"], LedgerSettled] | Recorded[Literal["released"], LedgerReleased] | Recorded[Literal["expired"], LedgerEventExpired] | Recorded[Literal["forgotten"], LedgerForgotten] | Recorded[Literal["undelivered"], LedgerEventUndelivered]]:
+        """Its events up to now, after a revision or from the first one on."""
+        return self._events(after)
+
+    def erase(self, *, key: str | None = None) -> Erased:
+        """Erases its state and events on all nodes."""
+        return self._erase(key)
+
+    def add(self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None) -> Receipt[LedgerAddReply]:
+        """The refusal is LedgerRefusal."""
+        return self._send("add", body, key, if_revision, wait)
+
+    def reserve(self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None) -> Receipt[LedgerReserveReply]:
+        """The refusal is LedgerRefusal."""
+        return self._send("reserve", body, key, if_revision, wait)
+
+    def settle(self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None) -> Receipt[LedgerSettleReply]:
+        """The refusal is LedgerRefusal."""
+        return self._send("settle", body, key, if_revision, wait)
+
+    def release(self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None) -> Receipt[LedgerReleaseReply]:
+        """The refusal is LedgerRefusal."""
+        return self._send("release", body, key, if_revision, wait)
+
+    def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> LedgerBalanceReply:
+        reply: LedgerBalanceReply = self._ask("balance", body, is_local)
+        return reply
+
+    def holds(self, body: LedgerHolds | None = None, *, is_local: bool = False) -> LedgerHoldsReply:
+        reply: LedgerHoldsReply = self._ask("holds", body, is_local)
+        return reply
+
+    def undelivered(self, body: LedgerUndelivered | None = None, *, is_local: bool = False) -> LedgerUndeliveredReply:
+        reply: LedgerUndeliveredReply = self._ask("undelivered", body, is_local)
+        return reply
+
+
+class LedgerEstimate(TypedDict):
+    """What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`."""
+
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+
+
+class LedgerReservation:
+    """The holds of one `reserve` block."""
+
+    # The ledger that is settled, and the most that its `also` can reach.
+    _LEDGERS_MAX = 17
+
+    def __init__(
+        self,
+        caller: _Caller,
+        estimates: dict[str, LedgerEstimate],
+        key: str | None,
+        release_in: int | None,
+        note: str | None,
+    ) -> None:
+        _require("the number of ledgers", len(estimates), 1, self._LEDGERS_MAX)
+        # The node would refuse it only after the work is done.
+        if key is not None and not re.fullmatch(r"[!-~]{1,248}", key):
+            raise ValueError(f"the key {key!r} is not 1 to 248 visible ASCII characters, without spaces")
+        # New for each block, so that two attempts of a call never end each other's holds.
+        self.name = os.urandom(10).hex()
+        # Further changes that follow the charge, as {"kind": "counter", "id": "usage", "by": 37}.
+        self.also: list[LedgerAlso] = []
+        self.note = note
+        # After the block: the first ledger's receipt; None if an earlier block with this key was charged instead.
+        self.receipt: Receipt[LedgerSettleReply] | None = None
+        self._caller = caller
+        self._estimates = dict(estimates)
+        self._cost: int | dict[str, int] | None = None
+        self._key = f"settle:{key or self.name}"
+        self._release_in = release_in
+        self._may_be_held: list[str] = []
+
+    @property
+    def cost(self) -> int | dict[str, int] | None:
+        """The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate."""
+        return self._cost
+
+    @cost.setter
+    def cost(self, cost: int | dict[str, int]) -> None:
+        self._amounts(cost)
+        self._cost = cost
+
+    def _amounts(self, cost: int | dict[str, int]) -> dict[str, int]:
+        """What each ledger is charged, with the sign of its estimate."""
+        amounts = {id: estimate["by"] for id, estimate in self._estimates.items()}
+        for id, amount in (cost if isinstance(cost, dict) else dict.fromkeys(amounts, cost)).items():
+            if id not in amounts:
+                raise ValueError(f"nothing is reserved on {id!r}")
+            if type(amount) is not int or not 0 <= amount < 2**63:
+                raise ValueError(f"a cost is a whole number without a sign, not {amount!r}")
+            amounts[id] = amount if amounts[id] > 0 else -amount
+        return amounts
+
+    def _requests(self, id: str) -> _EntityRequests:
+        return _EntityRequests(self._caller, "ledger", id)
+
+    async def _reserve(self) -> None:
+        common = {"hold": self.name, "releaseIn": self._release_in, "note": self.note}
+        requests = [
+            _Preparer(self._requests(id))._send("reserve", {**estimate, **common}, self.name, None)
+            for id, estimate in self._estimates.items()
+        ]
+        self._may_be_held = list(self._estimates)
+        results = dict(zip(self._estimates, await self._caller._perform_batch(requests), strict=True))
+        self._may_be_held = [id for id, result in results.items() if isinstance(result, (Receipt, OutcomeUnknown))]
+        for id, result in results.items():
+            if isinstance(result, HoldfastError):
+                result.details["id"] = id
+                raise result
+
+    async def _release(self) -> None:
+        """Ignores failures: a hold that stays runs out by itself."""
+        body, key = {"hold": self.name}, f"release:{self.name}"
+        await self._caller._perform_batch(
+            _Preparer(self._requests(id))._send("release", body, key, None) for id in self._may_be_held
+        )
+
+    async def _settle(self) -> None:
+        (first, by), *others = self._amounts({} if self._cost is None else self._cost).items()
+        also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self.also]
+        body = {"hold": self.name, "by": by, "note": self.note, "also": also}
+        requests = self._requests(first)
+        try:
+            self.receipt = await requests.send("settle", body, requests.command(self._key), None, None)
+        except HoldfastError as error:
+            # Only another block's settlement can have used the key.
+            if error.code != "request-id-conflict":
+                raise
+            await self._release()
+
+
+@contextlib.contextmanager
+def _reserve(
+    self: Cluster,
+    estimates: dict[str, LedgerEstimate],
+    *,
+    key: str | None = None,
+    release_in: int | None = None,
+    note: str | None = None,
+) -> Iterator[LedgerReservation]:
+    """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
+
+    An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
+    `key`: the call's id; of several blocks with the same key and first ledger, only one is charged.
+    A `Refused` names its ledger in `details["id"]`.
+    """
+    hold = LedgerReservation(self, estimates, key, release_in, note)
+    try:
+        _result_of(hold._reserve())
+        yield hold
+    except BaseException:
+        _result_of(hold._release())
+        raise
+    _result_of(hold._settle())
+
+
 class Client(Cluster):
     """The entities of the program."""
 
     batch = Cluster._batch
+    reserve = _reserve
 
     @property
     def counter(self) -> Kind[Counter, CounterState, CounterEvent]:
         return Kind(self, "counter", Counter)
+
+    @property
+    def ledger(self) -> Kind[Ledger, LedgerState, LedgerEvent]:
+        return Kind(self, "ledger", Ledger)

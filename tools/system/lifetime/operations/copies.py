@@ -23,7 +23,7 @@ def _terms(life: Life) -> list[object]:
 
 
 def _recorded(life: Life) -> list[tuple[Command, Receipt]]:
-    return [each for kind in ("account", "order", "counter") for each in life.model.recorded(kind)]
+    return [each for kind in ("account", "order", "counter", "ledger") for each in life.model.recorded(kind)]
 
 
 def misfit(life: Life, cut: Cut) -> Command | None:

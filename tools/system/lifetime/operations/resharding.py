@@ -17,7 +17,7 @@ def _counts(life: Life) -> collections.Counter[str]:
 def multiply_shards(life: Life) -> None:
     """From a backup or the archive, with all the choices of an ordinary restore."""
     counts = _counts(life)
-    for kind in life.dice.sample(["account", "order", "counter"], life.dice.randint(1, 3)):
+    for kind in life.dice.sample(["account", "order", "counter", "ledger"], life.dice.randint(1, 3)):
         if choices := [new for new in (2 * counts[kind], 3 * counts[kind]) if 0 < new <= SHARDS_MAX]:
             life.more_shards[kind] = counts[kind], life.dice.choice(choices)
     wanted = {kind: new for kind, (_, new) in life.more_shards.items()}

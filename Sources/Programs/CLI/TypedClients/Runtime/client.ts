@@ -11,6 +11,8 @@ export interface ErrorDetails {
   requestID?: string;
   refusal?: unknown;
   oldestPosition?: string;
+  /** From `reserve` with several ledgers: the one that failed. */
+  id?: string;
 }
 
 /** Any error. `status` is the HTTP status, or 0 if no node answered. */

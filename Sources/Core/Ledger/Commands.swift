@@ -1,0 +1,171 @@
+public import HoldfastEntities
+
+extension Ledger {
+    /// Adds an amount within limits, as a counter's `add` does.
+    public struct Add: Command, Hashable {
+        /// The amount; may be negative.
+        public var by: Int64
+        /// A negative amount is refused if the balance, with the negative holds, would end below this.
+        public var min: Int64?
+        /// A positive amount is refused if the balance, with the positive holds, would end above this.
+        public var max: Int64?
+        /// Why; recorded in the event.
+        public var note: String?
+        /// Changes of other entities that follow exactly once, if and only if this command takes effect.
+        public var also: [Change]?
+
+        /// Adds `by`.
+        public init(by: Int64, min: Int64? = nil, max: Int64? = nil, note: String? = nil, also: [Change]? = nil) {
+            self.by = by
+            self.min = min
+            self.max = max
+            self.note = note
+            self.also = also
+        }
+
+        public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Figures> {
+            var draft = Draft(ledger, in: context)
+            try draft.check(by, min: min, max: max)
+            try draft.add(by, note: note, also: also ?? [])
+            return draft.decision(draft.figures)
+        }
+    }
+
+    /// Sets an amount aside. Reserving an open hold again with the same amount extends it.
+    public struct Reserve: Command, Hashable {
+        /// The caller's name for the hold. Once the hold has ended, the name is free for a new one.
+        public var hold: String
+        /// The estimate: negative for credits, positive for a quota.
+        public var by: Int64
+        /// As in ``Ledger/Add``.
+        public var min: Int64?
+        /// As in ``Ledger/Add``.
+        public var max: Int64?
+        /// After so many seconds the hold counts no more; 300 by default.
+        public var releaseIn: Int64?
+        /// Why; recorded in the event.
+        public var note: String?
+
+        /// Sets `by` aside under the name `hold`.
+        public init(
+            hold: String, by: Int64, min: Int64? = nil, max: Int64? = nil, releaseIn: Int64? = nil, note: String? = nil
+        ) {
+            self.hold = hold
+            self.by = by
+            self.min = min
+            self.max = max
+            self.releaseIn = releaseIn
+            self.note = note
+        }
+
+        public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Reserved> {
+            var draft = Draft(ledger, in: context)
+            let until = try draft.reserve(self)
+            return draft.decision(Reserved(draft.figures, until: until))
+        }
+    }
+
+    /// Ends a hold, and adds the real amount. No limit applies, as the cost has arisen.
+    public struct Settle: Command, Hashable {
+        /// The name of a hold that is open, or has run out within the last day.
+        public var hold: String
+        /// The real amount, with the sign of the estimate, or 0.
+        public var by: Int64
+        /// Why; recorded in the event.
+        public var note: String?
+        /// As in ``Ledger/Add``.
+        public var also: [Change]?
+
+        /// Charges `by` for `hold`.
+        public init(hold: String, by: Int64, note: String? = nil, also: [Change]? = nil) {
+            self.hold = hold
+            self.by = by
+            self.note = note
+            self.also = also
+        }
+
+        public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Settled> {
+            var draft = Draft(ledger, in: context)
+            let settled = try draft.settle(hold, by: by, note: note, also: also ?? [])
+            return draft.decision(settled)
+        }
+    }
+
+    /// Ends a hold without a charge.
+    public struct Release: Command, Hashable {
+        /// As in ``Ledger/Settle``.
+        public var hold: String
+
+        /// Ends `hold`.
+        public init(hold: String) { self.hold = hold }
+
+        public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Figures> {
+            var draft = Draft(ledger, in: context)
+            try draft.release(hold)
+            return draft.decision(draft.figures)
+        }
+    }
+
+    /// An element of `also`: a change of a ledger or a counter, without limits.
+    public struct Change: Codable, Hashable, Sendable {
+        /// The kinds that can receive a change.
+        public enum Kind: String, Codable, Hashable, Sendable { case ledger, counter }
+
+        /// Nil for a ledger.
+        public var kind: Kind?
+        /// The receiver.
+        public var id: String
+        /// The amount to add.
+        public var by: Int64
+        /// A hold of the receiving ledger, which is settled with that amount.
+        public var hold: String?
+
+        /// Adds `by` to the entity `id`.
+        public init(kind: Kind? = nil, id: String, by: Int64, hold: String? = nil) {
+            self.kind = kind
+            self.id = id
+            self.by = by
+            self.hold = hold
+        }
+    }
+
+    /// Delivers a change to a ledger.
+    struct Receive: InternalCommand {
+        var by: Int64
+        var hold: String?
+        var note: String?
+        var from: String
+
+        func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Done> {
+            var draft = Draft(ledger, in: context)
+            if let hold {
+                _ = try draft.settle(hold, by: by, note: note, from: from)
+            } else {
+                try draft.add(by, note: note, from: from)
+            }
+            return draft.decision(Done())
+        }
+    }
+
+    /// Follows a change that its receiver has refused. Parking the message instead would let one caller's mistake delay
+    /// the messages of a whole shard.
+    struct RecordRefusal: OwnCommand {
+        var change: Change
+        var revision: UInt64
+
+        func decide(_ ledger: Ledger, in context: Context) -> Decision<Event, Done> {
+            var draft = Draft(ledger, in: context)
+            draft.recordRefusal(of: change, at: revision, because: context.refusalMessage ?? "no reason is known")
+            return draft.decision(Done())
+        }
+    }
+
+    /// The command of the timer.
+    struct Expire: OwnCommand {
+        func decide(_ ledger: Ledger, in context: Context) -> Decision<Event, Done> {
+            var draft = Draft(ledger, in: context)
+            draft.continueTimer()
+            return draft.decision(Done())
+        }
+    }
+}

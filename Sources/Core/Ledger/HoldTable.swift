@@ -1,0 +1,99 @@
+import HoldfastEntities
+
+/// An amount that is set aside.
+struct Hold: Codable, Equatable, Sendable {
+    /// The estimate; never 0.
+    var by: Int64
+    var until: Moment
+}
+
+/// The sums of the negative and of the positive holds, wide enough for any number of them.
+struct HoldSums: Equatable, Sendable {
+    private(set) var down: Int128 = 0
+    private(set) var up: Int128 = 0
+
+    mutating func add(_ amount: Int64) {
+        if amount < 0 { down += Int128(amount) } else { up += Int128(amount) }
+    }
+
+    mutating func remove(_ amount: Int64) {
+        if amount < 0 { down -= Int128(amount) } else { up -= Int128(amount) }
+    }
+
+    /// Whether all figures stay 64-bit integers, whichever of the holds are settled.
+    func fit(with balance: Int128) -> Bool {
+        [balance + down, balance + up, up - down].allSatisfy { Int64(exactly: $0) != nil }
+    }
+}
+
+/// Holds by name. Its sums and its order of time are derived, so that no command has to visit every hold.
+struct HoldTable: Equatable, Sendable {
+    private(set) var byName: [String: Hold] = [:]
+    private(set) var sums = HoldSums()
+    private var ends: [End] = []
+
+    private struct End: Comparable {
+        var until: Moment
+        var name: String
+
+        static func < (left: End, right: End) -> Bool { (left.until, left.name) < (right.until, right.name) }
+    }
+
+    var count: Int { ends.count }
+
+    subscript(name: String) -> Hold? { byName[name] }
+
+    /// The end of the hold at this position in the order of time; nil beyond the last.
+    func end(at position: Int) -> Moment? { position < count ? ends[position].until : nil }
+
+    /// Earliest first.
+    func names(endingBy moment: Moment) -> [String] { ends.prefix { $0.until <= moment }.map(\.name) }
+
+    mutating func insert(_ hold: Hold, as name: String) {
+        remove(name)
+        let end = End(until: hold.until, name: name)
+        ends.insert(end, at: position(of: end))
+        byName[name] = hold
+        sums.add(hold.by)
+    }
+
+    @discardableResult
+    mutating func remove(_ name: String) -> Hold? {
+        guard let hold = byName.removeValue(forKey: name) else { return nil }
+        ends.remove(at: position(of: End(until: hold.until, name: name)))
+        sums.remove(hold.by)
+        return hold
+    }
+
+    /// Does nothing unless `number` is positive.
+    mutating func removeOldest(_ number: Int) {
+        guard number > 0 else { return }
+        for end in ends.prefix(number) {
+            if let hold = byName.removeValue(forKey: end.name) { sums.remove(hold.by) }
+        }
+        ends.removeFirst(min(number, count))
+    }
+
+    /// A binary search for the first end that is not before this one.
+    private func position(of end: End) -> Int {
+        var (low, high) = (0, count)
+        while low < high {
+            let middle = (low + high) / 2
+            if ends[middle] < end { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
+
+extension HoldTable: Codable {
+    init(from decoder: any Decoder) throws {
+        byName = try decoder.singleValueContainer().decode([String: Hold].self)
+        ends = byName.map { End(until: $0.value.until, name: $0.key) }.sorted()
+        for hold in byName.values { sums.add(hold.by) }
+    }
+
+    func encode(to encoder: any Encoder) throws {
+        var container = encoder.singleValueContainer()
+        try container.encode(byName)
+    }
+}

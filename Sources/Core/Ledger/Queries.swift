@@ -1,0 +1,76 @@
+public import HoldfastEntities
+
+// A query does not know the time. It shows a hold as open until the timer or a command has recorded its expiry.
+
+extension Ledger {
+    /// Replies with the three figures.
+    public struct Balance: Query, Hashable {
+        /// Asks for the figures.
+        public init() {}
+        public func answer(_ ledger: Ledger) -> Figures { Figures(balance: ledger.balance, holds: ledger.holds.sums) }
+    }
+
+    /// Replies with up to 1,000 open holds, in the order of their names.
+    public struct OpenHolds: Query, Hashable {
+        /// The `next` of the previous page.
+        public var after: String?
+
+        private static let pageSize = 1_000
+
+        /// Asks for a page.
+        public init(after: String? = nil) { self.after = after }
+
+        /// A page of open holds.
+        public struct Page: Codable, Hashable, Sendable {
+            /// As in ``Ledger/Figures``.
+            public let balance, held, available: Int64
+            /// The holds of this page.
+            public let holds: [OpenHold]
+            /// Nil on the last page.
+            public let next: String?
+        }
+
+        public func answer(_ ledger: Ledger) -> Page {
+            let later = ledger.holds.byName.filter { $0.key > after ?? "" }.sorted { $0.key < $1.key }
+            let holds = later.prefix(Self.pageSize).map {
+                OpenHold(hold: $0.key, by: $0.value.by, until: $0.value.until)
+            }
+            return Page(
+                balance: ledger.balance, held: ledger.held, available: ledger.available, holds: holds,
+                next: later.count > holds.count ? holds.last?.hold : nil)
+        }
+    }
+
+    /// An amount that is set aside.
+    public struct OpenHold: Codable, Hashable, Sendable {
+        /// Its name.
+        public let hold: String
+        /// The estimate.
+        public let by: Int64
+        /// When it runs out.
+        public let until: Moment
+    }
+
+    /// Replies with the newest changes of `also` that their receivers have refused.
+    public struct UndeliveredChanges: Query, Hashable {
+        /// Only those of the command with this revision in its receipt.
+        public var of: UInt64?
+
+        /// Asks for the changes of one command, or of all.
+        public init(of revision: UInt64? = nil) { of = revision }
+
+        /// The refused changes.
+        public struct List: Codable, Hashable, Sendable {
+            /// As in ``Ledger/Figures``.
+            public let balance, held, available: Int64
+            /// Oldest first.
+            public let undelivered: [Undelivered]
+        }
+
+        public func answer(_ ledger: Ledger) -> List {
+            List(
+                balance: ledger.balance, held: ledger.held, available: ledger.available,
+                undelivered: ledger.undelivered.filter { $0.revision == of ?? $0.revision })
+        }
+    }
+}

@@ -1,0 +1,108 @@
+public import HoldfastEntities
+
+extension Ledger {
+    /// The three figures of a ledger, which every reply and refusal has.
+    public struct Figures: Codable, Hashable, Sendable {
+        /// As ``Ledger/balance``.
+        public let balance: Int64
+        /// As ``Ledger/held``.
+        public let held: Int64
+        /// As ``Ledger/available``.
+        public let available: Int64
+
+        /// Commands refuse what would not fit, so the clamping only keeps a damaged state from ending the process.
+        init(balance: Int64, holds: HoldSums) {
+            self.balance = balance
+            held = Int64(clamping: holds.up - holds.down)
+            available = Int64(clamping: Int128(balance) + holds.down + holds.up)
+        }
+    }
+
+    /// The reply to ``Reserve``.
+    public struct Reserved: Codable, Hashable, Sendable {
+        /// As in ``Ledger/Figures``.
+        public let balance, held, available: Int64
+        /// When the hold runs out.
+        public let until: Moment
+
+        init(_ figures: Figures, until: Moment) {
+            (balance, held, available) = (figures.balance, figures.held, figures.available)
+            self.until = until
+        }
+    }
+
+    /// The reply to ``Settle``.
+    public struct Settled: Codable, Hashable, Sendable {
+        /// As in ``Ledger/Figures``.
+        public let balance, held, available: Int64
+        /// How far the charge went beyond the estimate, without its sign; 0 if it did not.
+        public let overrun: Int64
+        /// Whether the hold had run out.
+        public let late: Bool
+
+        init(_ figures: Figures, overrun: Int64, late: Bool) {
+            (balance, held, available) = (figures.balance, figures.held, figures.available)
+            self.overrun = overrun
+            self.late = late
+        }
+    }
+
+    /// Why a ledger refuses a command; nothing was changed.
+    public struct Refusal: Error, Codable, Hashable, CustomStringConvertible {
+        /// The cause of a refusal, for programs.
+        public enum Reason: String, Codable, Hashable, Sendable {
+            /// The amount would cross `min` or `max`.
+            case limit
+            /// The hold has ended, ran out more than a day ago, or never existed.
+            case unknownHold = "unknown-hold"
+            /// The hold is open with another amount.
+            case holdDiffers = "hold-differs"
+            /// The amount and the hold's estimate have opposite signs.
+            case wrongSign = "wrong-sign"
+            /// The ledger has ``Ledger/Limit/openHolds`` already.
+            case tooManyHolds = "too-many-holds"
+            /// A figure would leave the range of 64-bit integers.
+            case overflow
+        }
+
+        /// The cause.
+        public let reason: Reason
+        /// As in ``Ledger/Figures``.
+        public let balance, held, available: Int64
+        /// The command's amount, and the limit that it would cross.
+        public let by, min, max: Int64?
+        /// The hold that is the cause.
+        public let hold: String?
+        /// That hold's amount.
+        public let estimate: Int64?
+
+        public var description: String {
+            let (amount, name) = (by ?? 0, "the hold “\(hold ?? "")”")
+            let limit = max.map { "above the maximum of \($0)" } ?? "below the minimum of \(min ?? .min)"
+            let cause =
+                switch reason {
+                case .limit: "with \(amount) and the open holds, the balance would be \(limit)"
+                case .unknownHold: "\(name) has ended, ran out more than a day ago, or never existed"
+                case .holdDiffers: "\(name) is open with \(estimate ?? 0), not \(amount); use another name"
+                case .wrongSign: "\(name) is for \(estimate ?? 0), so \(amount) has the wrong sign"
+                case .tooManyHolds: "\(Limit.openHolds) holds are open, which is the limit; settle or release some"
+                case .overflow: "with \(amount) and the open holds, a figure would not be a 64-bit integer"
+                }
+            return "\(cause). The balance stays \(balance), with \(held) held"
+        }
+    }
+
+    /// A change of `also` that its receiver has refused.
+    public struct Undelivered: Codable, Hashable, Sendable, CustomStringConvertible {
+        /// The sender's revision after the command, as in its receipt.
+        public let revision: UInt64
+        /// What did not happen.
+        public let change: Change
+        /// The receiver's refusal, for a person.
+        public let reason: String
+
+        public var description: String {
+            "\(change.kind ?? .ledger) “\(change.id)” has refused \(change.by): \(reason)"
+        }
+    }
+}

@@ -1,0 +1,68 @@
+package import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastLedger
+package import HoldfastNode
+internal import HoldfastProtocol
+
+// The `also` of a ledger's command changes other entities, which concerns the token and a caller who waits.
+
+extension Ledger {
+    /// By names alone: the kind may be an application's own.
+    static func takesChanges(kind: String, command: String) -> Bool {
+        kind == Self.kind && (command == "add" || command == "settle")
+    }
+}
+
+extension AccessLimits {
+    /// Throws unless the token could make each change of a ledger's command itself.
+    func checkChanges(in payload: [UInt8]) throws(GatewayError) {
+        struct Body: Decodable {
+            var also: [Ledger.Change]?
+        }
+        guard !isEmpty, !payload.isEmpty else { return }
+        let changes: [Ledger.Change]
+        do throws(JSONError) { changes = try JSON.decode(Body.self, from: payload).also ?? [] } catch {
+            throw .malformed("the command cannot be read: \(error)")
+        }
+        for (position, change) in changes.enumerated() {
+            let isIncrement = change.kind == .counter && commands?.contains("increment") == true
+            let name = isIncrement ? "increment" : change.hold == nil ? "add" : "settle"
+            do throws(GatewayError) {
+                try check(kind: (change.kind ?? .ledger).rawValue, id: Array(change.id.utf8), name: name, .command)
+            } catch {
+                throw .forbidden("\(error.message), and so does not allow also[\(position)]; nothing happened")
+            }
+        }
+    }
+}
+
+extension ClusterAccess {
+    /// The changes of a ledger's command that their receivers have refused, as a sentence; nil if there are none. Ask once
+    /// the command's messages have ended.
+    package func undeliveredChanges(of ledger: [UInt8], at revision: UInt64, timeout: Duration) async throws(Failure)
+        -> String?
+    {
+        let refused = try await undeliveredChanges(of: ledger, Ledger.UndeliveredChanges(of: revision), timeout) ?? []
+        guard !refused.isEmpty else { return nil }
+        return "the command took effect, but " + refused.map(\.description).joined(separator: "; ")
+    }
+
+    /// False if the cluster's kind `ledger` is an application's own.
+    package func hasBuiltInLedgers(timeout: Duration) async throws(Failure) -> Bool {
+        try await undeliveredChanges(of: Array("any".utf8), Ledger.UndeliveredChanges(of: 0), timeout) != nil
+    }
+
+    /// Nil if the kind does not have this query of the built-in one.
+    private func undeliveredChanges(of ledger: [UInt8], _ query: Ledger.UndeliveredChanges, _ timeout: Duration)
+        async throws(Failure) -> [Ledger.Undelivered]?
+    {
+        let message = try query.encodedMessage()
+        let request = EntityQuery(
+            kind: Ledger.kind, entity: ledger, name: message.name, payload: message.payload, consistency: .linearizable)
+        switch await perform(.query(request), timeout: timeout) {
+        case .answered(let answered): return try? Ledger.UndeliveredChanges.reply(from: answered.value).undelivered
+        case .failed(let failed) where ![.unknownQuery, .malformed].contains(failed.failure.code): throw failed.failure
+        default: return nil
+        }
+    }
+}

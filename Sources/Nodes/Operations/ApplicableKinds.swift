@@ -1,0 +1,37 @@
+import HoldfastEngine
+import HoldfastEntities
+package import HoldfastJournal
+import HoldfastLedger
+import HoldfastPrimitives
+import HoldfastProtocol
+package import HoldfastShards
+
+extension JournalReader {
+    /// The kinds whose code may replay this journal. An application can have a kind `ledger` of its own, so the built-in
+    /// one is left out unless the journal has recorded its form.
+    package func applicable(_ kinds: [KindRuntime]) throws -> [KindRuntime] {
+        try kinds.filter { try $0.entity != Ledger.self || firstForm(ofKind: $0.name)?.id == $0.form?.id }
+    }
+
+    /// An owner records its form before it decides much, so the first entries of a shard are enough.
+    private func firstForm(ofKind kind: String) throws -> KindForm? {
+        let entriesMax = 10_000
+        for replica in try shards() where ShardID(replica.shard)?.kind == kind {
+            var forms =
+                try residentCheckpoint(of: replica.group).map { ShardForms(meta: $0.state.meta) } ?? ShardForms()
+            let last = min(replica.commitIndex, replica.checkpointIndex + entriesMax)
+            if forms.newest == nil, last > replica.checkpointIndex {
+                try forEachBatch(of: replica, from: replica.checkpointIndex.next, through: last) { entries in
+                    for entry in entries where entry.hasDetails {
+                        guard let record = try? EntryRecord(encoded: entry.payload), record.entity.isEmpty else {
+                            continue
+                        }
+                        forms.follow(metadata: record.details?.metadata ?? [])
+                    }
+                }
+            }
+            if let form = forms.newest { return form }
+        }
+        return nil
+    }
+}

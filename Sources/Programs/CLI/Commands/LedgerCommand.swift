@@ -1,0 +1,229 @@
+import ArgumentParser
+import HoldfastEntities
+import HoldfastGateway
+import HoldfastJSON
+import HoldfastLedger
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+
+struct LedgerCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "ledger",
+        abstract: "Change and read the built-in ledgers: balances with holds.",
+        discussion: """
+            The nodes need --kinds counter,ledger. Amounts are signed: credits go down to a --min, and quotas up to a \
+            --max. A refusal has exit code 65, and changes nothing. For sums and files, use `entity aggregate ledger` \
+            and `entity load ledger`.
+            """,
+        subcommands: [
+            LedgerAdd.self, LedgerReserve.self, LedgerSettle.self, LedgerRelease.self, LedgerBalance.self,
+            LedgerHolds.self, LedgerStatement.self,
+        ])
+}
+
+struct LedgerAdd: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "add",
+        abstract: "Add to a ledger.",
+        discussion: #"A transfer: ledger add acme --by -50 --min 0 --also '{"id": "zeta", "by": 50}'"#)
+
+    @OptionGroup var ledger: LedgerArgument
+
+    @Option(
+        parsing: .unconditional, help: ArgumentHelp("How much to add; may be negative.", valueName: "n"),
+        transform: WholeNumber.option)
+    var by: Int64
+
+    @OptionGroup var limits: LedgerLimits
+    @OptionGroup var reason: LedgerNote
+    @OptionGroup var changes: LedgerChanges
+    @OptionGroup var sender: LedgerSender
+
+    func run() async throws {
+        let command = Ledger.Add(by: by, min: limits.min, max: limits.max, note: reason.note, also: changes.list)
+        try await sender.send(command, to: ledger.id, waits: changes.list != nil) { $0.text }
+    }
+}
+
+struct LedgerReserve: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "reserve",
+        abstract: "Set an amount aside, or extend an open hold with the same amount.")
+
+    @OptionGroup var ledger: LedgerArgument
+    @OptionGroup var hold: HoldArgument
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("The estimate: negative for credits, positive for a quota.", valueName: "n"),
+        transform: WholeNumber.option)
+    var by: Int64
+
+    @OptionGroup var limits: LedgerLimits
+
+    @Option(
+        number: "The hold counts no more after this many seconds. Default: \(Ledger.Limit.defaultReleaseIn).",
+        in: Ledger.Limit.releaseIn)
+    var releaseIn: Int64?
+
+    @OptionGroup var reason: LedgerNote
+    @OptionGroup var sender: LedgerSender
+
+    func run() async throws {
+        let command = Ledger.Reserve(
+            hold: hold.name, by: by, min: limits.min, max: limits.max, releaseIn: releaseIn, note: reason.note)
+        try await sender.send(command, to: ledger.id) {
+            figuresText($0.balance, $0.held, $0.available) + ", until \($0.until.iso8601)"
+        }
+    }
+}
+
+struct LedgerSettle: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "settle",
+        abstract: "End a hold, and add the real amount.",
+        discussion: "It also charges above the estimate, and up to a day after the hold ran out, and then says so.")
+
+    @OptionGroup var ledger: LedgerArgument
+    @OptionGroup var hold: HoldArgument
+
+    @Option(
+        parsing: .unconditional, help: ArgumentHelp("The real amount, with the sign of the estimate.", valueName: "n"),
+        transform: WholeNumber.option)
+    var by: Int64
+
+    @OptionGroup var reason: LedgerNote
+    @OptionGroup var changes: LedgerChanges
+    @OptionGroup var sender: LedgerSender
+
+    func run() async throws {
+        let command = Ledger.Settle(hold: hold.name, by: by, note: reason.note, also: changes.list)
+        try await sender.send(command, to: ledger.id, waits: changes.list != nil) {
+            figuresText($0.balance, $0.held, $0.available)
+                + ($0.overrun > 0 ? "; \($0.overrun) above the estimate" : "")
+                + ($0.late ? "; the hold had run out" : "")
+        }
+    }
+}
+
+struct LedgerRelease: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "release", abstract: "End a hold without a charge.")
+
+    @OptionGroup var ledger: LedgerArgument
+    @OptionGroup var hold: HoldArgument
+    @OptionGroup var sender: LedgerSender
+
+    func run() async throws { try await sender.send(Ledger.Release(hold: hold.name), to: ledger.id) { $0.text } }
+}
+
+// MARK: Shared options
+
+struct LedgerArgument: ParsableArguments {
+    @Argument(help: ArgumentHelp("The ledger: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    var id: String
+}
+
+struct HoldArgument: ParsableArguments {
+    @Argument(help: ArgumentHelp("The hold's name: visible ASCII, without spaces.", valueName: "hold"))
+    var name: String
+}
+
+struct LedgerLimits: ParsableArguments {
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("Refuse a negative amount that would end below this, with the open holds.", valueName: "n"),
+        transform: WholeNumber.option)
+    var min: Int64?
+
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("Refuse a positive amount that would end above this, with the open holds.", valueName: "n"),
+        transform: WholeNumber.option)
+    var max: Int64?
+}
+
+struct LedgerNote: ParsableArguments {
+    @Option(help: ArgumentHelp("Why; up to \(Ledger.Limit.noteBytes) bytes.", valueName: "text"))
+    var note: String?
+}
+
+struct LedgerChanges: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "A further change, with id, by, and perhaps hold or kind. Repeatable. The command waits for them, and exits "
+                + "with 1 if a receiver refuses.", valueName: "json"),
+        transform: { text in
+            do { return try JSON.decode(Ledger.Change.self, from: Array(text.utf8), isWhole: true) } catch {
+                throw ValidationError("\(error). Write a change as in " + #"{"id": "zeta", "by": 50}."#)
+            }
+        })
+    var also: [Ledger.Change] = []
+
+    var list: [Ledger.Change]? { also.isEmpty ? nil : also }
+}
+
+/// The options of the commands that change a ledger.
+struct LedgerSender: ParsableArguments {
+    @OptionGroup var options: SendOptions
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    /// Prints the reply.
+    /// - Parameter waits: for the command's further changes.
+    func send<C: Command<Ledger>>(_ command: C, to id: String, waits: Bool = false, text: (C.Reply) -> String)
+        async throws
+    {
+        let request = options.makeRequestID()
+        let timeout = cluster.limit
+        try await cluster.withLedger(id) { ledger, cluster in
+            let receipt: Receipt<C.Reply>
+            do throws(CommandError<C.Refusal>) {
+                receipt = try await ledger.send(command, requestID: request, ifRevision: options.revision)
+            } catch {
+                throw CommandFailure(error, requestID: request)
+            }
+            let report = EntityReport(
+                kind: Ledger.kind, entity: id, reply: JSONText(checked: try JSON.encode(receipt.reply)),
+                requestID: request, receipt: ReceiptLine(receipt))
+            output.show(report, text: text(receipt.reply))
+            guard waits else { return }
+            let refusals: String?
+            do throws(Failure) {
+                try await ledger.wait(for: receipt, timeout: timeout)
+                refusals = try await cluster.undeliveredChanges(
+                    of: Array(id.utf8), at: receipt.revision, timeout: timeout)
+            } catch {
+                throw CommandFailure(unknown: error, requestID: request)
+            }
+            if let refusals { throw CommandFailure(.findings, "unfinished", refusals, requestID: request) }
+        }
+    }
+}
+
+extension ClusterOptions {
+    /// Connects to the cluster, and runs `body` with one of its built-in ledgers.
+    func withLedger(_ id: String, _ body: (EntityReference<Ledger>, Cluster) async throws -> Void) async throws {
+        let entity = try EntityID(id)
+        try await withCluster { cluster in
+            try await cluster.waitForKind(Ledger.kind, timeout: limit)
+            guard try await cluster.hasBuiltInLedgers(timeout: limit) else {
+                throw CommandFailure.usage(
+                    "the cluster's kind “ledger” is an application's own; use `holdfast entity`. Nothing was done.")
+            }
+            try await body(try await cluster.entities(Ledger.self, timeout: limit)[entity], cluster)
+        }
+    }
+}
+
+func figuresText(_ balance: Int64, _ held: Int64, _ available: Int64) -> String {
+    "balance \(balance), held \(held), available \(available)"
+}
+
+extension Ledger.Figures {
+    fileprivate var text: String { figuresText(balance, held, available) }
+}
+
+extension Moment {
+    var iso8601: String { Timestamp.iso8601(milliseconds: milliseconds) }
+}

@@ -1,0 +1,84 @@
+import Foundation
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastLedger
+import HoldfastNode
+import TestSupport
+import Testing
+
+@testable import HoldfastGateway
+
+@Suite(.queued, .timeLimit(.minutes(2))) struct LedgerRequestTests {
+    /// An application's kind with the name of the built-in one, and another meaning of `also`.
+    private struct OwnLedger: Entity {
+        static let kind = "ledger"
+        static let commands: Commands<Self> = ["add": Add.self]
+        enum Event: Codable, Sendable { case added }
+        mutating func apply(_ event: Event) {}
+
+        struct Add: Command {
+            var also: String
+            func decide(_ ledger: OwnLedger) -> Decision<Event, Done> { Decision(.added) }
+        }
+    }
+
+    private typealias Post = @Sendable (_ path: String, _ body: String) async throws -> HTTPAnswer
+
+    /// Runs a gateway, and a caller whose token has these limits.
+    private func run(
+        _ kind: (some Entity).Type, _ limits: AccessLimits, _ body: @escaping @Sendable (Post) async throws -> Void
+    ) async throws {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString).json")
+        defer { try? FileManager.default.removeItem(at: file) }
+        var list = AccessTokens()
+        let token = list.create(name: "caller", role: .write, limits: limits, created: "2026-01-01T00:00:00Z") ?? ""
+        try Data(try JSON.encode(list)).write(to: file)
+        try await GatewayStage.runNode {
+            $0.tokensFile = file.path
+        } prepare: {
+            _ = try await $0.entities(kind, shards: 2)
+        } _: { address in
+            try await body { try await .to("POST", $0, ["Authorization: Bearer \(token)"], body: $1, at: address) }
+        }
+    }
+
+    @Test(arguments: [
+        (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1}"#, 200),
+        (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1},{"id":"yours","by":-1}"#, 403),
+        (AccessLimits(kinds: ["ledger"]), #"{"kind":"counter","id":"mine","by":1}"#, 403),
+        (AccessLimits(commands: ["add"]), #"{"id":"mine","by":1,"hold":"a"}"#, 403),
+    ])
+    func `a token must allow each further change, also in a batch`(limits: AccessLimits, also: String, status: Int)
+        async throws
+    {
+        try await run(Ledger.self, limits) { post in
+            let payload = #"{"by":5,"also":[\#(also)]}"#
+            let alone = try await post("/v1/entities/ledger/mine/add", payload)
+            #expect(alone.status == status, "\(alone)")
+            let batch = try await post(
+                "/v1/batch", #"{"requests":[{"kind":"ledger","id":"mine","command":"add","payload":\#(payload)}]}"#)
+            #expect(batch.json["results"]?[0]?["status"] == .integer(Int64(status)), "\(batch)")
+            let balance = try await post("/v1/entities/ledger/mine/balance", "{}").json["reply"]?["balance"]
+            #expect(balance == (status == 200 ? 10 : 0))
+        }
+    }
+
+    @Test func `a caller who waits learns of a refused change, and only of its own`() async throws {
+        try await run(Ledger.self, AccessLimits()) { post in
+            let path = "/v1/entities/ledger/a/add?wait=30"
+            let refused = try await post(path, #"{"by":-1,"also":[{"id":"b","by":1,"hold":"h"},{"id":"b","by":2}]}"#)
+            #expect(refused.status == 202 && refused.json["unfinished"]?.string?.contains("“b” has refused 1") == true)
+            #expect(try await post(path, #"{"by":-1,"also":[{"id":"b","by":4}]}"#).status == 200)
+            #expect(try await post("/v1/entities/ledger/b/balance", "{}").json["reply"]?["balance"] == 6)
+            let forged = try await post("/v1/entities/ledger/b/receive", #"{"by":1,"from":"a"}"#)
+            #expect(forged.errorCode == "unknown-command")
+        }
+    }
+
+    @Test func `an application's own ledger is left alone`() async throws {
+        try await run(OwnLedger.self, AccessLimits(prefixes: ["mine"])) { post in
+            let answer = try await post("/v1/entities/ledger/mine/add?wait=5", #"{"also":"tax"}"#)
+            #expect(answer.status == 200, "\(answer)")
+        }
+    }
+}

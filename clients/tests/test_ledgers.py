@@ -1,0 +1,141 @@
+"""The `reserve` block of each client, and the programs in the guide to ledgers."""
+
+import asyncio
+import os
+import re
+import shutil
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from drivers import APPLICATION
+from holdfast import AsyncClient, Client, LedgerEstimate, Refused
+from holdfast.testing import LocalCluster
+from shell import Shell
+
+PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
+SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+[TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
+
+
+@pytest.fixture(scope="module")
+def url(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[str]:
+    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
+    with LocalCluster(tmp_path_factory.mktemp("ledgers"), nodes=1, program=program, arguments=arguments) as cluster:
+        yield cluster.urls[0]
+
+
+def estimates(name: str) -> dict[str, LedgerEstimate]:
+    return {f"{name}:credit": {"by": -100, "min": -1_000}, f"{name}:quota": {"by": 100, "max": 150}}
+
+
+def figures(client: Client, name: str) -> list[int]:
+    """The balance and the held amount of the credits and of the quota, once the further changes have arrived."""
+    # Messages from one ledger to another keep their order.
+    client.ledger(f"{name}:credit").add({"by": 0, "also": [{"id": f"{name}:quota", "by": 0}]}, wait=30)
+    replies = [client.ledger(id).balance() for id in estimates(name)]
+    return [figure for reply in replies for figure in (reply["balance"], reply["held"])]
+
+
+def test_a_block_charges_its_cost_once(url: str) -> None:
+    with Client(url) as client:
+        for cost in (37, 40):
+            with client.reserve(estimates("once"), key="call") as hold:
+                assert figures(client, "once")[1::2] == [100, 100]
+                hold.cost = cost
+            assert (hold.receipt is None) == (cost == 40)
+            assert figures(client, "once") == [-37, 0, 37, 0]
+        with client.reserve(estimates("once")) as hold:
+            hold.cost = {"once:quota": 1}
+        assert figures(client, "once") == [-137, 0, 38, 0]
+
+
+def test_a_block_reserves_on_all_ledgers_or_on_none(url: str) -> None:
+    with Client(url) as client, client.reserve(estimates("all")):
+        with pytest.raises(Refused) as refused, client.reserve(estimates("all")):
+            pytest.fail("the block has run")
+        assert (refused.value.details["id"], refused.value.refusal["reason"]) == ("all:quota", "limit")
+        assert figures(client, "all") == [0, 100, 0, 100]
+
+
+@pytest.mark.parametrize("cost", [-1, 1.5, True, None, {"other": 1}])
+def test_a_wrong_cost_raises_and_releases(url: str, cost: int) -> None:
+    with Client(url) as client:
+        with pytest.raises(ValueError), client.reserve(estimates("wrong")) as hold:
+            hold.cost = cost
+        assert figures(client, "wrong") == [0, 0, 0, 0]
+
+
+def test_a_cancelled_block_releases(url: str) -> None:
+    async def run() -> None:
+        async with (
+            AsyncClient(url) as client,
+            asyncio.timeout(None) as limit,
+            client.reserve(estimates("gone")) as hold,
+        ):
+            hold.cost = 37
+            limit.reschedule(0)
+            await asyncio.Event().wait()
+
+    with pytest.raises(TimeoutError):
+        asyncio.run(run())
+    with Client(url) as client:
+        assert [event["type"] for event in client.ledger("gone:quota").events()] == ["reserved", "released"]
+        assert figures(client, "gone") == [0, 0, 0, 0]
+
+
+def test_typescript_does_the_same(url: str) -> None:
+    program = f"""
+        import {{ Client }} from "holdfast";
+        const client = new Client("{url}");
+        await client.ledger("credit:acme").add({{ by: 1000 }});
+        {TYPESCRIPT}
+        const estimates = {{ "ts:credit": {{ by: -100, min: -1000 }}, "ts:quota": {{ by: 100, max: 150 }} }};
+        const describe = (error) => error.details?.id ?? error.name;
+        const end = (work, options) => client.reserve(estimates, work, options).catch(describe);
+        const nothing = {{ by: 0, also: [{{ id: "ts:quota", by: 0 }}] }};
+        console.log(
+          answer,
+          await end(() => end(() => "ran").then((inner) => Promise.reject({{ name: inner }}))),
+          await end((hold) => {{ hold.cost = NaN; }}),
+          (await end((hold) => ((hold.cost = 37), hold), {{ key: "call" }})).receipt.reply.balance,
+          await client.ledger("ts:credit").add(nothing, {{ waitSeconds: 30 }}).then(() => "arrived"),
+          (await end((hold) => hold, {{ key: "call" }})).receipt,
+        );"""
+    output = subprocess.check_output(["node", "--input-type=module", "--eval", program], cwd=APPLICATION, timeout=120)
+    assert output.split() == b"the answer ts:quota RangeError -37 arrived undefined".split()
+    with Client(url) as client:
+        assert figures(client, "ts") == [-37, 0, 37, 0]
+        assert client.ledger("credit:acme").balance()["available"] == 963
+
+
+def test_the_alert_comes_once(url: str) -> None:
+    with Client(url) as client:
+        client.ledger("quota:a").reserve({"hold": "h", "by": 4_500})
+        for id, amount in [("quota:a", 3_999), ("quota:a", 1), ("quota:a", 1), ("quota:a", -4_001), ("quota:a", 4_002)]:
+            client.ledger(id).add({"by": amount})
+    environment = os.environ | {"HOLDFAST_URLS": url}
+    with subprocess.Popen([sys.executable, "-c", ALERT], env=environment, stdout=subprocess.PIPE, text=True) as alert:
+        assert alert.stdout
+        lines = [alert.stdout.readline() for _ in range(2)]
+        alert.kill()
+    assert lines == ["quota:a has used 4000 of 5000\n", "quota:a has used 4002 of 5000\n"]
+
+
+@pytest.mark.parametrize("seed", range(1, 11 if os.environ.get("HOLDFAST_LONG") == "1" else 2))
+def test_the_service_loses_no_credit_when_it_is_killed(shell: Shell, seed: int) -> None:
+    (shell.folder / "service.py").write_text(SERVICE)
+    shutil.copy(Path(__file__).with_name("paying.py"), shell.folder)
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    report = shell.run(
+        f"holdfast crash-test --run 'uvicorn service:app --port {port} --no-access-log & python3 paying.py call {port}'"
+        " --check 'python3 paying.py check' --setting kinds=counter,ledger --setting shards=3"
+        f" --faults kill,killall,answers,workload --seconds 20 --pace 2 --grace 120 --seed {seed}"
+    )
+    assert report["passed"], report
+    assert all(report["faults"].get(fault) for fault in ("kill", "answers", "workload")), report
+    print(report["faults"], report["workload"]["check"]["output"])
