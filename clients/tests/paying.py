@@ -15,10 +15,11 @@ from typing import Any
 
 from holdfast import Client, Refused
 
-CALLS = 900
-# The first runs out of credits, the second of its own quota, and the third's two users of theirs.
-CREDITS = {"poor": 1_500, "large": 100_000, "small": 100_000}
-USERS = {"poor": 20, "large": 20, "small": 2}
+CALLS = int(os.environ["CALLS"])
+# Each 900 calls have three new organisations. The first runs out of credits, the second of its own quota, and the
+# third's two users of theirs.
+KINDS = [("poor", 1_500, 20), ("large", 100_000, 20), ("small", 100_000, 2)]
+CREDITS = {f"{name}{part}": credits for part in range((CALLS + 899) // 900) for name, credits, _ in KINDS}
 ANSWERS = Path("answers.txt")
 
 client = Client(os.environ["HOLDFAST_URLS"], timeout=120)
@@ -26,8 +27,8 @@ client = Client(os.environ["HOLDFAST_URLS"], timeout=120)
 
 def parts(number: int) -> tuple[str, str, str]:
     """A call's organisation, user and prompt. The model fails on an empty prompt."""
-    org = list(CREDITS)[number % 3]
-    return org, f"user{number // 3 % USERS[org]}", "x" * (number * 7 % 44)
+    name, _, users = KINDS[number % 3]
+    return f"{name}{number // 900}", f"user{number // 3 % users}", "x" * (number * 7 % 44)
 
 
 def answers() -> dict[int, int]:

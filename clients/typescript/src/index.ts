@@ -1033,9 +1033,9 @@ export type LedgerEvent =
   | Change<"undelivered", LedgerEventUndelivered>;
 
 export interface LedgerAdd {
+  by: number;
   min?: number | null;
   max?: number | null;
-  by: number;
   note?: string | null;
   also?: Array<LedgerAlso> | null;
 }
@@ -1291,7 +1291,7 @@ export class LedgerReservation {
   private _amounts(cost: number | Record<string, number> | undefined): Array<{ id: string; by: number }> {
     const ids = Object.keys(this._estimates);
     const isById = Object.prototype.toString.call(cost) === "[object Object]";
-    const costs = isById ? Object.entries(cost!) : ids.map((id) => [id, cost] as const);
+    const costs: Array<[string, any]> = isById ? Object.entries(cost!) : ids.map((id) => [id, cost]);
     for (const [id, amount] of costs) {
       if (!ids.includes(id)) throw new RangeError(`nothing is reserved on “${id}”`);
       if (!Number.isSafeInteger(amount) || amount < 0) throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);

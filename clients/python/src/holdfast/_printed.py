@@ -1285,9 +1285,9 @@ LedgerEvent = (
 
 
 class LedgerAdd(TypedDict):
+    by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
-    by: int
     note: NotRequired[str | None]
     also: NotRequired[list[LedgerAlso] | None]
 
