@@ -90,7 +90,7 @@ extension EndToEnd {
                     _ = try await page.value(of: "go({ kind: 'counter', id: 'acme:05' })")
                     let ids = "[...$('entities').rows].map(row => row.cells[0].textContent)"
                     try await page.expect(ids, has: "acme:05,acme:10,acme:28")
-                    try await page.expect("$('total').textContent", has: "All 3 have a balance of 10.")
+                    try await page.expect("$('total').textContent", has: "The 3 balances add up to 10.")
                     try await page.expect(balances, has: "6 4")
                     try await page.expect("$('pending').textContent", has: "the balance returns to 0")
                     _ = try await page.value(of: "find(null, 2).then(() => $('more').click())")

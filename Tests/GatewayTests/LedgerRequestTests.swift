@@ -42,6 +42,14 @@ import Testing
         }
     }
 
+    @Test func `a cluster without ledgers names the setting`() async throws {
+        try await run(Counter.self, AccessLimits(prefixes: ["mine"])) { post in
+            let answer = try await post("/v1/entities/ledger/mine/add", #"{"by":1}"#)
+            #expect(answer.status == 404)
+            #expect(answer.body.contains("--kinds counter,ledger"))
+        }
+    }
+
     @Test(arguments: [
         (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1}"#, 200),
         (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1},{"id":"yours","by":-1}"#, 403),

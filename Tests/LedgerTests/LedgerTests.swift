@@ -21,6 +21,25 @@ import Testing
         String(decoding: try JSON.encode(value), as: UTF8.self)
     }
 
+    @Test func `each event's own JSON code agrees with its Codable`() throws {
+        let (until, change) = (Moment(milliseconds: 9), Ledger.Change(kind: .counter, id: "day", by: 1))
+        let events: [Ledger.Event] = [
+            .added(by: 1, balance: 2, note: nil, from: nil, also: nil),
+            .added(by: 1, balance: 2, note: "n", from: "f", also: [change]),
+            .reserved(by: 0, balance: 2, hold: "h", estimate: 3, until: until, note: "n"),
+            .extended(by: 0, balance: 2, hold: "h", estimate: 3, until: until, note: "n"),
+            .settled(by: 1, balance: 2, hold: "h", estimate: 3, late: true, note: "n", from: "f", also: [change]),
+            .released(by: 0, balance: 2, hold: "h", estimate: 3), .expired(by: 0, balance: 2, hold: "h", estimate: 3),
+            .forgotten(by: 0, balance: 2, through: until),
+            .undelivered(by: 0, balance: 2, revision: 4, change: change, reason: "r"),
+        ]
+        let coder = JSONCoder<Ledger.Event>()
+        for event in events {
+            #expect(try coder.encode(event) == JSON.encode(event))
+            #expect(try coder.decode(coder.encode(event), isWhole: true) == event)
+        }
+    }
+
     @Test func `credits are reserved, settled once, and explained`() throws {
         try ledger.send(Ledger.Add(by: 1_000, note: "top-up"))
         let reserved = try ledger.send(Ledger.Reserve(hold: "a", by: -100, min: 0, releaseIn: 60))
@@ -141,13 +160,24 @@ import Testing
         #expect(quota.state.balance == 7 && quota.state.held == 0 && usage.state.balance == 7)
         #expect(try json(quota.events.last).hasSuffix(#""note":"chat","from":"tester"}}"#))
         let refused = try ledger.ask(Ledger.UndeliveredChanges(of: 2)).undelivered
-        #expect(refused.map(\.change) == [change] && refused[0].reason.contains("has ended"))
+        #expect(refused.map(\.change) == [change] && refused[0].reason.hasSuffix("or never existed"))
         #expect(try ledger.ask(Ledger.UndeliveredChanges(of: 1)).undelivered.isEmpty)
+    }
+
+    @Test func `a refused change that has left the list does not pass for delivered`() {
+        var sender = Ledger()
+        for revision in 1...UInt64(Ledger.Limit.undelivered) + 1 {
+            let change = Ledger.Change(id: "a", by: 1)
+            sender.apply(.undelivered(by: 0, balance: 0, revision: revision, change: change, reason: "no"))
+        }
+        let lists = [nil, 1, 2].map { Ledger.UndeliveredChanges(of: $0).answer(sender) }
+        #expect(lists.map(\.complete) == [false, false, true] && lists.map(\.undelivered.count) == [100, 0, 1])
     }
 
     @Test(arguments: [
         (#"{"hold":"a b","by":1}"#, "visible ASCII"), (#"{"hold":"","by":1}"#, "visible ASCII"),
         (#"{"hold":"é","by":1}"#, "visible ASCII"), (#"{"hold":"a","by":0}"#, "must not be 0"),
+        (#"{"hold":"a","by":5000,"min":0}"#, "no effect"), (#"{"hold":"a","by":-1,"max":5}"#, "no effect"),
         (#"{"hold":"a","by":1,"releaseIn":0}"#, "1 to 31622400 seconds"),
         (#"{"hold":"a","by":1,"min":2,"max":1}"#, "above `max`"), (#"{"hold":"a","by":1,"maximum":1}"#, "maximum"),
         (#"{"hold":"a","by":1,"note":"\#(String(repeating: "é", count: 129))"}"#, "has 258 bytes"),

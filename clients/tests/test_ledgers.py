@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from drivers import APPLICATION
-from holdfast import AsyncClient, Client, LedgerEstimate, Refused
+from holdfast import AsyncClient, Client, HoldfastError, LedgerEstimate, Refused
 from holdfast.testing import LocalCluster
 from shell import Shell
 
@@ -69,6 +69,22 @@ def test_a_wrong_cost_raises_and_releases(url: str, cost: int) -> None:
         assert figures(client, "wrong") == [0, 0, 0, 0]
 
 
+def test_a_settlement_that_cannot_be_read_releases(url: str) -> None:
+    with Client(url) as client:
+        with pytest.raises(HoldfastError, match="257 bytes"), client.reserve(estimates("long"), key="call") as hold:
+            hold.note = "x" * 257
+        assert figures(client, "long") == [0, 0, 0, 0]
+        with client.reserve(estimates("long"), key="call") as hold:
+            pass
+        assert figures(client, "long") == [-100, 0, 100, 0]
+
+
+def test_a_block_that_waits_learns_of_a_ledger_that_was_not_charged(url: str) -> None:
+    with Client(url) as client, client.reserve(estimates("lost"), wait=30) as hold:
+        client.ledger("lost:quota").release({"hold": hold.name})
+    assert hold.receipt and "“lost:quota” has refused 100" in str(hold.receipt.unfinished)
+
+
 def test_a_cancelled_block_releases(url: str) -> None:
     async def run() -> None:
         async with (
@@ -96,6 +112,11 @@ def test_typescript_does_the_same(url: str) -> None:
         const estimates = {{ "ts:credit": {{ by: -100, min: -1000 }}, "ts:quota": {{ by: 100, max: 150 }} }};
         const describe = (error) => error.details?.id ?? error.name;
         const end = (work, options) => client.reserve(estimates, work, options).catch(describe);
+        const numbered = [["ts:first", {{ by: -1 }}], ["42", {{ by: 1 }}]];
+        const reserveAll = async (all) => (await client.reserve(all, (hold) => hold)).receipt.reply.balance;
+        console.log(await reserveAll(Object.fromEntries(numbered)).catch(describe));
+        console.log(await reserveAll(new Map(numbered)));
+        console.log(await end((hold) => {{ hold.note = "x".repeat(257); }}));
         const nothing = {{ by: 0, also: [{{ id: "ts:quota", by: 0 }}] }};
         console.log(
           answer,
@@ -106,7 +127,7 @@ def test_typescript_does_the_same(url: str) -> None:
           (await end((hold) => hold, {{ key: "call" }})).receipt,
         );"""
     output = subprocess.check_output(["node", "--input-type=module", "--eval", program], cwd=APPLICATION, timeout=120)
-    assert output.split() == b"the answer ts:quota RangeError -37 arrived undefined".split()
+    assert output.split() == b"RangeError -1 HoldfastError the answer ts:quota RangeError -37 arrived undefined".split()
     with Client(url) as client:
         assert figures(client, "ts") == [-37, 0, 37, 0]
         assert client.ledger("credit:acme").balance()["available"] == 963

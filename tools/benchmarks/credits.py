@@ -17,6 +17,7 @@ class Ledgers(Holdfast):
     def __init__(self, run: Run) -> None:
         super().__init__(run, 1, has_http=True)
         self.calls = self.unanswered = 0
+        self.answer_rates: list[float] = []
 
     def node_options(self) -> list[str]:
         return ["--kinds", "counter,ledger"]
@@ -29,6 +30,7 @@ class Ledgers(Holdfast):
         ).splitlines()[-1]))
         late = timed(lambda: wait_until(
             "the quotas", lambda: not json.loads(self.get("/v1/outbox?kind=ledger"))["items"], pause=0.005))
+        self.answer_rates.append(sample.rate)
         sample.rate = sample.operations / (sample.operations / sample.rate + late)
         self.calls += sample.operations
         self.unanswered += CONNECTIONS
@@ -76,6 +78,8 @@ def _beside_postgres(run: Run, customers: int) -> None:
         run.ratio(f"the same against {best}, its best", ours, best)
         if customers > 1:
             run.figure("bytes of journal for a paid call", [node.used_bytes() / node.calls])
+        else:
+            run.figure("the same calls answered a second, while the quotas fall behind", node.answer_rates[1:])
 
 
 def paid_calls(run: Run) -> None:

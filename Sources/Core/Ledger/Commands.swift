@@ -155,7 +155,10 @@ extension Ledger {
 
         func decide(_ ledger: Ledger, in context: Context) -> Decision<Event, Done> {
             var draft = Draft(ledger, in: context)
-            draft.recordRefusal(of: change, at: revision, because: context.refusalMessage ?? "no reason is known")
+            // Not the whole refusal: those who may read this ledger need not be allowed the receiver's balance.
+            let overflow = context.refusal(of: Counter.Increment.self).map { _ in "its balance would overflow" }
+            let reason = context.refusal(of: Receive.self)?.cause ?? overflow ?? context.refusalMessage
+            draft.recordRefusal(of: change, at: revision, because: reason ?? "no reason is known")
             return draft.decision(Done())
         }
     }

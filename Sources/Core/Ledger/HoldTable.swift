@@ -22,7 +22,7 @@ struct HoldSums: Equatable, Sendable {
 
     /// Whether all figures stay 64-bit integers, whichever of the holds are settled.
     func fit(with balance: Int128) -> Bool {
-        [balance + down, balance + up, up - down].allSatisfy { Int64(exactly: $0) != nil }
+        balance + down >= Int64.min && balance + up <= Int64.max && up - down <= Int64.max
     }
 }
 

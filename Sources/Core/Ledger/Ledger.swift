@@ -29,6 +29,8 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
     private(set) var expired = HoldTable()
     /// The newest changes that their receivers have refused, oldest first.
     public private(set) var undelivered: [Undelivered] = []
+    /// The highest revision among those that have left that list.
+    private(set) var unlistedThrough: UInt64?
 
     /// What can happen to a ledger. Each event has `by`, which it adds to the balance, and the `balance` after it.
     ///
@@ -72,7 +74,9 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
             expired.removeOldest(expired.names(endingBy: through).count)
         case .undelivered(_, _, let revision, let change, let reason):
             undelivered.append(Undelivered(revision: revision, change: change, reason: reason))
-            undelivered = undelivered.suffix(Limit.undelivered)
+            if undelivered.count > Limit.undelivered {
+                unlistedThrough = max(unlistedThrough ?? 0, undelivered.removeFirst().revision)
+            }
         }
         let figures = Figures(balance: balance, holds: holds.sums)
         held = figures.held

@@ -65,12 +65,16 @@ extension Ledger {
             public let balance, held, available: Int64
             /// Oldest first.
             public let undelivered: [Undelivered]
+            /// False if older ones may be missing, which only the events have.
+            public let complete: Bool
         }
 
         public func answer(_ ledger: Ledger) -> List {
-            List(
-                balance: ledger.balance, held: ledger.held, available: ledger.available,
-                undelivered: ledger.undelivered.filter { $0.revision == of ?? $0.revision })
+            let wanted = ledger.undelivered.filter { of == nil || $0.revision == of }
+            let isComplete = ledger.unlistedThrough.map { (of ?? 0) > $0 } ?? true
+            return List(
+                balance: ledger.balance, held: ledger.held, available: ledger.available, undelivered: wanted,
+                complete: isComplete)
         }
     }
 }

@@ -76,19 +76,20 @@ extension Ledger {
         /// That hold's amount.
         public let estimate: Int64?
 
-        public var description: String {
+        public var description: String { "\(cause). The balance stays \(balance), with \(held) held" }
+
+        /// Without the figures.
+        var cause: String {
             let (amount, name) = (by ?? 0, "the hold “\(hold ?? "")”")
             let limit = max.map { "above the maximum of \($0)" } ?? "below the minimum of \(min ?? .min)"
-            let cause =
-                switch reason {
-                case .limit: "with \(amount) and the open holds, the balance would be \(limit)"
-                case .unknownHold: "\(name) has ended, ran out more than a day ago, or never existed"
-                case .holdDiffers: "\(name) is open with \(estimate ?? 0), not \(amount); use another name"
-                case .wrongSign: "\(name) is for \(estimate ?? 0), so \(amount) has the wrong sign"
-                case .tooManyHolds: "\(Limit.openHolds) holds are open, which is the limit; settle or release some"
-                case .overflow: "with \(amount) and the open holds, a figure would not be a 64-bit integer"
-                }
-            return "\(cause). The balance stays \(balance), with \(held) held"
+            return switch reason {
+            case .limit: "with \(amount) and the open holds, the balance would be \(limit)"
+            case .unknownHold: "\(name) has ended, ran out more than a day ago, or never existed"
+            case .holdDiffers: "\(name) is open with \(estimate ?? 0), not \(amount); use another name"
+            case .wrongSign: "\(name) is for \(estimate ?? 0), so \(amount) has the wrong sign"
+            case .tooManyHolds: "\(Limit.openHolds) holds are open, which is the limit; settle or release some"
+            case .overflow: "with \(amount) and the open holds, a figure would not be a 64-bit integer"
+            }
         }
     }
 

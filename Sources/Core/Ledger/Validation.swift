@@ -14,12 +14,15 @@ extension Ledger.Add {
 }
 
 extension Ledger.Reserve {
-    /// Refuses values beyond ``Ledger/Limit``, a `min` above `max`, and an estimate of 0.
+    /// Refuses values beyond ``Ledger/Limit``, a `min` above `max`, an estimate of 0, and one that moves away from its only limit.
     public init(from decoder: any Decoder) throws {
         let values = try decoder.container(keyedBy: Member.self)
         let (hold, by) = (try values.hold(), try values.decode(Int64.self, forKey: .by))
         guard by != 0 else { throw values.invalid(.by, "must not be 0, as its sign says which way the hold goes") }
         let (min, max) = try values.limits()
+        // Most likely a forgotten sign, which would give credits away.
+        if by > 0, min != nil, max == nil { throw values.invalid(.by, "is positive, so `min` would have no effect") }
+        if by < 0, max != nil, min == nil { throw values.invalid(.by, "is negative, so `max` would have no effect") }
         let releaseIn = try values.decodeIfPresent(Int64.self, forKey: .releaseIn)
         if let releaseIn, !Ledger.Limit.releaseIn.contains(releaseIn) {
             throw values.invalid(

@@ -948,6 +948,7 @@ export interface LedgerState {
   holds: Record<string, LedgerStateHold>;
   expired: Record<string, LedgerExpired>;
   undelivered: Array<LedgerStateUndelivered>;
+  unlistedThrough?: number | null;
 }
 
 export interface LedgerAlso {
@@ -1138,6 +1139,7 @@ export interface LedgerUndeliveredReply {
   held: number;
   available: number;
   undelivered: Array<LedgerUndeliveredReplyUndelivered>;
+  complete: boolean;
 }
 
 interface _Refusals {
@@ -1245,12 +1247,17 @@ export interface LedgerEstimate {
 }
 
 export interface LedgerReservationOptions {
-  /** The call's id. Of several reservations with the same key and first ledger, only one is charged. */
+  /** The call's id. Of several reservations with the same key and first ledger, at most one is charged. */
   key?: string;
   /** Seconds after which the holds run out; 300 by default. */
   releaseIn?: number;
   note?: string;
+  /** Wait up to so many seconds, at most 60, for the other ledgers. `receipt.unfinished` then says if one is not charged. */
+  waitSeconds?: number;
 }
+
+/** By id. The first ledger remembers the key. An object moves ids such as "42" to the front, so those need a Map. */
+type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string, LedgerEstimate>;
 
 /** The holds of one call of `reserve`. */
 export class LedgerReservation {
@@ -1259,17 +1266,24 @@ export class LedgerReservation {
   /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
   also: LedgerAlso[] = [];
   note?: string;
-  /** Afterwards: the first ledger's receipt; undefined if an earlier reservation with this key was charged instead. */
+  /** Afterwards: the first ledger's receipt; undefined if an earlier reservation has used the key. */
   receipt?: Receipt<LedgerSettleReply>;
   private _cost?: number | Record<string, number>;
+  private readonly _estimates: Array<[string, LedgerEstimate]>;
   private _mayBeHeld: string[] = [];
 
   /** @internal */
-  constructor(private readonly _cluster: Cluster, private readonly _estimates: Record<string, LedgerEstimate>, private readonly _options: LedgerReservationOptions) {
-    checkOptions(_options, ["key", "releaseIn", "note"]);
+  constructor(private readonly _cluster: Cluster, estimates: _Estimates, private readonly _options: LedgerReservationOptions) {
+    checkOptions(_options, ["key", "releaseIn", "note", "waitSeconds"]);
+    const isMap = estimates instanceof globalThis.Map;
+    this._estimates = isMap ? [...estimates].map(([id, estimate]) => [`${id}`, estimate]) : Object.entries(estimates);
     // The ledger that is settled, and the most that its `also` can reach.
-    within("the number of ledgers", Object.keys(_estimates).length, 1, 17);
-    // The node would refuse it only after the work is done.
+    within("the number of ledgers", this._estimates.length, 1, 17);
+    if (!isMap && this._estimates.length > 1 && this._estimates.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
+      throw new RangeError("an object does not keep the order of ids that are whole numbers: pass the estimates as a Map");
+    }
+    // The node would refuse these only after the work is done.
+    if (!Number.isInteger(within("waitSeconds", _options.waitSeconds ?? 0, 0, 60))) throw new RangeError("waitSeconds is a whole number");
     const { key } = _options;
     if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
       throw new RangeError(`the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`);
@@ -1289,14 +1303,14 @@ export class LedgerReservation {
 
   /** What each ledger is charged, with the sign of its estimate. */
   private _amounts(cost: number | Record<string, number> | undefined): Array<{ id: string; by: number }> {
-    const ids = Object.keys(this._estimates);
+    const ids = this._estimates.map(([id]) => id);
     const isById = Object.prototype.toString.call(cost) === "[object Object]";
     const costs: Array<[string, any]> = isById ? Object.entries(cost!) : ids.map((id) => [id, cost]);
     for (const [id, amount] of costs) {
       if (!ids.includes(id)) throw new RangeError(`nothing is reserved on “${id}”`);
       if (!Number.isSafeInteger(amount) || amount < 0) throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
     }
-    return Object.entries(this._estimates).map(([id, { by }]) => ({ id, by: Math.sign(by) * (costs.find(([other]) => other === id)?.[1] ?? Math.abs(by)) }));
+    return this._estimates.map(([id, { by }]) => ({ id, by: Math.sign(by) * (costs.find(([other]) => other === id)?.[1] ?? Math.abs(by)) }));
   }
 
   private _ledger(id: string): Ledger {
@@ -1319,8 +1333,8 @@ export class LedgerReservation {
 
   private async _reserve(): Promise<void> {
     const common = { hold: this.name, releaseIn: this._options.releaseIn, note: this.note };
-    const ids = Object.keys(this._estimates);
-    const requests = ids.map((id) => this._ledger(id).prepare.reserve({ ...this._estimates[id]!, ...common }, { key: this.name }));
+    const ids = this._estimates.map(([id]) => id);
+    const requests = this._estimates.map(([id, estimate]) => this._ledger(id).prepare.reserve({ ...estimate, ...common }, { key: this.name }));
     const results = await this._cluster._caller.performBatch(requests);
     this._mayBeHeld = ids.filter((_, place) => !(results[place] instanceof HoldfastError) || results[place] instanceof OutcomeUnknown);
     for (const [place, result] of results.entries()) {
@@ -1337,15 +1351,17 @@ export class LedgerReservation {
   }
 
   private async _settle(): Promise<void> {
-    const [first, ...others] = this._amounts(this._cost ?? {});
-    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
-    const options = { key: `settle:${this._options.key ?? this.name}` };
     try {
+      const [first, ...others] = this._amounts(this._cost ?? {});
+      const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
+      const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: this._options.waitSeconds };
       this.receipt = await this._ledger(first!.id).settle({ hold: this.name, by: first!.by, note: this.note, also }, options);
     } catch (error) {
+      // A settlement that is still under way needs its holds.
+      if (error instanceof OutcomeUnknown || error instanceof NotCommitted) throw error;
+      await this._release();
       // Only another reservation's settlement can have used the key.
       if (!(error instanceof HoldfastError) || error.code !== "request-id-conflict") throw error;
-      await this._release();
     }
   }
 }
@@ -1362,7 +1378,7 @@ export class Client extends Cluster {
 
   /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
   reserve<Result>(
-    estimates: Record<string, LedgerEstimate>, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
+    estimates: _Estimates, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
   ): Promise<Result> {
     return new LedgerReservation(this, estimates, options)._run(work);
   }

@@ -56,7 +56,7 @@ extension RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,
             "no member that can be reached runs a program with the kind “\(kind)”; nothing happened. Start one, or wait until the rolling update "
-                + "has brought it.", retryAfterMilliseconds: 500)
+                + "has brought it" + ledgerAdvice(kind) + ".", retryAfterMilliseconds: 500)
     }
 
     static func noMajority(_ replica: Replica, lost: [NodeID]) -> RequestFailure {
@@ -161,9 +161,13 @@ extension RequestFailure {
             retryAfterMilliseconds: 100)
     }
 
+    private static func ledgerAdvice(_ kind: String) -> String {
+        kind == "ledger" ? ". For the built-in ledgers, start the nodes with --kinds counter,ledger" : ""
+    }
+
     static func unknownKind(_ kind: String, known: [String]) -> RequestFailure {
         let list = known.isEmpty ? "none is registered yet" : "there is " + known.joined(separator: ", ")
         return RequestFailure(
-            .invalid, .unknownKind, "the cluster has no entity kind named “\(kind)”: \(list)")
+            .invalid, .unknownKind, "the cluster has no entity kind named “\(kind)”: \(list)" + ledgerAdvice(kind))
     }
 }

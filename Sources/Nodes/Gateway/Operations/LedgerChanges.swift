@@ -42,9 +42,11 @@ extension ClusterAccess {
     package func undeliveredChanges(of ledger: [UInt8], at revision: UInt64, timeout: Duration) async throws(Failure)
         -> String?
     {
-        let refused = try await undeliveredChanges(of: ledger, Ledger.UndeliveredChanges(of: revision), timeout) ?? []
-        guard !refused.isEmpty else { return nil }
-        return "the command took effect, but " + refused.map(\.description).joined(separator: "; ")
+        let list = try await undeliveredChanges(of: ledger, Ledger.UndeliveredChanges(of: revision), timeout)
+        guard let list else { return nil }
+        let doubt = "the ledger no longer lists which of its changes were refused; see its events `undelivered`"
+        let problems = list.undelivered.map(\.description) + (list.complete ? [] : [doubt])
+        return problems.isEmpty ? nil : "the command took effect, but " + problems.joined(separator: "; ")
     }
 
     /// False if the cluster's kind `ledger` is an application's own.
@@ -54,13 +56,13 @@ extension ClusterAccess {
 
     /// Nil if the kind does not have this query of the built-in one.
     private func undeliveredChanges(of ledger: [UInt8], _ query: Ledger.UndeliveredChanges, _ timeout: Duration)
-        async throws(Failure) -> [Ledger.Undelivered]?
+        async throws(Failure) -> Ledger.UndeliveredChanges.List?
     {
         let message = try query.encodedMessage()
         let request = EntityQuery(
             kind: Ledger.kind, entity: ledger, name: message.name, payload: message.payload, consistency: .linearizable)
         switch await perform(.query(request), timeout: timeout) {
-        case .answered(let answered): return try? Ledger.UndeliveredChanges.reply(from: answered.value).undelivered
+        case .answered(let answered): return try? Ledger.UndeliveredChanges.reply(from: answered.value)
         case .failed(let failed) where ![.unknownQuery, .malformed].contains(failed.failure.code): throw failed.failure
         default: return nil
         }

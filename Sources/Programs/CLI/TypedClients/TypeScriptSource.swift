@@ -42,7 +42,7 @@ struct TypeScriptSource {
 
                   /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
                   \(names.claim("reserve"))<Result>(
-                    estimates: Record<string, LedgerEstimate>, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
+                    estimates: _Estimates, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
                   ): Promise<Result> {
                     return new LedgerReservation(this, estimates, options)._run(work);
                   }

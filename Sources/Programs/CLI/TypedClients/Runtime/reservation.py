@@ -19,9 +19,12 @@ class LedgerReservation:
         key: str | None,
         release_in: int | None,
         note: str | None,
+        wait: int | None,
     ) -> None:
         _require("the number of ledgers", len(estimates), 1, self._LEDGERS_MAX)
-        # The node would refuse it only after the work is done.
+        # The node would refuse these only after the work is done.
+        if wait is not None and wait not in range(61):
+            raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
         if key is not None and not re.fullmatch(r"[!-~]{1,248}", key):
             raise ValueError(f"the key {key!r} is not 1 to 248 visible ASCII characters, without spaces")
         # New for each block, so that two attempts of a call never end each other's holds.
@@ -29,13 +32,14 @@ class LedgerReservation:
         # Further changes that follow the charge, as {"kind": "counter", "id": "usage", "by": 37}.
         self.also: list[LedgerAlso] = []
         self.note = note
-        # After the block: the first ledger's receipt; None if an earlier block with this key was charged instead.
+        # After the block: the first ledger's receipt; None if an earlier block has used the key.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
         self._estimates = dict(estimates)
         self._cost: int | dict[str, int] | None = None
         self._key = f"settle:{key or self.name}"
         self._release_in = release_in
+        self._wait = None if wait is None else int(wait)
         self._may_be_held: list[str] = []
 
     @property
@@ -84,17 +88,20 @@ class LedgerReservation:
         )
 
     async def _settle(self) -> None:
-        (first, by), *others = self._amounts({} if self._cost is None else self._cost).items()
-        also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self.also]
-        body = {"hold": self.name, "by": by, "note": self.note, "also": also}
-        requests = self._requests(first)
         try:
-            self.receipt = await requests.send("settle", body, requests.command(self._key), None, None)
-        except HoldfastError as error:
-            # Only another block's settlement can have used the key.
-            if error.code != "request-id-conflict":
-                raise
+            (first, by), *others = self._amounts({} if self._cost is None else self._cost).items()
+            also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self.also]
+            body = {"hold": self.name, "by": by, "note": self.note, "also": also}
+            requests = self._requests(first)
+            self.receipt = await requests.send("settle", body, requests.command(self._key), None, self._wait)
+        except (OutcomeUnknown, NotCommitted):
+            # A settlement that is still under way needs its holds.
+            raise
+        except Exception as error:
             await self._release()
+            # Only another block's settlement can have used the key.
+            if not isinstance(error, HoldfastError) or error.code != "request-id-conflict":
+                raise
 
 
 @contextlib.contextmanager
@@ -105,14 +112,16 @@ def _reserve(
     key: str | None = None,
     release_in: int | None = None,
     note: str | None = None,
+    wait: int | None = None,
 ) -> Iterator[LedgerReservation]:
     """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
     An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
-    `key`: the call's id; of several blocks with the same key and first ledger, only one is charged.
+    `key`: the call's id; of several blocks with the same key and first ledger, at most one is charged.
+    `wait`: seconds to wait for the other ledgers; `receipt.unfinished` then says if one is not charged.
     A `Refused` names its ledger in `details["id"]`.
     """
-    hold = LedgerReservation(self, estimates, key, release_in, note)
+    hold = LedgerReservation(self, estimates, key, release_in, note, wait)
     try:
         _result_of(hold._reserve())
         yield hold
