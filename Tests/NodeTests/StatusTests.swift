@@ -78,6 +78,20 @@ struct StatusTests {
         #expect(watch.reason == "it has 1 member, not 2")
     }
 
+    @Test func `a wait for a settled cluster ends once a lost member is replaced`() throws {
+        let lost = Member(
+            id: NodeID(2), name: "b", address: try NodeAddress("b:1"), file: .zero, startCounter: 1, process: .zero,
+            status: .down)
+        var status = try settledStatus(silence: 0)
+        status.members.append(ClusterStatus.MemberState(lost, isReachable: false, owned: 0, replicas: 0))
+        var watch = SettlingWatch(members: 1)
+        #expect(watch.judge(status, askedAfter: .zero) == nil)
+        #expect(watch.judge(status, askedAfter: .seconds(3)) == 1)
+        status.shards[0].voters.append(lost.id)
+        #expect(watch.judge(status, askedAfter: .seconds(4)) == nil)
+        #expect(watch.reason == "node 2 does not answer")
+    }
+
     @Test func `an older coordinator must show the same owners for three seconds`() throws {
         var watch = SettlingWatch(members: 1)
         #expect(watch.judge(try settledStatus(silence: nil), askedAfter: .zero) == nil)

@@ -57,7 +57,8 @@ extension ClusterAccess {
     }
 
     /// Waits until the cluster has at least `count` members, all members answer, and no move is planned or under way,
-    /// as `holdfast cluster wait --settled` does. Then any one node may be stopped.
+    /// as `holdfast cluster wait --settled` does. Then any one node may be stopped. A member that is down, and whose
+    /// replicas others have taken, does not count.
     /// - Returns: the number of members.
     /// - Throws: `.timedOut`, with the last reason.
     @discardableResult
@@ -176,7 +177,7 @@ package struct SettlingWatch {
     /// Since when an older coordinator has shown a settled cluster with these owners.
     private var calm: (since: Duration, owners: [NodeID?])?
 
-    /// An older coordinator does not tell its plans. It begins them once a node has been steady for 2 s.
+    /// An older coordinator does not tell its plans, nor does any while a member is down. It begins them once a node has been steady for 2 s.
     private static let calmMin = Duration.seconds(3)
 
     package init(members: Int) { count = members }
@@ -185,18 +186,21 @@ package struct SettlingWatch {
     /// - Returns: the number of members, if the wait is over.
     package mutating func judge(_ status: ClusterStatus?, askedAfter asked: Duration) -> Int? {
         let before = calm.take()
-        guard let status else { return wait("no coordinator answers") }
+        guard var status else { return wait("no coordinator answers") }
+        let replaced = status.replacedMembers
+        status.members.removeAll { replaced.contains($0.node) }
         if let reason = status.unsettledReason { return wait(reason) }
         let up = status.members.count { $0.status == .up }
         guard up >= count else { return wait("it has \(counted(up, "member")), not \(count)") }
         if let silence = status.silenceMax {
             // A node that froze just before the wait began still counts as reachable.
-            return .milliseconds(silence) <= asked ? up : wait("a member has not answered since the wait began")
+            guard .milliseconds(silence) <= asked else { return wait("a member has not answered since the wait began") }
+            if replaced.isEmpty { return up }
         }
         let owners = status.shards.map(\.owner)
         let since = before.flatMap { $0.owners == owners ? $0.since : nil } ?? asked
         calm = (since, owners)
-        return asked - since >= Self.calmMin ? up : wait("its coordinator runs an older program, and may plan moves")
+        return asked - since >= Self.calmMin ? up : wait("its coordinator may still plan moves")
     }
 
     private mutating func wait(_ reason: String) -> Int? {
@@ -278,5 +282,13 @@ extension Response {
 extension ClusterStatus {
     func requireFinalized(for feature: String) throws(Failure) {
         guard format ?? 0 >= FormatVersion.fourth else { throw .needsFinalize(feature) }
+    }
+}
+
+extension ClusterStatus {
+    /// The members that are down, and that no shard needs any more.
+    fileprivate var replacedMembers: Set<NodeID> {
+        let down = members.filter { $0.status == .down && !$0.isReachable }.map(\.node)
+        return Set(down).subtracting(shards.flatMap { $0.voters + $0.wanted })
     }
 }

@@ -80,7 +80,7 @@ struct ClusterWait: AsyncParsableCommand {
     @Argument(help: "How many members.", transform: WholeNumber.option)
     var members: Int
 
-    @Flag(help: "Also wait until all members answer, and no move is planned or under way.")
+    @Flag(help: "Also wait until all members answer or are replaced, and no move is planned or under way.")
     var settled = false
 
     @OptionGroup var cluster: ClusterOptions
