@@ -23,7 +23,7 @@ import Testing
     {
         var walk = try EntityWalk(EntitySelection([.condition: condition], as: result, limit: limit))
         for row in rows { try walk.take(row, isHidden: false, StaleStates()) }
-        return try JSON.decode(EntityPage.self, from: JSON.encode(walk.page(isLast: true)))
+        return try JSON.decode(EntityPage.self, from: JSON.encode(walk.page(endingAt: nil)))
     }
 
     @Test func `a part of a sum is exact, also beyond 64 bits`() throws {

@@ -41,6 +41,49 @@ import Testing
         return (page.entities.map { "\($0.id) \($0.revision) \($0.state.map { "\($0)" } ?? "quarantined")" }, page.next)
     }
 
+    @Test func `a member that is read in place gives what SQLite gives for it`() throws {
+        let states = [
+            #"{"n":0}"#, #"{"n":-7,"z":1}"#, #"{"a":{"n":1,"b":[2,{"n":3}]},"n":4}"#, #"{"a":"\\\",\"n\":5,","n":6}"#,
+            #"{"nn":1,"n":999999999999999999}"#, #"{"n":-9223372036854775807}"#, #"{"n": 8}"#, #"{"a":"}","n":9}"#,
+        ]
+        let folder = Folder()
+        let rows = (0..<160).map { number in
+            let stored = StoredState(revision: 1, state: Array(states[number % states.count].utf8))
+            return EntityRow(entity: Array("e\(number)".utf8), stored: stored)
+        }
+        let file = try journal(folder, rows)
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close(); try? file.close() }
+        /// Pages end after 64 rows.
+        func pages(_ result: ListResult) throws -> [EntityPage] {
+            var selection = EntitySelection([:], as: result, limit: 3)
+            var pages: [EntityPage] = []
+            repeat {
+                selection.after = Array((pages.last?.next ?? "").utf8)
+                pages.append(try reader.entities(group1, selection, changed: []) { false }.get())
+            } while pages.last?.next != nil
+            return pages
+        }
+        func total(_ value: String) throws -> Aggregate {
+            try pages(.aggregate(sum: value, min: value, max: value)).compactMap(\.aggregate).reduce(into: Aggregate())
+            { $0.add($1) }
+        }
+        func first(_ order: String) throws -> [String] {
+            var ranking = Ranking(ListOrder(order), limit: 3)
+            for page in try pages(.ranking(order: order)) {
+                for item in zip(page.keys ?? [], page.entities) { ranking.add(item) }
+            }
+            return ranking.first.map(\.entity.id)
+        }
+        #expect(try total("n") == total("n + 0") && total("n").count == rows.count)
+        #expect(try first("n desc") == first("n + 0 desc") && first("n") == first("n + 0"))
+        for state in [
+            #"{"n":1.5}"#, #"{"n":1e3}"#, #"{"n":"1"}"#, #"{"n":-}"#, #"{"a":{"n":1}}"#, "null", #"{"n":"#, "",
+        ] {
+            #expect(Array(state.utf8).withUnsafeBytes { PlainMember("n").integer(in: $0) } == nil, "\(state)")
+        }
+    }
+
     @Test func `a sum takes each entity's newest state once, and no erased one, however its pages end`() throws {
         let folder = Folder()
         let file = try journal(folder, [row("evicted", 1, 1), row("newer", 1, 20), row("gone", 1, 300)])

@@ -12,6 +12,8 @@ public struct StaleStates: Sendable {
     /// No state is out of date.
     public init() {}
 
+    package var hasErasures: Bool { !erased.isEmpty }
+
     package func isErased(_ row: EntityRow) -> Bool {
         guard let pepper, let erasure = erased[Erasure.hash(row.entity, pepper)] else { return false }
         return row.revision <= erasure.revision

@@ -6,9 +6,9 @@ public import HoldfastShards
 public import Logging
 import Synchronization
 
-/// A node's journal: one SQLite file and six threads. One writes; one copies the WAL; one reads for commands and
+/// A node's journal: one SQLite file and its threads. One writes; one copies the WAL; one reads for commands and
 /// followers; one does long reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no
-/// feed waits for that; one evaluates lists, whose conditions are written by clients.
+/// feed waits for that; two to four evaluate lists, whose conditions are written by clients.
 ///
 /// Calls return at once. Answers arrive through the `hop` given to `open`, in the order of the calls of each kind.
 /// After an error of write, flush or commit the journal writes nothing more, answers every batch with that error, and
@@ -23,7 +23,8 @@ public final class Journal: Sendable {
     private let reads: ReadThread
     private let bulkReads: ReadThread
     private let historyReads: ReadThread
-    private let listReads: ReadThread
+    /// Each shard's lists stay on one of them.
+    private let listReads: [ReadThread]
     private let traceQueue = TraceQueue()
     private let isNewestSchemaAllowed = Atomic(false)
 
@@ -40,7 +41,10 @@ public final class Journal: Sendable {
             reader.gate = file.readGate
             return reader
         }
-        let readers: Readers = try (reader(), reader(), reader(), reader())
+        // Half of the cores, as commands need the others.
+        let listCount = min(max(WorkThread.processorCount / 2, 2), 4)
+        let lists = try (0..<listCount).map { _ throws(JournalError) in try reader() }
+        let readers: Readers = try (reader(), reader(), reader(), lists)
         readers.main.isUrgent = true
         logger.info(
             "the journal is open",
@@ -52,7 +56,9 @@ public final class Journal: Sendable {
         return (Journal(writer, readers, hop), recovery)
     }
 
-    private typealias Readers = (main: JournalReader, bulk: JournalReader, history: JournalReader, list: JournalReader)
+    private typealias Readers = (
+        main: JournalReader, bulk: JournalReader, history: JournalReader, lists: [JournalReader]
+    )
 
     private init(_ writer: Writer, _ readers: Readers, _ hop: @escaping Hop) {
         path = readers.main.path
@@ -61,7 +67,7 @@ public final class Journal: Sendable {
         reads = ReadThread("journal-read", readers.main, hop)
         bulkReads = ReadThread("journal-bulk", readers.bulk, hop)
         historyReads = ReadThread("journal-history", readers.history, hop)
-        listReads = ReadThread("journal-list", readers.list, hop)
+        listReads = readers.lists.map { ReadThread("journal-list", $0, hop) }
     }
 
     /// Reports that no earlier release will open the file again, so that it gets its index by entity. Cheap if repeated.
@@ -176,7 +182,7 @@ public final class Journal: Sendable {
         stale: StaleStates = StaleStates(), isWanted: @escaping @Sendable () -> Bool = { true },
         completion: @escaping @Sendable (Result<Result<EntityPage, ConditionError>, JournalError>) -> Void
     ) {
-        listReads.run(completion) { reader throws(JournalError) in
+        listReads[Int(group.rawValue) % listReads.count].run(completion) { reader throws(JournalError) in
             guard isWanted() else { return .success(EntityPage(entities: [], next: nil)) }
             return try reader.entities(
                 group, selection, changed: changed, quarantined: quarantined, stale: stale, isWanted: isWanted)
@@ -211,7 +217,7 @@ public final class Journal: Sendable {
     @discardableResult
     public func close() -> JournalError? {
         writer.beginClosing()
-        for thread in [reads, bulkReads, historyReads, listReads] { thread.close() }
+        for thread in [reads, bulkReads, historyReads] + listReads { thread.close() }
         writing.stop()
         return writer.close()
     }

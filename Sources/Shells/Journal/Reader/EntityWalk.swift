@@ -16,7 +16,6 @@ struct EntityWalk {
     private let stateMembers: [String]?
     private var hasCheckedNames = false
     private let end = ContinuousClock.now + Self.timeMax
-    private var last: [UInt8] = []
     private var count = 0
     private(set) var isFull = false
 
@@ -71,7 +70,6 @@ struct EntityWalk {
     ///   - isHidden: the entity is in quarantine because its replicas differ.
     ///   - stale: tells which states the serving code has not made.
     mutating func take(_ row: EntityRow, isHidden: Bool, _ stale: StaleStates) throws(ConditionError) {
-        last = row.entity
         count += 1
         let stored = row.stored()
         let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
@@ -96,6 +94,38 @@ struct EntityWalk {
         isFull =
             entities.count >= limit || size >= EntitySelection.pageBytesMax
             || (readsClock && ContinuousClock.now >= end)
+    }
+
+    /// Takes a stored row without copying it, if it only counts, adds plain members, or stays outside of a ranking. Most
+    /// rows of a sum or a top ten do. The entity must not be hidden or erased.
+    /// - Returns: false if the row needs `take`.
+    mutating func takeInPlace(_ row: StateRows.Borrowed, _ stale: StaleStates) -> Bool {
+        guard hasCheckedNames, condition == nil, row.revision > 0,
+            !stale.isOfOtherCode(StoredState(revision: row.revision, state: [], version: row.version))
+        else { return false }
+        switch result {
+        case .list, .revisions: return false
+        case .ranking(let expression):
+            guard let key = expression.plainMember?.integer(in: row.state),
+                ranking?.admits(.integer(key), id: String(decoding: row.entity, as: UTF8.self)) == false
+            else { return false }
+        case .aggregate(let sum, let min, let max):
+            let term = sum?.plainMember?.integer(in: row.state)
+            let least = min?.plainMember?.integer(in: row.state)
+            let most = max?.plainMember?.integer(in: row.state)
+            guard sum == nil || term != nil, min == nil || least != nil, max == nil || most != nil else { return false }
+            aggregate.count += 1
+            aggregate.sum += Int128(term ?? 0)
+            if least != nil || most != nil {
+                var part = Aggregate()
+                part.min = least.map(JSONValue.integer) ?? .null
+                part.max = most.map(JSONValue.integer) ?? .null
+                aggregate.add(part)
+            }
+        }
+        count += 1
+        isFull = isCheckDue && ContinuousClock.now >= end
+        return true
     }
 
     private mutating func add(_ id: [UInt8], _ stored: StoredState, _ state: [UInt8]?) throws(ConditionError) {
@@ -132,8 +162,9 @@ struct EntityWalk {
         bytes += (entity.state?.bytes.count ?? 0) + entity.id.utf8.count
     }
 
-    func page(isLast: Bool) -> EntityPage {
-        var page = EntityPage(entities: entities, next: isLast ? nil : String(decoding: last, as: UTF8.self))
+    /// - Parameter last: the id of the last row that was taken; nil if the shard has no more.
+    func page(endingAt last: [UInt8]?) -> EntityPage {
+        var page = EntityPage(entities: entities, next: last.map { String(decoding: $0, as: UTF8.self) })
         if let first = ranking?.first { (page.entities, page.keys) = (first.map(\.entity), first.map(\.key)) }
         if case .aggregate = result { page.aggregate = aggregate }
         return page

@@ -22,7 +22,8 @@ extension JournalReader {
     ) throws(JournalError) -> Result<EntityPage, ConditionError> {
         var walk: EntityWalk
         do throws(ConditionError) { walk = try EntityWalk(selection) } catch { return .failure(error) }
-        let changed = changed.sorted { $0.entity.lexicographicallyPrecedes($1.entity) }
+        let changed = StateRows.order(of: changed).map { changed[$0] }
+        let mayBorrow = quarantined.isEmpty && !stale.hasErasures
         return try reading { () throws(JournalError) in
             guard let replica = try group(id)?.replica else { return .success(EntityPage(entities: [], next: nil)) }
             let row = try connection.prepare(
@@ -30,36 +31,58 @@ extension JournalReader {
             )
             row.bindText(1, copying: selection.start)
             defer { row.reset() }
-            func next() throws(JournalError) -> EntityRow? {
+            /// The next stored id, which is valid until the next call.
+            func next() throws(JournalError) -> UnsafeRawBufferPointer? {
                 while try row.step() {
-                    let found = try StateRows.entity(row, replica, path: path)
-                    if found.entity == selection.after { continue }
-                    return found.entity.starts(with: selection.prefix) ? found : nil
+                    let id = row.borrowed(0)
+                    if id.count == selection.after.count, id.elementsEqual(selection.after) { continue }
+                    return selection.prefix.isEmpty || id.starts(with: selection.prefix) ? id : nil
                 }
                 return nil
             }
-            var stored = try next()
+            var storedID = try next()
             var position = 0
-            while true {
-                let newer = position < changed.count ? changed[position] : nil
-                guard let entity = Self.first(stored, newer) else { return .success(walk.page(isLast: true)) }
-                if stored?.entity == entity.entity { stored = try next() }
+            while storedID != nil || position < changed.count {
+                let order = Self.compare(storedID, position < changed.count ? changed[position].entity : nil)
+                if order < 0, mayBorrow, let id = storedID, let borrowed = StateRows.borrowed(row, entity: id, replica),
+                    walk.takeInPlace(borrowed, stale)
+                {
+                    if walk.isFull || (walk.isCheckDue && !isWanted()) {
+                        return .success(walk.page(endingAt: Array(id)))
+                    }
+                    storedID = try next()
+                    continue
+                }
+                let stored = order <= 0 ? try StateRows.entity(row, replica, path: path) : nil
+                guard let entity = Self.newest(stored, order >= 0 ? changed[position] : nil) else { break }
+                if stored != nil { storedID = try next() }
                 while position < changed.count, changed[position].entity == entity.entity { position += 1 }
                 if entity.isErased || stale.isErased(entity) { continue }
                 do throws(ConditionError) {
                     try walk.take(entity, isHidden: !quarantined.isEmpty && quarantined.contains(entity.entity), stale)
                 } catch { return .failure(error) }
-                if walk.isFull || (walk.isCheckDue && !isWanted()) { return .success(walk.page(isLast: false)) }
+                if walk.isFull || (walk.isCheckDue && !isWanted()) {
+                    return .success(walk.page(endingAt: entity.entity))
+                }
             }
+            return .success(walk.page(endingAt: nil))
         }
     }
 
-    /// The row with the lower id; for the same entity the newer state, as a checkpoint may have been written since
-    /// `newer` was taken.
-    private static func first(_ stored: EntityRow?, _ newer: EntityRow?) -> EntityRow? {
-        guard let stored, let newer else { return stored ?? newer }
-        if stored.entity == newer.entity { return newer.revision >= stored.revision ? newer : stored }
-        return stored.entity.lexicographicallyPrecedes(newer.entity) ? stored : newer
+    /// Negative if the stored id comes first, and 0 if both are equal. Nil comes last.
+    private static func compare(_ stored: UnsafeRawBufferPointer?, _ changed: [UInt8]?) -> Int {
+        guard let stored else { return 1 }
+        guard let changed else { return -1 }
+        for position in 0..<min(stored.count, changed.count) where stored[position] != changed[position] {
+            return stored[position] < changed[position] ? -1 : 1
+        }
+        return stored.count - changed.count
+    }
+
+    /// The newer of an entity's rows: a checkpoint may have been written since `changed` was taken.
+    private static func newest(_ stored: EntityRow?, _ changed: EntityRow?) -> EntityRow? {
+        guard let stored, let changed else { return stored ?? changed }
+        return changed.revision >= stored.revision ? changed : stored
     }
 
     // MARK: The views and the file

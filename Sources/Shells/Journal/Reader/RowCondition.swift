@@ -20,6 +20,8 @@ final class RowCondition {
     private let members: [String]
     /// False if the expression surely does not depend on the state.
     let usesState: Bool
+    /// Set if the expression is only the name of a member.
+    private(set) var plainMember: PlainMember?
 
     private static let scalarBytesMax = 1_024
 
@@ -40,11 +42,11 @@ final class RowCondition {
 
     /// An expression, or the name of one of the state's members, for `scalar` and `integer`.
     convenience init(value text: String) throws(ConditionError) {
-        var expression = text
-        if let name = Self.name(in: text[...]), !name.allSatisfy(\.isNumber), !["id", "revision"].contains(name) {
-            expression = "state->>'$.\(name)'"
+        let member = Self.name(in: text[...]).flatMap { name in
+            name.allSatisfy(\.isNumber) || ["id", "revision"].contains(name) ? nil : name
         }
-        try self.init(expression) { "(\n\($0)\n)" }
+        try self.init(member.map { "state->>'$.\($0)'" } ?? text) { "(\n\($0)\n)" }
+        plainMember = member.map(PlainMember.init)
         guard !self.text.hasLoneConstant else { throw .loneConstant }
     }
 

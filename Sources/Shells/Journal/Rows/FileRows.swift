@@ -281,6 +281,7 @@ struct RowChecksum {
     }
     mutating func mix(_ number: Int64) { mix(UInt64(bitPattern: number)) }
     mutating func mix(_ bytes: [UInt8]) { value = Checksum.xxh64(bytes, seed: value) }
+    mutating func mix(_ bytes: UnsafeRawBufferPointer) { value = Checksum.xxh64(bytes, seed: value) }
 
     /// NULL and 0 give different checksums.
     mutating func mix(_ number: Int64?) {

@@ -73,14 +73,39 @@ enum StateRows {
         return EntityRow(entity: entity, stored: state)
     }
 
+    /// A row of `entities` in SQLite's memory, valid until the statement's next step.
+    struct Borrowed {
+        var entity: UnsafeRawBufferPointer
+        var revision: UInt64
+        var state: UnsafeRawBufferPointer
+        var version: UInt32?
+    }
+
+    /// The same row without a copy; nil if it is quarantined or damaged, which `entity` reports.
+    static func borrowed(_ row: Statement, entity: UnsafeRawBufferPointer, _ replica: Int64) -> Borrowed? {
+        guard row.isNull(3) else { return nil }
+        let version = row.isNull(5) ? nil : UInt32(truncatingIfNeeded: row.integer(5))
+        let found = Borrowed(entity: entity, revision: row.unsigned(1), state: row.borrowed(2), version: version)
+        return row.unsigned(4) == checksum(replica, found, unapplied: nil) ? found : nil
+    }
+
     private static func checksum(_ replica: Int64, _ entity: [UInt8], _ state: StoredState) -> UInt64 {
+        entity.withUnsafeBytes { entity in
+            state.state.withUnsafeBytes { json in
+                let row = Borrowed(entity: entity, revision: state.revision, state: json, version: state.version)
+                return checksum(replica, row, unapplied: state.unapplied)
+            }
+        }
+    }
+
+    private static func checksum(_ replica: Int64, _ row: Borrowed, unapplied: [UInt8]?) -> UInt64 {
         var sum = RowChecksum("entities")
         sum.mix(replica)
-        sum.mix(entity)
-        sum.mix(state.revision)
-        sum.mix(state.state)
-        sum.mix(state.unapplied)
-        if let version = state.version { sum.mix(Int64(version)) }
+        sum.mix(row.entity)
+        sum.mix(row.revision)
+        sum.mix(row.state)
+        sum.mix(unapplied)
+        if let version = row.version { sum.mix(Int64(version)) }
         return sum.value
     }
 
