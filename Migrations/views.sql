@@ -1,6 +1,6 @@
 -- The journal's views. Change them here, and in docs/reference/journal-format.md: a journal that is opened for writing gets these
 -- definitions if its own differ. The views in the numbered migrations are those of older files, and stay as they are.
--- Add columns and views, but remove none: scripts rely on them.
+-- A released view keeps its columns, as scripts rely on them. New facts go into new views.
 
 -- One row per committed event of the groups that this node has, oldest first.
 -- Numbers are cut out of the text, as `json_quote` keeps only 15 digits and the operator `->` needs SQLite 3.38.
@@ -69,6 +69,56 @@ UNION ALL
 SELECT g.kind, s.entity, s.revision, s.state, g.shard, g.as_of_index, g.as_of, g.entries_behind
 FROM shards AS g CROSS JOIN staged_states AS s ON s.replica = g.replica
 WHERE g.has_staged;
+
+-- Each counter's current balance: its stored state, plus the events since. A gap in the revisions means an erasure that no
+-- checkpoint has yet. The halves of the amounts are added separately, as another order than the events' may overflow.
+-- Windows, unlike GROUP BY, let SQLite pass `WHERE entity = …` on to the indexes.
+CREATE VIEW counters AS
+SELECT entity, CASE WHEN known = parts THEN ((high + (low >> 32)) << 32) | (low & 4294967295) END AS balance, revision
+FROM (
+  SELECT
+    entity, revision, min(revision) OVER own AS oldest, max(revision) OVER own AS newest, count(*) OVER own AS parts,
+    count(amount) OVER own AS known, sum(amount >> 32) OVER own AS high, sum(amount & 4294967295) OVER own AS low
+  FROM (
+    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS amount FROM entity_states WHERE kind = 'counter'
+    UNION ALL
+    SELECT entity, revision + 0, json_extract(event, '$.incremented.by') FROM events_since_checkpoints WHERE kind = 'counter')
+  WINDOW own AS (PARTITION BY entity))
+WHERE revision = newest AND newest - oldest + 1 = parts AND revision > 0;
+
+-- Each ledger's current balance, which its newest event or else its stored state has.
+CREATE VIEW ledgers AS
+SELECT entity, balance, revision
+FROM (
+  SELECT entity, balance, revision, max(revision) OVER (PARTITION BY entity) AS newest
+  FROM (
+    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS balance FROM entity_states WHERE kind = 'ledger'
+    UNION ALL
+    SELECT entity, revision + 0, (SELECT json_extract(t.value, '$.balance') FROM json_each(event) AS t WHERE t.type = 'object')
+    FROM events_since_checkpoints WHERE kind = 'ledger'))
+WHERE revision = newest AND revision > 0;
+
+-- The committed events that `entity_states` does not include yet, each as its whole JSON. Finds an entity as `entity_events` does.
+CREATE VIEW events_since_checkpoints AS
+SELECT g.kind, p.entity, j.first_revision + e.key AS revision, e.value AS event
+FROM index_runs AS r
+CROSS JOIN entity_positions AS p ON p.run = r.last_position
+CROSS JOIN groups AS g ON g.replica = p.replica
+CROSS JOIN checkpoints AS c ON c.replica = g.replica
+CROSS JOIN json_each(p.distances) AS d
+CROSS JOIN journal AS j ON j.position = p.position - d.value AND j.replica = p.replica
+CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+WHERE r.is_complete AND j.type = 2 AND j.log_index > c.log_index AND j.log_index <= g.commit_index
+UNION ALL
+SELECT g.kind, j.entity, j.first_revision + e.key, e.value
+FROM journal AS j
+CROSS JOIN groups AS g ON g.replica = j.replica
+CROSS JOIN checkpoints AS c ON c.replica = g.replica
+CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+WHERE j.position > (SELECT coalesce(max(last_position), 0) FROM index_runs WHERE is_complete)
+  AND j.type = 2 AND j.log_index > c.log_index AND j.log_index <= g.commit_index
+  -- Not so in a range that was fetched from an archive, which has neither the states nor the earlier events.
+  AND g.first_index <= c.log_index + 1;
 
 -- One row per group that this node has.
 CREATE VIEW shard_status AS

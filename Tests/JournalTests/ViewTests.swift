@@ -258,6 +258,36 @@ import Testing
         #expect(try problems() == [])
     }
 
+    @Test(arguments: ["TABLE Counters (mine)", "VIEW counters AS SELECT 1 AS mine"])
+    func `a user's table or view keeps a name that a later release takes`(definition: String) throws {
+        try folder.sql("DROP VIEW counters; DELETE FROM view_definitions WHERE name = 'counters'; CREATE \(definition)")
+        try JournalFile.opened(folder).0.close()
+        #expect(try folder.rows("SELECT name FROM pragma_table_info('counters')") == ["mine"])
+        #expect(try problems() == [])
+    }
+
+    /// Scripts use `SELECT *` and unqualified names. Add a line for a new view, and never change one.
+    @Test func `the columns of released views stay as they are`() throws {
+        let events = "position,shard,index,term,kind,entity,revision,type,data,request_id,recorded_at"
+        let columns = [
+            "counters": "entity,balance,revision", "ledgers": "entity,balance,revision", "events": events,
+            "entity_events": events, "events_since_checkpoints": "kind,entity,revision,event",
+            "entity_states": "kind,entity,revision,state,shard,as_of_index,as_of,entries_behind",
+            "shard_status":
+                "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
+            "open_work": "shard,kind,item",
+            "messages": "shard,id,kind,entity,to_kind,to_entity,command,payload,sent_at,parked",
+            "timers": "shard,id,kind,entity,name,command,payload,due_at,every_milliseconds,cron,zone,parked",
+            "effects": "shard,id,kind,entity,effect,payload,asked_at,parked",
+        ]
+        let connection = try Connection(path: folder.file, access: .readWrite)
+        try connection.execute("PRAGMA user_version = \(Migrations.newest)")
+        try JournalSchema.updateViews(connection)
+        for name in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
+            #expect(try folder.rows("SELECT group_concat(name) FROM pragma_table_info('\(name)')") == [columns[name]])
+        }
+    }
+
     @Test func `another release's views keep the schema version, verify, and are replaced after a rollback`() throws {
         let versions = ["PRAGMA user_version", "SELECT * FROM migrations"]
         let before = (views: try folder.rows(views), versions: try versions.map(folder.rows))

@@ -228,6 +228,9 @@ final class Writer: @unchecked Sendable {
     /// Under load the next batch comes sooner than this, and would wait for work that begins meanwhile.
     private static let quietMilliseconds: Int64 = 3
 
+    /// After so long without a batch, commit indexes are written at once, so that the views show the last command.
+    private static let commitPauseMilliseconds: Int64 = 30
+
     /// Maintains the file in small steps while no batches wait. Returns when to run again.
     func idle() -> Int64? {
         guard file.failure == nil else { return nil }
@@ -239,7 +242,9 @@ final class Writer: @unchecked Sendable {
         observe()
         var pause = hasStepped ? 0 : idlePause
         if file.hasCommits {
-            let left = file.options.commitDelayMilliseconds - (monotonicMilliseconds() - file.committedSince)
+            let due = min(
+                file.committedSince + file.options.commitDelayMilliseconds, writtenAt + Self.commitPauseMilliseconds)
+            let left = due - monotonicMilliseconds()
             if left > 0 {
                 pause = min(pause, left)
             } else {

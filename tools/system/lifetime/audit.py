@@ -35,6 +35,7 @@ def audit(life: Life) -> Moment:
     balances: dict[Entity, int] = {}
     if life.cluster.is_upgraded:
         counters.check(life)
+        life.judge.eventually("current-values", lambda: books.current_values(life))
         balances = questions.check(life)
     claims.choices_are_kept(life)
     # The shards' clocks may differ a little from ours, so the moment needs a margin on both sides.

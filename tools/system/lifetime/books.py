@@ -76,6 +76,21 @@ def balances(life: Life) -> str | None:
     return None
 
 
+def current_values(life: Life) -> str | None:
+    """Of one node that has all shards. Counters may expire between the two looks."""
+    shards = {shard["shard"] for shard in life.cluster.status()["shards"]}
+    for node in life.cluster.nodes:
+        if shards <= {shard for (shard,) in query(node.journal, "SELECT shard FROM shard_status")}:
+            for kind in ("counter", "ledger"):
+                served = {
+                    (each.id, row["state"]["balance"], row["revision"]) for each, row in listed(life, kind).items()
+                }
+                if different := served ^ set(query(node.journal, f"SELECT * FROM {kind}s")):
+                    return f"the view {kind}s of {node.journal} and the list differ in {sorted(different, key=str)[:4]}"
+            break
+    return None
+
+
 def orders(life: Life, *, awaits_timers: bool) -> str | None:
     now, served = time.monotonic(), states(life, "order")
     for order in sorted({*served, *life.model.entities("order")}):

@@ -31,6 +31,7 @@ CLAIMS = {
     "orders": "A timer fires once and never early, unless it is cancelled.",
     "feed": "A feed has each retained event once, at the place of its receipt.",
     "entity-events": "In each journal, the view entity_events has an entity's retained events, and those of events.",
+    "current-values": "In each journal, the views counters and ledgers have the balances that the cluster serves.",
     "consumers": "A consumer gets every event.",
     "receipts": "An effect runs at least once and always under one id, and not while its handler is paused.",
     "read-models": "A read model has what the events make.",

@@ -38,7 +38,11 @@ enum JournalSchema {
             for name in ["messages", "timers", "effects"] { wanted[name] = shipped[name] }
             wanted["open_work"] = nil
         }
-        let changed = wanted.filter { found[$0.key] != $0.value }
+        // A user may have had a table or view under a name that a later release took.
+        let ours = try writtenViews(connection, through: Migrations.newest)
+        let others = try definitions(connection, from: "sqlite_schema WHERE type IN ('table', 'view', 'index')")
+        let taken = Set(others.keys.filter { ours[$0] == nil && others[$0] != wanted[$0] }.map { $0.lowercased() })
+        let changed = wanted.filter { !taken.contains($0.key) }.filter { found[$0.key] != $0.value }
         guard !changed.isEmpty else { return }
         // It may be part of a batch's transaction.
         try connection.execute("SAVEPOINT views")
@@ -56,10 +60,7 @@ enum JournalSchema {
     /// Describes the views that are neither current nor as a migration or `updateViews` left them. Ignores users' views.
     static func viewProblems(_ connection: Connection) throws(JournalError) -> [String] {
         let version = try connection.userVersion()
-        var written = try views(createdBy: Migrations.all.filter { $0.version <= version }.map(\.sql))
-        if try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = 'view_definitions'") == 1 {
-            written.merge(try definitions(connection, from: "view_definitions")) { $1 }
-        }
+        let written = try writtenViews(connection, through: version)
         let current = try views(createdBy: [Migrations.views])
         let found = try definitions(connection)
         return written.keys.sorted().compactMap { name in
@@ -67,6 +68,17 @@ enum JournalSchema {
             return
                 "the view `\(name)` is not the one of version \(version) and may show wrong data; the node restores it when it starts"
         }
+    }
+
+    /// The views that the migrations up to a version and `updateViews` have written.
+    private static func writtenViews(_ connection: Connection, through version: Int) throws(JournalError) -> [String:
+        String]
+    {
+        var written = try views(createdBy: Migrations.all.filter { $0.version <= version }.map(\.sql))
+        if try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = 'view_definitions'") == 1 {
+            written.merge(try definitions(connection, from: "view_definitions")) { $1 }
+        }
+        return written
     }
 
     /// Runs `scripts` in an empty database, to get the views' definitions exactly as SQLite stores them.
