@@ -33,7 +33,7 @@ actor CredentialCommand {
     func forget() { keys = nil }
 
     func current() async throws(OperationFailure) -> Credentials {
-        if let keys, now() < keys.renewal ?? .distantFuture { return keys.credentials }
+        if let keys, now() < (keys.renewal ?? .distantFuture) { return keys.credentials }
         let run = running ?? Task { [command, now] in try Self.keys(in: try await Self.output(of: command), at: now()) }
         running = run
         defer { if running == run { running = nil } }

@@ -43,7 +43,7 @@ extension DirectoryState {
 
     /// - Throws: while a member may run a program that cannot read acts.
     package func checkThatActsAreRecorded() throws(DirectoryRefusal) {
-        if formatFloor < FormatVersion.third { throw .actsNotRecorded }
+        if formatFloor < FormatVersion.operatorLog { throw .actsNotRecorded }
     }
 
     /// The events that record `act` at `time`, with its texts shortened; none if it is recorded already.

@@ -54,7 +54,7 @@ extension DirectoryState {
             let address = try? NodeAddress("unknown:1")
         else { return nil }
         var events: [DirectoryEvent] = []
-        if formatFloor < FormatVersion.third { events.append(.formatFinalized(floor: FormatVersion.third)) }
+        if formatFloor < FormatVersion.recoveries { events.append(.formatFinalized(floor: FormatVersion.recoveries)) }
         // These joined in entries that are lost. Shards may name them, so no other node may get their numbers.
         for node in stride(from: nextNode.rawValue, through: last.rawValue, by: 1).map(NodeID.init(_:)) {
             events += [

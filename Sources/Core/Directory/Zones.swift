@@ -17,7 +17,7 @@ package struct Zone: Hashable, Codable, Sendable, CustomStringConvertible {
 extension DirectoryState {
     /// The event that records the zone that a member runs with; nil if it is known, or older programs could not read it.
     package func zoneChange(of node: NodeID, to zone: Zone?, at time: Int64) -> DirectoryEvent? {
-        guard formatFloor >= FormatVersion.third, let member = member(node), member.zone != zone else { return nil }
+        guard formatFloor >= FormatVersion.zones, let member = member(node), member.zone != zone else { return nil }
         return .zoneChanged(node: node, zone: zone?.name, isPreferred: zone?.isPreferred ?? false, time: time)
     }
 

@@ -100,7 +100,7 @@ final class Replica {
     var isShard: Bool { group != .directory }
 
     /// Whether it has changed since its last checkpoint began.
-    var hasUnsavedChanges: Bool { shard?.dirtyEntries ?? directory?.dirtyEntries ?? 0 > 0 }
+    var hasUnsavedChanges: Bool { (shard?.dirtyEntries ?? directory?.dirtyEntries ?? 0) > 0 }
 
     /// `counter/7`, or `directory`.
     var name: String { group == .directory ? "directory" : "\(kind)/\(shardNumber)" }

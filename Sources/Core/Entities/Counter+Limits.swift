@@ -33,10 +33,10 @@ extension Counter {
 
         public func decide(_ counter: Counter) throws(OutOfRange) -> Decision<Event, Int64> {
             let (sum, isOverflow) = counter.balance.addingReportingOverflow(by)
-            if by > 0, isOverflow || sum > max ?? .max {
+            if by > 0, isOverflow || sum > (max ?? .max) {
                 throw OutOfRange(balance: counter.balance, by: by, max: max ?? .max)
             }
-            if by < 0, isOverflow || sum < min ?? .min {
+            if by < 0, isOverflow || sum < (min ?? .min) {
                 throw OutOfRange(balance: counter.balance, by: by, min: min ?? .min)
             }
             let decision = Decision(Event.incremented(by: by), reply: sum)

@@ -105,8 +105,8 @@ extension Decision {
         setting(name, command) { order throws(Failure) in
             order.after = max(0, delay.wholeMilliseconds)
             order.every = every?.wholeMilliseconds
-            guard order.every ?? 1 > 0 else {
-                throw Failure(.malformed, "a timer cannot repeat every \(order.every ?? 0) ms")
+            if let interval = order.every, interval <= 0 {
+                throw Failure(.malformed, "a timer cannot repeat every \(interval) ms")
             }
         }
     }

@@ -104,7 +104,7 @@ extension Failure {
 
     package static func tooLongToErase(floor: UInt32) -> Failure {
         let advice =
-            floor < FormatVersion.fourth
+            floor < FormatVersion.longErasures
             ? "Upgrade all nodes, run `holdfast cluster finalize`, and erase it again"
             : "Erase it again after the shard's next checkpoint"
         return Failure(.tooLarge, "the entity's history does not fit one erasure; nothing was erased. " + advice)

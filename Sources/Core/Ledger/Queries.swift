@@ -31,7 +31,7 @@ extension Ledger {
         }
 
         public func answer(_ ledger: Ledger) -> Page {
-            let later = ledger.holds.byName.filter { $0.key > after ?? "" }.sorted { $0.key < $1.key }
+            let later = ledger.holds.byName.filter { $0.key > (after ?? "") }.sorted { $0.key < $1.key }
             let holds = later.prefix(Self.pageSize).map {
                 OpenHold(hold: $0.key, by: $0.value.by, until: $0.value.until)
             }

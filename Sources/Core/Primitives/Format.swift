@@ -20,6 +20,71 @@ public enum FormatVersion {
     public static let newest: UInt32 = fourth
 }
 
+// The first version that has each feature. Compare floors and peers with these, so that the code says what it asks.
+extension FormatVersion {
+    /// Messages, timers and effects are rows of the journal, which allows many timers.
+    package static var workRows: UInt32 { third }
+    /// A message names the command that began its flow.
+    package static var flows: UInt32 { third }
+    /// An effect's key has a nonce.
+    package static var effectNonces: UInt32 { third }
+    /// Shards record the form of their kind.
+    package static var forms: UInt32 { third }
+    /// Members have zones.
+    package static var zones: UInt32 { third }
+    /// Replicas are placed in copysets.
+    package static var copysets: UInt32 { third }
+    /// The directory records recoveries.
+    package static var recoveries: UInt32 { third }
+    /// The directory records operators' acts.
+    package static var operatorLog: UInt32 { third }
+    /// Nodes exchange control messages, and report their groups by digest.
+    package static var controlMessages: UInt32 { third }
+    /// A node reports the problems of its own disk.
+    package static var diskReports: UInt32 { third }
+    /// A request has its trace parent.
+    package static var traces: UInt32 { third }
+    /// A list of a shard's work can be filtered.
+    package static var workFilters: UInt32 { third }
+    /// A list can select members of states.
+    package static var selections: UInt32 { third }
+
+    /// Journals and backups may have schema 8.
+    package static var schema8: UInt32 { fourth }
+    /// Erasures are rows of the journal.
+    package static var erasureRows: UInt32 { fourth }
+    /// An erasure has an idempotency key.
+    package static var erasureKeys: UInt32 { fourth }
+    /// An erasure need not list its entity's history, so any length fits.
+    package static var longErasures: UInt32 { fourth }
+    /// A node reports when it has overwritten erased data.
+    package static var wipeReports: UInt32 { fourth }
+    /// Keys are kept in the order of the log, for a time that each kind chooses.
+    package static var keyWindows: UInt32 { fourth }
+    /// A checkpoint may be written in slices.
+    package static var slicedCheckpoints: UInt32 { fourth }
+    /// Timers' names are compared as bytes.
+    package static var bytewiseTimers: UInt32 { fourth }
+    /// A timer can be set unless one is pending.
+    package static var pendingTimers: UInt32 { fourth }
+    /// A node keeps the states that its program cannot rebuild.
+    package static var keptStates: UInt32 { fourth }
+    /// A new replica gets the retained entries.
+    package static var retainedTransfers: UInt32 { fourth }
+    /// The cluster can have an archive.
+    package static var archives: UInt32 { fourth }
+    /// The directory recognizes a repeated request.
+    package static var directoryRequestIDs: UInt32 { fourth }
+    /// A lineage can be recovered a second time.
+    package static var repeatedRecoveries: UInt32 { fourth }
+    /// A shard can sort and aggregate.
+    package static var aggregates: UInt32 { fourth }
+    /// An answer says whether it is replayed.
+    package static var replayMarks: UInt32 { fourth }
+    /// A backup can pause trimming.
+    package static var trimPauses: UInt32 { fourth }
+}
+
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.
 public enum Limits {
     /// UTF-8 bytes of an entity id.

@@ -14,7 +14,7 @@ extension ClusterStatus {
 
     /// The nodes with an older Holdfast, as a text, if the coordinator is one of them.
     package var olderNodes: String? {
-        guard members.first(where: { $0.node == coordinator })?.format ?? 0 < FormatVersion.newest else { return nil }
+        guard (members.first(where: { $0.node == coordinator })?.format ?? 0) < FormatVersion.newest else { return nil }
         // Only the newer nodes can tell.
         let reported = problems?.first { $0.type == .versionsDiffer && $0.subject.isEmpty }?.nodes ?? []
         return reported.contains(coordinator) ? Problem.list(nodes: reported) : "node \(coordinator) and perhaps others"
@@ -52,7 +52,7 @@ extension ClusterStatus {
         }
         var found: [Problem] = []
         // Newer nodes report their disks themselves.
-        if member.isDiskImpaired == true, (member.format ?? 0) < FormatVersion.third {
+        if member.isDiskImpaired == true, (member.format ?? 0) < FormatVersion.diskReports {
             found.append(Problem(.diskFull, nodes: [node], "the disk of node \(node) is full or stalled"))
         }
         // Learners are expected to be behind.

@@ -357,7 +357,7 @@ extension Request {
             return .cluster(.replica(inquiry))
         }
         if case .shard(let question) = self { return question.spoken(in: version).map(Request.shard) }
-        return traced(by: version < FormatVersion.third ? nil : traceparent?.with(state: nil))
+        return traced(by: version < FormatVersion.traces ? nil : traceparent?.with(state: nil))
     }
 }
 
@@ -366,6 +366,6 @@ extension Response {
     /// - Parameter version: asked for only if it matters.
     @inline(__always)
     package func spoken(in version: @autoclosure () -> UInt16?) -> Response {
-        isReplayed && version() ?? 0 < FormatVersion.fourth ? replayed(false) : self
+        isReplayed && (version() ?? 0) < FormatVersion.replayMarks ? replayed(false) : self
     }
 }

@@ -247,7 +247,7 @@ extension ShardQuestion {
         var question = self
         switch content {
         case .read(.entities) where refusal(in: version) != nil, .operation(.setKeyWindow): return nil
-        case .read(.work(let after, let isParkedOnly, _)) where version < FormatVersion.third:
+        case .read(.work(let after, let isParkedOnly, _)) where version < FormatVersion.workFilters:
             question.content = .read(.work(after: after, isParkedOnly: isParkedOnly))
         case .operation(.erase(var request)):
             guard request.expectedRevision == nil else { return nil }
@@ -262,9 +262,9 @@ extension ShardQuestion {
     package func refusal(in version: UInt16) -> RequestFailure? {
         guard case .read(.entities(let selection)) = content else { return nil }
         let release: String
-        if selection.result != .states, version < FormatVersion.fourth {
+        if selection.result != .states, version < FormatVersion.aggregates {
             release = "0.3 or older, which cannot sort or aggregate"
-        } else if !selection.select.isEmpty, version < FormatVersion.third {
+        } else if !selection.select.isEmpty, version < FormatVersion.selections {
             release = "0.2, which has no `select`"
         } else {
             return nil

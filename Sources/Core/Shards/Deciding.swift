@@ -87,7 +87,7 @@ extension ShardMachine {
             case .ready(let value, let revision):
                 entities.settle(position)
                 if unknownKey != nil { return needs(command.entity, state: false, key: unknownKey) }
-                let isExpected = command.expectedRevision ?? revision == revision
+                let isExpected = command.expectedRevision == nil || command.expectedRevision == revision
                 if command.attempt == .afterLoss || command.isDoubtful, trial == .none, isExpected {
                     return .mustBeTried
                 }

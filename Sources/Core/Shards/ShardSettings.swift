@@ -58,7 +58,7 @@ public struct ShardSettings: Hashable, Sendable {
 
 extension ShardSettings {
     package func keysMax(floor: UInt32) -> Int {
-        chosenKeysMax ?? (floor >= FormatVersion.fourth ? 100_000_000 : 1_000_000)
+        chosenKeysMax ?? (floor >= FormatVersion.keyWindows ? 100_000_000 : 1_000_000)
     }
 
     /// How long idempotency keys of all kinds are remembered at least: 1 second to 3650 days, rounded up to seconds.
@@ -81,7 +81,7 @@ extension ShardSettings {
     /// Set if the program relies on keys that a shard forgets. The node starts all the same, as it did in release 0.3.
     package func keyWindowProblem(floor: UInt32) -> String? {
         let fixed = Memory()
-        if floor < FormatVersion.fourth, keysRememberedFor > fixed.keysFor {
+        if floor < FormatVersion.keyWindows, keysRememberedFor > fixed.keysFor {
             return
                 "keysRememberedFor takes effect once every node is upgraded and `holdfast cluster finalize` has run. "
                 + "Until then a retry after \(fixed.keysFor.milliseconds / 1_000) seconds may be applied twice"

@@ -78,7 +78,7 @@ extension BulkErasure.Report {
         switch result {
         case .success(let receipt):
             erased += 1
-            if receipt.index > receipts[shard]?.index ?? .zero { receipts[shard] = receipt }
+            if receipt.index > (receipts[shard]?.index ?? .zero) { receipts[shard] = receipt }
         case .failure(let failure) where failure.code == .revisionMismatch: changed += 1
         case .failure(let failure) where [.outcomeUnknown, .unreadableReply].contains(failure.code): unknown += 1
         case .failure: return
@@ -121,7 +121,7 @@ extension KindQuestions {
         let query: ListQuery = [.prefix: prefix, .condition: condition]
         try await scan(EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)) { shard, page in
             count += page.entities.count
-            if count <= expected ?? .max { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }
+            if count <= (expected ?? .max) { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }
         }
         if let expected, count != expected {
             throw Failure(

@@ -281,7 +281,7 @@ extension Response {
 
 extension ClusterStatus {
     func requireFinalized(for feature: String) throws(Failure) {
-        guard format ?? 0 >= FormatVersion.fourth else { throw .needsFinalize(feature) }
+        guard (format ?? 0) >= FormatVersion.fourth else { throw .needsFinalize(feature) }
     }
 }
 

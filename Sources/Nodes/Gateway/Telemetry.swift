@@ -58,7 +58,7 @@ package final class TelemetryRegistry: MetricsFactory, Sendable {
         let key = labels.map { "\($0.name)\u{0}\($0.value)" }.joined(separator: "\u{0}")
         return state.withLock { families in
             // A name cannot have two types.
-            guard families[name]?.kind ?? kind == kind else { return Instrument(labels: labels) }
+            if let existing = families[name]?.kind, existing != kind { return Instrument(labels: labels) }
             if let known = families[name]?.instruments[key] { return known }
             let new = Instrument(labels: labels)
             guard count.load(ordering: .relaxed) < Self.instrumentsMax else { return new }

@@ -85,7 +85,7 @@ package struct ClusterRecovery: Sendable {
     }
 
     private mutating func record(_ answer: NodeProbe.Answer, from address: String) throws {
-        guard answer.cluster == cluster ?? answer.cluster else {
+        guard cluster == nil || cluster == answer.cluster else {
             throw OperationFailure(.refused, "other-cluster", "--connect names nodes of different clusters.")
         }
         cluster = answer.cluster

@@ -98,7 +98,7 @@ struct ReplicaPlan {
         (shards, replicas, changesLeft) = (directory.shards, directory.shards.map(\.replicas), settings.placementsMax)
         zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZones))
         copysets =
-            isRepairOnly || directory.formatFloor < FormatVersion.third
+            isRepairOnly || directory.formatFloor < FormatVersion.copysets
             ? directory.copysets : Copysets.divide(ready, from: directory.copysets, zones)
         let hasCopysets = !copysets.isEmpty && !isRepairOnly && !settings.broken.contains(.ignoreCopysets)
         for (number, record) in directory.kinds.enumerated() {
@@ -307,7 +307,7 @@ struct ReplicaPlan {
             var price = shards[offset].preferredLeader == from ? 1 : 0
             if shards[offset].reported.contains(from) { price += 2 }
             if !shards[offset].reported.contains(to) { price += 4 }
-            if price < best?.price ?? .max { best = (offset, price) }
+            if price < (best?.price ?? .max) { best = (offset, price) }
         }
         return best
     }

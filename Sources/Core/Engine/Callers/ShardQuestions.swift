@@ -40,7 +40,7 @@ extension Engine {
         switch read {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
-        case .traces where formatFloor >= FormatVersion.fourth:
+        case .traces where formatFloor >= FormatVersion.longErasures:
             let position = ShardMachine.Traces(through: replica.applied.rawValue, entries: [], keys: [], first: .zero)
             return respondOnceConfirmed(.json(position), after: replica.applied, for: pending, in: replica)
         case .events, .traces: break

@@ -47,7 +47,7 @@ struct ArchiveWatch {
 extension Engine {
     func answer(_ request: ArchiveRequest, _ pending: OpenRequest, _ replica: Replica) {
         let directory = replica.directory!
-        guard directory.newest.formatFloor >= FormatVersion.fourth else {
+        guard directory.newest.formatFloor >= FormatVersion.archives else {
             return refuse(.archiveNeedsFormat, pending, replica)
         }
         watchArchive(replica)
@@ -99,7 +99,7 @@ extension Engine {
     }
 
     func findArchiveProblems() -> [Problem] {
-        if settings.expectsArchive, directory?.isFounded == true, formatFloor < FormatVersion.fourth {
+        if settings.expectsArchive, directory?.isFounded == true, formatFloor < FormatVersion.archives {
             return [Problem(.archiveBehind, nodes: [], DirectoryRefusal.archiveNeedsFormat.message)]
         }
         guard let replica = directoryReplica, replica.servingTerm != nil, let record = directory?.archiving,

@@ -150,7 +150,7 @@ extension Engine {
     /// Reports changes in the groups that this node leads to the coordinator.
     func report() {
         guard let target = directoryReplica?.raft.leader, let due = reporter.due(now: now, settings) else { return }
-        let readsDigests = target == node || peers[target].map { $0.version >= FormatVersion.third } ?? false
+        let readsDigests = target == node || peers[target].map { $0.version >= FormatVersion.controlMessages } ?? false
         if due == .everything {
             repeatKinds()
             sendZone(to: target)
@@ -332,7 +332,7 @@ extension Engine {
         if isStopping { return "node \(node) is stopping" }
         // The planner gives nothing to a node before it is steady.
         for member in directory.membersUp where member.id != node {
-            guard isSteady(member.id), member.startCounter >= peers[member.id]?.startCounter ?? 0,
+            guard isSteady(member.id), member.startCounter >= (peers[member.id]?.startCounter ?? 0),
                 own.caughtUp.contains(member.id)
             else { return "node \(member.id) has only just connected" }
         }

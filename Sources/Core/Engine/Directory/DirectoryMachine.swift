@@ -145,7 +145,7 @@ extension Engine {
         _ command: DirectoryCommand, request id: UniqueID? = nil, predecessor: NodeID? = nil, _ pending: OpenRequest?,
         _ replica: Replica
     ) {
-        let request = replica.directory!.newest.formatFloor >= FormatVersion.fourth ? id?.description : nil
+        let request = replica.directory!.newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
         if let request, replica.directory!.newest.requests.contains(request) { return record([], pending, replica) }
         do throws(DirectoryRefusal) {
             try checkReaders(of: command, replica.directory!.newest)

@@ -60,7 +60,7 @@ extension Engine {
         // Members of release 0.3 would not remember the key.
         var search = ErasureSearch(
             pending: pending, group: replica.group, term: replica.raft.term, entity: entity, begun: LogIndex(begun),
-            key: formatFloor >= FormatVersion.fourth ? request.key : nil,
+            key: formatFloor >= FormatVersion.erasureKeys ? request.key : nil,
             expectedRevision: request.expectedRevision)
         guard mayErase(search, replica) else { return }
         if let load = replica.shard!.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
@@ -150,7 +150,7 @@ extension Engine {
             return true
         }
         guard mayErase(search, replica), isAtExpectedRevision(search, replica) else { return true }
-        guard traces.hasExcessKeys, formatFloor >= FormatVersion.fourth else {
+        guard traces.hasExcessKeys, formatFloor >= FormatVersion.longErasures else {
             submit(search, traces, replica)
             return true
         }

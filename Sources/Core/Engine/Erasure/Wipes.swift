@@ -113,7 +113,7 @@ extension Engine {
         for member in Set(members + replicas).sorted() {
             let isReplica = replicas.contains(member)
             var obstacle = wipes.obstacle(on: member, to: index, in: replica.group, isReplica: isReplica)
-            if member != node, let peer = peers[member], peer.isConnected, peer.version < FormatVersion.fourth {
+            if member != node, let peer = peers[member], peer.isConnected, peer.version < FormatVersion.wipeReports {
                 // Release 0.3 reports only its checkpoints.
                 if !isReplica || replica.checkpoints.written(on: member, seenFrom: node) >= index { obstacle = nil }
             }
@@ -135,7 +135,7 @@ extension Engine {
     /// The checkpoint after an erasure removes the entity from the journal's tables.
     func checkWipe(of group: GroupID, through index: LogIndex, for owner: NodeID) {
         let replica = replica(group)
-        guard replica?.checkpoints.written ?? index >= index else { return }
+        if let replica, replica.checkpoints.written < index { return }
         let report = WipeReport(group: group, index: index, hasReplica: replica != nil)
         wipes.check(report, for: owner, batches: disk.batchesGiven, now: now)
     }

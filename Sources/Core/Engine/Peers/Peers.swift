@@ -199,7 +199,7 @@ extension Engine {
     }
 
     func post(_ message: ControlMessage, to peer: NodeID) {
-        guard let link = peers[peer], link.version >= FormatVersion.third else { return }
+        guard let link = peers[peer], link.version >= FormatVersion.controlMessages else { return }
         if let json = try? JSON.encode(message) { post(.control(json), to: peer) }
     }
 
@@ -209,7 +209,7 @@ extension Engine {
 
     func broadcast(_ message: ControlMessage) {
         guard let json = try? JSON.encode(message) else { return }
-        for (peer, link) in zip(peers.order, peers.all) where link.version >= FormatVersion.third {
+        for (peer, link) in zip(peers.order, peers.all) where link.version >= FormatVersion.controlMessages {
             post(.control(json), to: peer)
         }
     }
@@ -323,7 +323,7 @@ extension Engine {
         case .raft(let group, let message): take(message, of: group, from: peer)
         case .pulse(let isImpaired): peers[peer]!.reportedImpaired = isImpaired ? now : nil
         case .forward(let id, let hops, let request):
-            guard id > peers[peer]?.newestForward ?? 0 else { return }
+            guard id > (peers[peer]?.newestForward ?? 0) else { return }
             peers[peer]?.newestForward = id
             admit(OpenRequest(request: request, origin: .peer(peer, id: id), hops: hops, arrived: now))
         case .reply(let id, let response): forwardedReply(id, response, from: peer)

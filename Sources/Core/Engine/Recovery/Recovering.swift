@@ -111,7 +111,7 @@ extension Engine {
     /// - Returns: false while a recovery is being decided. Its plan counts on this node's replicas, so none may be
     ///   created or given up.
     func followRecoveries(_ directory: DirectoryState) -> Bool {
-        let isRepeated = directory.recoveries.last.map { $0.epoch < directoryReplica?.raft.term.epoch ?? 0 } ?? false
+        let isRepeated = directory.recoveries.last.map { $0.epoch < (directoryReplica?.raft.term.epoch ?? 0) } ?? false
         guard directory.lineage == lineage, !isRepeated else {
             return settings.broken.contains(.followDirectoryWhileFrozen)
         }
@@ -119,7 +119,7 @@ extension Engine {
         for record in directory.recoveries {
             for takeover in record.takeovers where epochs[takeover.group] == record.epoch {
                 let end = replica(takeover.group)?.raft.promise ?? groups.tombstones[takeover.group]?.promised
-                guard end?.term.epoch ?? 0 < record.epoch, let shard = directory.shard(takeover.group) else { continue }
+                guard (end?.term.epoch ?? 0) < record.epoch, let shard = directory.shard(takeover.group) else { continue }
                 if takeover.node == node {
                     if replica(shard.group) == nil { create(shard, isBornHere: false) }
                     if let replica = replica(shard.group) { takeOver(replica, takeover, epoch: record.epoch) }
@@ -137,7 +137,7 @@ extension Engine {
     var recoveryProblem: Problem? {
         let frozen = activeReplicas.filter { $0.raft.leader == nil && $0.raft.isFrozen }
         guard !frozen.isEmpty, !lineage.isEmpty, let epochs = directory?.recoveries.epochs else { return nil }
-        let waiting = frozen.filter { $0.raft.term.epoch > epochs[$0.group] ?? 0 }.sorted { $0.group < $1.group }
+        let waiting = frozen.filter { $0.raft.term.epoch > (epochs[$0.group] ?? 0) }.sorted { $0.group < $1.group }
         guard !waiting.isEmpty else { return nil }
         let names = Problem.list(waiting.map { $0.isShard ? $0.name : "directory" })
         return Problem(
@@ -150,7 +150,7 @@ extension Engine {
         guard let epochs = directory?.recoveries.epochs, !settings.broken.contains(.trustOldReports) else {
             return reports
         }
-        return reports.filter { $0.term.epoch >= epochs[$0.group] ?? 0 }
+        return reports.filter { $0.term.epoch >= (epochs[$0.group] ?? 0) }
     }
 }
 

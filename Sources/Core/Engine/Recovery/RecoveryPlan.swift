@@ -47,7 +47,7 @@ package struct RecoveryPlan: Sendable {
             // Older programs ignore a second recovery of one lineage.
             let isRepeated =
                 (groups[0].isStranded || (isServing && groups.contains(where: \.isStranded)))
-                && surveys.allSatisfy { $0.format ?? 0 >= FormatVersion.fourth }
+                && surveys.allSatisfy { ($0.format ?? 0) >= FormatVersion.repeatedRecoveries }
             guard isRepeated else {
                 (record, isDone) = (decided, isServing)
                 return
@@ -173,8 +173,9 @@ private struct Remains {
     var canElect: Bool {
         let newest = max(epoch, logs.map(\.term.epoch).max() ?? 0)
         return logs.contains { log in
-            log.voters == best?.voters && log.voters.contains(log.node) && log.last.term.epoch == newest
-                && log.promised ?? log.last <= log.last && log.hasMajority(among: logs)
+            if let promised = log.promised, promised > log.last { return false }
+            return log.voters == best?.voters && log.voters.contains(log.node) && log.last.term.epoch == newest
+                && log.hasMajority(among: logs)
         }
     }
 
@@ -185,7 +186,7 @@ private struct Remains {
     }
 
     /// Whether the record of its last takeover is lost, so that the directory may have members from before it.
-    var isAheadOfDirectory: Bool { best?.last.term.epoch ?? 0 > epoch }
+    var isAheadOfDirectory: Bool { (best?.last.term.epoch ?? 0) > epoch }
 
     var majority: RecoveryRefusal.Majority? {
         best.map { .init(group: group, voters: $0.voters, answering: logs.map(\.node).filter($0.voters.contains)) }

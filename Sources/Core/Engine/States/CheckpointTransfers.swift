@@ -257,7 +257,7 @@ struct CheckpointReceiver {
         let end = current.retained?.last
         // A leader that begins again learns how far the earlier attempt came.
         if let end, from <= end.index { return acknowledgeRetained(digest: page.digest) }
-        guard from == end?.index.next ?? page.first else {
+        guard from == (end?.index.next ?? page.first) else {
             // If the leader has trimmed the next entry since that attempt, it must start over.
             return end.map { page.first > $0.index.next } ?? false ? abandon() : []
         }
@@ -329,7 +329,7 @@ extension Engine {
         }
         notice("sends its checkpoint", group: group, node: peer)
         keepActive(replica)
-        let takesEntries = peers[peer].map { $0.version >= FormatVersion.fourth } ?? false
+        let takesEntries = peers[peer].map { $0.version >= FormatVersion.retainedTransfers } ?? false
         let first = takesEntries ? max(replica.raft.firstAvailable, replica.retention.trimming) : nil
         replica.sender.begin(found.point, found.bytes, digest: found.digest, first: first, to: peer, now: now)
         sendPieces(of: replica, to: peer)

@@ -138,10 +138,10 @@ extension Engine {
             replica.checkpoints.noteDue(now: now)
         }
         guard !activeReplicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
-        waiting.sort { $0.checkpoints.dueSince ?? now < $1.checkpoints.dueSince ?? now }
+        waiting.sort { ($0.checkpoints.dueSince ?? now) < ($1.checkpoints.dueSince ?? now) }
         let preferred = hasPreferredCheckpoint ? nil : waiting.firstIndex { !$0.rebuilds.isEmpty }
         if let preferred { waiting.insert(waiting.remove(at: preferred), at: 0) }
-        hasPreferredCheckpoint = preferred ?? 0 > 0
+        hasPreferredCheckpoint = (preferred ?? 0) > 0
         for replica in waiting {
             replica.checkpoints.begin(isFinal: isStopping)
             if replica.directory != nil { return checkpointDirectory(replica) }

@@ -43,7 +43,7 @@ extension Engine {
         report.difference = own.difference(from: serving)
         let remedy = "start the previous program again, or raise the kind's `version` and convert"
         // Nodes of release 0.3 would quarantine the states that they cannot rebuild.
-        let keepsStates = own.hasState(of: serving) && formatFloor >= FormatVersion.fourth
+        let keepsStates = own.hasState(of: serving) && formatFloor >= FormatVersion.keptStates
         if !own.readsEvents(of: serving) {
             report.obstacle = "It cannot read all stored events: \(remedy) them in `upcasts`"
         } else if !keepsStates, settings.retainedEntries != nil || replica.raft.firstAvailable > LogIndex(1) {

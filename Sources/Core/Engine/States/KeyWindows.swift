@@ -8,7 +8,7 @@ internal import HoldfastShards
 extension Engine {
     /// An operator's or a program's request; answered once the shard has that window.
     func change(_ change: KeyWindowChange, _ pending: OpenRequest, _ replica: Replica) {
-        guard formatFloor >= FormatVersion.fourth else {
+        guard formatFloor >= FormatVersion.keyWindows else {
             // The caller may know of the floor before this node does.
             return reject(pending, RequestFailure(.notCommitted, .needsFinalize(KeyWindowChange.feature)))
         }
@@ -36,8 +36,8 @@ extension Engine {
         if hasManyKeys(replica), let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) {
             _ = propose(payload, in: replica)
         }
-        guard let own = settings.shard.keyWindow, formatFloor >= FormatVersion.fourth,
-            !StableName.isReserved(replica.kind), replica.shard!.chosenKeyWindow ?? .zero < own
+        guard let own = settings.shard.keyWindow, formatFloor >= FormatVersion.keyWindows,
+            !StableName.isReserved(replica.kind), (replica.shard!.chosenKeyWindow ?? .zero) < own
         else { return }
         _ = propose(keyWindow: own, in: replica)
     }

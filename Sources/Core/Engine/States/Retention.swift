@@ -125,7 +125,10 @@ extension Engine {
     /// The groups whose positions in the archive this node needs; none if the cluster has no archive.
     package var groupsAwaitingArchive: [GroupID] {
         guard directory?.archiving.archive != nil else { return [] }
-        return replicas.filter { lastArchived(of: $0) ?? $0.applied < $0.applied }.map(\.group)
+        return replicas.compactMap { replica in
+            guard let archived = lastArchived(of: replica), archived < replica.applied else { return nil }
+            return replica.group
+        }
     }
 
     /// Reports how far the archive goes.

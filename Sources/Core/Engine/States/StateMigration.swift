@@ -63,7 +63,7 @@ struct StateMigration {
     }
 
     mutating func nextEntity() -> [UInt8]? {
-        pass?.loading.count ?? 0 < Self.loadsMax ? pass?.waiting.popLast() : nil
+        (pass?.loading.count ?? 0) < Self.loadsMax ? pass?.waiting.popLast() : nil
     }
 
     mutating func beginLoad(of entity: [UInt8]) { pass?.loading.insert(entity) }

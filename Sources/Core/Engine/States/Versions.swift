@@ -119,7 +119,7 @@ extension Engine {
     }
 
     private func recordsForm(_ replica: Replica) -> Bool {
-        replica.shard!.runtime.form != nil && formatFloor >= FormatVersion.third
+        replica.shard!.runtime.form != nil && formatFloor >= FormatVersion.forms
     }
 
     /// Appends the entry that activates a version; nil if that is not possible now.
@@ -184,7 +184,7 @@ extension Engine {
     var ownKinds: ProgramReport {
         let kinds = runtimes.values.map { ProgramReport.Kind(name: $0.name, version: $0.version) }
         return ProgramReport(
-            kinds: kinds.sorted { $0.name < $1.name }, forms: formatFloor >= FormatVersion.third ? ownForms : [])
+            kinds: kinds.sorted { $0.name < $1.name }, forms: formatFloor >= FormatVersion.forms ? ownForms : [])
     }
 }
 

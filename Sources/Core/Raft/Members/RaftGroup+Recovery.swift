@@ -23,7 +23,7 @@ extension RaftGroup {
     package mutating func takeOver(
         epoch: UInt64, members: Configuration, record: [UInt8]? = nil, now: Instant, into outputs: inout Outputs
     ) {
-        guard term.epoch <= epoch, promise?.term.epoch ?? 0 < epoch else { return }
+        guard term.epoch <= epoch, (promise?.term.epoch ?? 0) < epoch else { return }
         freeze(epoch: epoch, now: now, into: &outputs)
         func append(_ type: EntryType, _ payload: [UInt8]) {
             let entry = Entry(

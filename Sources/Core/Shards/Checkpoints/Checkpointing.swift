@@ -22,11 +22,11 @@ extension ShardMachine {
             index: applied, term: appliedTerm, checksum: appliedChecksum,
             forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
         // This node may learn of a new floor later than the shard's log shows it.
-        let floor = tombstones.hasRows || keys.chosenWindow != nil ? max(floor, FormatVersion.fourth) : floor
-        let erased = tombstones.store(in: &result, allowsRows: floor >= FormatVersion.fourth)
+        let floor = tombstones.hasRows || keys.chosenWindow != nil ? max(floor, FormatVersion.erasureRows) : floor
+        let erased = tombstones.store(in: &result, allowsRows: floor >= FormatVersion.erasureRows)
         let stored =
             settings.broken.contains(.forgetWork)
-            ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.third)
+            ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.workRows)
         result.rest = ShardMeta(
             buckets: Array(keys.buckets), newestKey: keys.newest, age: clock.age, now: clock.now, work: stored,
             version: version, forms: forms, tombstones: erased, quarantines: quarantines, keyWindow: keys.chosenWindow)
@@ -35,8 +35,8 @@ extension ShardMachine {
         if !settings.broken.contains(.forgetChannels) { result.sessions += channelRows }
         result.scrubs = takeScrubs()
         result.keys = keys.takeChanges()
-        result.ordersKeys = floor >= FormatVersion.fourth && !result.keys.isEmpty
-        result.allowsSlices = floor >= FormatVersion.fourth
+        result.ordersKeys = floor >= FormatVersion.keyWindows && !result.keys.isEmpty
+        result.allowsSlices = floor >= FormatVersion.slicedCheckpoints
         if settings.broken.contains(.forgetSessionsAtCheckpoint) { result.sessions = [] }
         if settings.broken.contains(.forgetKeysAtCheckpoint) { result.keys = [] }
         var missing = 0

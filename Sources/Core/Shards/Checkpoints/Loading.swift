@@ -155,7 +155,7 @@ extension ShardMachine {
     /// Whether these events continue those that have been read. Two loads may have returned the same ones.
     private func isNext(_ request: LoadRequest) -> Bool {
         !request.isRebuild
-            || request.origin == partlyRebuilt[request.entity]?.revision ?? tombstones.origin(of: request.entity)
+            || request.origin == (partlyRebuilt[request.entity]?.revision ?? tombstones.origin(of: request.entity))
     }
 
     /// The current checkpoint needs the state, so request what is still missing.

@@ -50,7 +50,10 @@ package struct ShardForms: Codable, Hashable, Sendable {
     /// Whether this program's code made a state with that code id.
     package func isOwn(_ codeID: UInt32, _ runtime: KindRuntime) -> Bool {
         guard let own = runtime.form else { return codeID == runtime.version }
-        return codeID == own.id || (codeID == own.version && firstID(of: codeID) ?? own.id == own.id)
+        guard codeID != own.id else { return true }
+        guard codeID == own.version else { return false }
+        let first = firstID(of: codeID)
+        return first == nil || first == own.id
     }
 
     /// Whether a form of this program's version, with the same members of the state, made a state with that code id.

@@ -136,11 +136,11 @@ extension ShardMachine {
             let hash = Erasure.hash(entity, pepper)
             let last = tombstones.lastErasure(of: entity)
             // The journal may not have overwritten the entries of the last erasure yet.
-            let hasEntries = entries.contains { $0 > last?.index ?? .zero }
+            let hasEntries = entries.contains { $0 > (last?.index ?? .zero) }
             // If the entity's entries are trimmed, its state, keys and timers still exist.
             // A full list may follow entries with other keys.
             let hasKeys = keys.count >= Erasure.keysMax || keys.contains { !tombstones.hasKey(hash: $0, of: hash) }
-            if !hasEntries, !hasKeys, revision == last?.revision ?? 0, !work.hasItems(of: entity) {
+            if !hasEntries, !hasKeys, revision == (last?.revision ?? 0), !work.hasItems(of: entity) {
                 guard let last else {
                     throw Failure(
                         .notFound,
@@ -150,14 +150,14 @@ extension ShardMachine {
                 if key == nil { return .done(last) }
             }
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
-            if revision > last?.revision ?? 0 { revision += 1 }
+            if revision > (last?.revision ?? 0) { revision += 1 }
             // Release 0.4.0 lets this erasure replace what is left of the last one, so it must cover that too.
             let first = [traces.first, last?.index.rawValue].compactMap { $0 }.max()
             var erasure = Erasure(
                 entity: hash, pepper: pepper, revision: revision, entries: Erasure.differences(entries), keys: keys,
                 first: first)
             erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
-            let parts = floor >= FormatVersion.fourth ? erasure.takeExcessKeys() : []
+            let parts = floor >= FormatVersion.longErasures ? erasure.takeExcessKeys() : []
             var records: [[UInt8]] = []
             for action in parts + [.erase(erasure)] {
                 guard let json = try? write([action], as: "the erasure") else {

@@ -27,7 +27,7 @@ package struct ErasureFilter: Sendable {
     package var pepper: UniqueID? { peppers.first }
 
     func isErased(_ entity: UnsafeRawBufferPointer, at index: LogIndex) -> Bool {
-        !entity.isEmpty && peppers.contains { index < ends[Erasure.hash(entity, $0)] ?? .zero }
+        !entity.isEmpty && peppers.contains { index < (ends[Erasure.hash(entity, $0)] ?? .zero) }
     }
 
     /// Overwrites the entry if its entity is erased. Its checksum stays valid.

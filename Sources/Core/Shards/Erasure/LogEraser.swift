@@ -157,7 +157,7 @@ package struct LogEraser {
         if let last = own.lastErasure(of: entity), last.revision >= listing.revision {
             // Without events in between, two erasures have the same revision.
             guard last.revision == listing.revision, life.revision <= last.revision, life.index > last.index,
-                listing.index ?? .zero > life.index
+                (listing.index ?? .zero) > life.index
             else { return .leave }
         }
         guard life.revision <= listing.revision else { return .keep(.laterEvents) }
@@ -203,7 +203,7 @@ package struct LogEraser {
         let isListed = isToBeErased(record.entity)
         // The log may have been saved between an erasure and the overwriting of its entries.
         let isErased =
-            entry.index < own.lastErasure(of: record.entity)?.index ?? .zero
+            entry.index < (own.lastErasure(of: record.entity)?.index ?? .zero)
             || record.entity.withUnsafeBytes { filter.isErased($0, at: entry.index) }
         guard isListed || isErased, let blank = BlankRecord.payload(erasing: entry.payload) else {
             return entry.payload

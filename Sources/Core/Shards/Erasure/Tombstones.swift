@@ -196,7 +196,7 @@ struct TombstoneTable: Sendable {
 
     /// Completes the table of a meta value by the rows of the same checkpoint.
     mutating func restore(_ rows: [TombstoneRow]) throws(MalformedBytes) {
-        guard rows.count == rowCount ?? 0 else {
+        guard rows.count == (rowCount ?? 0) else {
             throw MalformedBytes("the checkpoint has \(rows.count) of its \(rowCount ?? 0) erased entities")
         }
         guard rowCount.take() != nil else { return }

@@ -97,7 +97,7 @@ extension ShardMachine {
         let found = keys.lookup(key)
         if case .recorded(let reply) = found {
             // An erasure may not list all keys, and their rows are deleted a moment later.
-            guard reply.index > tombstones.lastErasure(of: key.entity)?.index ?? .zero else { throw Self.erased }
+            guard reply.index > (tombstones.lastErasure(of: key.entity)?.index ?? .zero) else { throw Self.erased }
             return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
         }
         // A retry gets its answer also from a shard without room.

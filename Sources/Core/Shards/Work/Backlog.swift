@@ -54,7 +54,7 @@ extension ShardMachine {
     /// Below format floor 3, every checkpoint writes all timers, so they get no more room than messages.
     @inline(__always)
     private func limit(of queue: WorkQueue, floor: UInt32) -> Int {
-        queue.type == .timer && floor >= FormatVersion.third ? settings.timersMax : settings.workMax
+        queue.type == .timer && floor >= FormatVersion.workRows ? settings.timersMax : settings.workMax
     }
 
     /// Refuses a decision that adds to a full queue and leaves more waiting than before.
@@ -71,7 +71,7 @@ extension ShardMachine {
             let advice =
                 switch queue.type {
                 case .message, .effect: "`outbox list` shows why they wait"
-                case .timer where floor < FormatVersion.third: "`cluster finalize` raises it to \(settings.timersMax)"
+                case .timer where floor < FormatVersion.workRows: "`cluster finalize` raises it to \(settings.timersMax)"
                 case .timer: "Try again when some have fired or were cancelled"
                 }
             throw Failure(

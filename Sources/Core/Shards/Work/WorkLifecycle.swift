@@ -194,14 +194,14 @@ extension ShardMachine {
                 let due = if let kept { kept } else { try schedule.next(after: now) }
                 order.after = (due - now).wholeMilliseconds
                 proposal.actions[position] = .timer(order)
-            case .tell where floor >= FormatVersion.third: proposal.actions[position].flow = flow
-            case .perform(var order) where floor >= FormatVersion.third:
+            case .tell where floor >= FormatVersion.flows: proposal.actions[position].flow = flow
+            case .perform(var order) where floor >= FormatVersion.effectNonces:
                 (order.nonce, order.flow) = (Self.nonce(record.details!.salt), flow)
                 proposal.actions[position] = .perform(order)
             default: break
             }
         }
-        if floor >= FormatVersion.fourth, proposal.actions.contains(where: \.changesTimer) {
+        if floor >= FormatVersion.bytewiseTimers, proposal.actions.contains(where: \.changesTimer) {
             proposal.actions.append(.compareBytes)
         }
         record.details!.actions = try write(
@@ -216,7 +216,7 @@ extension ShardMachine {
     private func keepingPendingTimers(_ actions: [Action], of command: CommandRequest, floor: UInt32) throws(Failure)
         -> [Action]
     {
-        guard floor >= FormatVersion.fourth else {
+        guard floor >= FormatVersion.pendingTimers else {
             throw .needsFinalize("the expiry or timer that \(command.name) sets")
         }
         var isSet: [TimerKey: Bool] = [:]

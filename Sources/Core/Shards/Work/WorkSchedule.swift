@@ -98,7 +98,7 @@ struct WorkSchedule: Sendable {
     /// - Returns: whether the item can start at once.
     private static func enqueue(_ item: WorkItem, in stream: inout Deque<UInt64>) -> Bool {
         // A message that an operator retries has arrived before, and later ones may wait for its acknowledgement.
-        if item.id < stream.last ?? 0, item.type == .message { return true }
+        if item.id < (stream.last ?? 0), item.type == .message { return true }
         stream.append(item.id)
         return stream.count == 1
     }

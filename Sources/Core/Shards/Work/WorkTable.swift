@@ -232,7 +232,7 @@ struct WorkTable: Sendable {
 
     /// - Parameter rows: the journal's, for the same checkpoint.
     init(_ stored: StoredWork, rows: [WorkItem], pepper: UniqueID?) throws(MalformedBytes) {
-        guard rows.count == stored.rows ?? 0 else {
+        guard rows.count == (stored.rows ?? 0) else {
             throw MalformedBytes(
                 "the checkpoint has \(rows.count) of its \(stored.rows ?? 0) messages, timers and effects")
         }

@@ -21,7 +21,7 @@ package struct FetchSelection: Sendable {
         guard kind == nil || (run.group != .directory && ShardID(run.name)?.kind == kind) else { return [] }
         guard entity != nil || since != nil || until != nil else { return run.entries }
         return run.entries.filter { entry in
-            guard let time = entry.recordedAt, time >= since ?? time, time <= until ?? time else { return false }
+            guard let time = entry.recordedAt, time.isWithin(since: since, until: until) else { return false }
             guard let entity else { return true }
             return entry.payload.withUnsafeBytes { BorrowedRecord($0)?.entity.elementsEqual(entity.utf8) == true }
         }
@@ -161,7 +161,7 @@ private struct Excerpt {
     mutating func add(_ runs: [Run], through limits: [GroupID: LogIndex]) throws -> [Run] {
         var (batch, limited) = (WriteBatch(), [Run]())
         for var run in runs {
-            if let until = selection.until, run.entries.contains(where: { $0.recordedAt ?? until > until }) {
+            if let until = selection.until, run.entries.contains(where: { $0.recordedAt?.isWithin(until: until) == false }) {
                 hasLaterRecords = true
             }
             if let limit = limits[run.group] {

@@ -99,7 +99,7 @@ extension Archive {
                     journal.notes = notes + self.notes(on: history, in: contents, at: until) + journal.notes
                     return journal
                 } catch let found as Damage {
-                    if damage == nil || found.intactThrough ?? .zero > damage?.intactThrough ?? .zero { damage = found }
+                    if damage == nil || (found.intactThrough ?? .zero) > (damage?.intactThrough ?? .zero) { damage = found }
                     try FileManager.default.removeItem(atPath: folder)
                     // Older snapshots need the same log.
                     if found.isInLog { break }
@@ -204,7 +204,7 @@ extension Archive {
         // Again, as pieces may have been rewritten for erasures that came meanwhile.
         var later = ArchivedErasures()
         later.keepsKeys = { [ends = draft.ends(within: limits)] in
-            $0.history != history.id || $0.index > ends[$0.group] ?? .zero
+            $0.history != history.id || $0.index > (ends[$0.group] ?? .zero)
         }
         if source.erasures != nil { later = try await erasures(for: source.contents, adding: later) }
         let (ends, counts) = try draft.finish(within: limits, erasing: later.filters(for: history.id))
@@ -239,9 +239,9 @@ extension Archive {
         guard until < history.begun, let earlier = contents.histories.last(where: { $0.id < history.id }) else {
             return []
         }
+        let endsEarlier = earlier.moments.map { $0.upperBound < until } ?? false
         let other =
-            earlier.moments?.upperBound ?? until < until
-            ? " The history before it has those, and ends at --until \(earlier.through.text)." : ""
+            endsEarlier ? " The history before it has those, and ends at --until \(earlier.through.text)." : ""
         return [
             "This moment is from a history that began later, at \(history.begun.text). It lacks the commands that a "
                 + "recovery has lost, if any." + other
@@ -284,10 +284,10 @@ extension Archive {
 
     /// Newest first, as an older one gives the same result with more of the log; those that lack a part come last.
     private func snapshots(of history: History, in contents: Contents, at until: WallTime?) -> [SnapshotName] {
-        let usable = history.snapshots.filter { $0.from <= until ?? $0.from }.reversed()
+        let usable = history.snapshots.filter { $0.from.isWithin(until: until) }.reversed()
         // If no shard was trimmed when the history began, its log needs no snapshot.
         let none = SnapshotName(history: history.id, id: 0, round: 0, from: .zero, parts: 0)
-        let mayDoWithout = history.log.first?.firstRound == 1 && history.first?.from ?? .zero == .zero
+        let mayDoWithout = history.log.first?.firstRound == 1 && (history.first?.from ?? .zero) == .zero
         return usable.filter { contents.parts(of: $0) != nil } + usable.filter { contents.parts(of: $0) == nil }
             + (mayDoWithout ? [none] : [])
     }

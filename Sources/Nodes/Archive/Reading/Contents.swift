@@ -51,9 +51,9 @@ struct Contents: Sendable {
     var histories: [History] {
         let start = starts.keys.max()
         let ids = Set(ends.keys.map(\.history) + snapshots.keys.map(\.history) + log.keys.map(\.history))
-        var all = ids.filter { $0 >= start?.history ?? 0 }.sorted().map { id in
+        var all = ids.filter { $0 >= (start?.history ?? 0) }.sorted().map { id in
             let first = id == start?.history ? start?.snapshot : nil
-            let own = snapshots.keys.filter { $0.history == id && $0.id >= first ?? 0 }.sorted()
+            let own = snapshots.keys.filter { $0.history == id && $0.id >= (first ?? 0) }.sorted()
             return History(
                 id: id, snapshots: own, first: own.first.flatMap { $0.id == first || $0.round == 0 ? $0 : nil },
                 log: log.keys.filter { $0.history == id }.sorted(), end: ends.keys.filter { $0.history == id }.max())
@@ -93,7 +93,7 @@ struct Contents: Sendable {
             let next = histories.dropFirst(offset + 1).first?.begun
             var ranges: [ClosedRange<WallTime>] = []
             for snapshot in history.snapshots where parts(of: snapshot) != nil {
-                guard let own = history.moments(from: snapshot), own.lowerBound <= next ?? own.lowerBound else {
+                guard let own = history.moments(from: snapshot), own.lowerBound.isWithin(until: next) else {
                     continue
                 }
                 let range = own.lowerBound...min(own.upperBound, next ?? own.upperBound)
@@ -128,13 +128,13 @@ struct History: Sendable {
     var missingStart: String { "the first of \(SnapshotName.folder)/\(id)-… is missing" }
 
     /// Whether its first copy is.
-    var isComplete: Bool { end?.through ?? .zero > .zero || log.contains { $0.through > .zero } }
+    var isComplete: Bool { (end?.through ?? .zero) > .zero || log.contains { $0.through > .zero } }
 
     /// Its last moment; zero if there is none. An earlier round may have a later time, by a wrong clock.
     var through: WallTime {
         var rounds = log.map { (round: $0.lastRound, isEnd: 0, through: $0.through) }
         if let end { rounds.append((end.round, 1, end.through)) }
-        return rounds.filter { $0.through <= limit ?? $0.through }.max { $0 < $1 }?.through ?? .zero
+        return rounds.filter { $0.through.isWithin(until: limit) }.max { $0 < $1 }?.through ?? .zero
     }
 
     /// The latest time in it. That is after `through` if a clock was set back.
@@ -169,5 +169,14 @@ struct History: Sendable {
         var next = max(snapshot.round, 1)
         for name in log where name.firstRound <= next { next = max(next, name.lastRound + 1) }
         return next <= max(end?.round ?? 0, log.last?.firstRound ?? 0) ? next : nil
+    }
+}
+
+extension WallTime {
+    /// Both bounds count as within, and nil is no bound.
+    func isWithin(since: WallTime? = nil, until: WallTime?) -> Bool {
+        if let since, self < since { return false }
+        if let until, self > until { return false }
+        return true
     }
 }

@@ -48,7 +48,7 @@ struct Gaps {
 
     /// What precedes these runs is too old to be selected.
     mutating func skip(to runs: [Run]) {
-        for run in runs where run.start.index > ends[run.group]?.index ?? .zero { ends[run.group] = run.start }
+        for run in runs where run.start.index > (ends[run.group]?.index ?? .zero) { ends[run.group] = run.start }
     }
 
     mutating func add(_ run: Run) {
@@ -87,7 +87,7 @@ struct Gaps {
         guard let time, time != completeThrough else { return }
         limitOpenGaps(to: time)
         for var gap in exchange(&recorded, with: [:]).values where hasRecordsAhead {
-            guard gap.recordedUpTo ?? time > time.adding(ClusterTime.tolerance) else { continue }
+            guard let latest = gap.recordedUpTo, latest > time.adding(ClusterTime.tolerance) else { continue }
             gap.through = time
             found.append(gap)
         }
@@ -102,10 +102,10 @@ struct Gaps {
         if let last = selection.until ?? selection.since, last > end { all.append(Gap(from: end)) }
         return all.filter { gap in
             guard gap.shard.map({ isSelected($0.id, selection) }) ?? true else { return false }
-            if let recorded = gap.recordedUpTo, recorded <= selection.until ?? recorded { return false }
+            if let recorded = gap.recordedUpTo, recorded.isWithin(until: selection.until) { return false }
             if let since = selection.since, let through = gap.through, through < since { return false }
             // A lower bound after the upper one is of a wrong clock.
-            guard let until = selection.until, let from = gap.from, from <= gap.through ?? from else { return true }
+            guard let until = selection.until, let from = gap.from, from.isWithin(until: gap.through) else { return true }
             return from <= until
         }
     }
@@ -118,7 +118,7 @@ struct Gaps {
     }
 
     private func isSelected(_ shard: ShardID, _ selection: FetchSelection) -> Bool {
-        guard selection.kind ?? shard.kind == shard.kind else { return false }
+        if let kind = selection.kind, kind != shard.kind { return false }
         // Damage may have hidden some of the kind's shards.
         guard let entity = selection.entity, let id = try? EntityID(entity), damage == nil,
             let count = shardCounts[shard.kind]

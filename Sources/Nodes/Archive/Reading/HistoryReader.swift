@@ -45,7 +45,7 @@ struct HistoryReader {
         isExcerpt = snapshot == nil
         nextRound = snapshot.map { max($0.round, 1) } ?? history.log.first?.firstRound ?? 1
         lastRound = max(history.end?.round ?? 0, history.log.map(\.lastRound).max() ?? 0)
-        unread = history.log.filter { $0.lastRound >= snapshot?.round ?? 0 }[...]
+        unread = history.log.filter { $0.lastRound >= (snapshot?.round ?? 0) }[...]
     }
 
     /// Leaves out the objects that were written well before a time. Call it before `next`.
@@ -58,7 +58,7 @@ struct HistoryReader {
         return true
     }
 
-    var isInSnapshot: Bool { nextPart < snapshot?.parts ?? 0 }
+    var isInSnapshot: Bool { nextPart < (snapshot?.parts ?? 0) }
 
     /// Whether the clock has passed a time, by more than the margin.
     func hasPassed(_ time: WallTime) -> Bool { moment.map { $0.time > time.adding(Self.margin) } ?? false }
@@ -66,17 +66,17 @@ struct HistoryReader {
     /// The time to which the clock is set back in the unread pieces; nil if it is not.
     var setBackTo: WallTime? {
         let earliest = unread.lazy.map(\.through).filter { $0 > .zero }.min()
-        return earliest.flatMap { $0.adding(Self.margin) < moment?.time ?? .zero ? $0 : nil }
+        return earliest.flatMap { $0.adding(Self.margin) < (moment?.time ?? .zero) ? $0 : nil }
     }
 
     /// Whether every log is read up to these entries; false if there are none.
     func hasReached(_ limits: [GroupID: LogIndex]) -> Bool {
-        !limits.isEmpty && limits.allSatisfy { ends[$0.key]?.index ?? .zero >= $0.value }
+        !limits.isEmpty && limits.allSatisfy { (ends[$0.key]?.index ?? .zero) >= $0.value }
     }
 
     /// The new entries of the next object; nil after the last.
     mutating func next() async throws -> [Run]? {
-        guard isInSnapshot || nextRound <= lastRound || unread.first?.firstRound ?? .max <= lastRound else {
+        guard isInSnapshot || nextRound <= lastRound || (unread.first?.firstRound ?? .max) <= lastRound else {
             return nil
         }
         let mayBeginAnywhere = isInSnapshot || isExcerpt || allowsGaps
@@ -143,7 +143,7 @@ struct HistoryReader {
             unread =
                 contents.log.keys.filter { $0.history == history && $0.lastRound >= from && !read.contains($0) }
                 .sorted()[...]
-            if nextRound > lastRound, unread.first?.firstRound ?? .max > lastRound { return nil }
+            if nextRound > lastRound, (unread.first?.firstRound ?? .max) > lastRound { return nil }
         }
         if let damage { throw damage }
         throw archive.damaged(

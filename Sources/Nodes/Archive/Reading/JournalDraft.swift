@@ -77,7 +77,7 @@ struct JournalDraft {
             let earlier = lastRound.flatMap { $0.time < moment.time ? $0.time : nil }
             if moment.time <= until {
                 logs[group]?.lastInTime = end
-            } else if earlier ?? .zero < until {
+            } else if (earlier ?? .zero) < until {
                 doubt = doubt ?? (log.name, earlier, moment.time)
             }
         }

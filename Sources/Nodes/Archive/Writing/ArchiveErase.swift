@@ -93,7 +93,7 @@ private struct ListedEntities {
             for erased in shard.erased {
                 guard let hash = UInt64(erased.entity, radix: 16) else { continue }
                 let other = lists[kind]?[shard.pepper]?[hash]
-                if erased.revision >= other?.revision ?? 0 {
+                if erased.revision >= (other?.revision ?? 0) {
                     lists[kind, default: [:]][shard.pepper, default: [:]][hash] = erased
                 }
             }
@@ -115,7 +115,7 @@ private struct ListedEntities {
         for id in ids where !id.isEmpty {
             for (pepper, listed) in lists {
                 guard let erased = listed[Erasure.hash(id, pepper)],
-                    erased.revision >= found[run.group]?[id]?.erased.revision ?? 0
+                    erased.revision >= (found[run.group]?[id]?.erased.revision ?? 0)
                 else { continue }
                 found[run.group, default: [:]][id] = (pepper, erased)
             }
@@ -133,7 +133,7 @@ private struct ListedEntities {
             let index = (ends[group] ?? .zero).next
             return entities.compactMap { id, listing in
                 let (hash, revision) = (Erasure.hash(id, pepper), listing.erased.revision)
-                guard archived[hash] ?? 0 < revision else { return nil }
+                guard (archived[hash] ?? 0) < revision else { return nil }
                 let keys = listing.pepper == pepper ? listing.erased.keys.compactMap { UInt64($0, radix: 16) } : []
                 let erasure = Erasure(
                     entity: hash, pepper: pepper, revision: revision, entries: [], keys: keys, first: index.rawValue)

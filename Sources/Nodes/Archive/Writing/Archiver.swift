@@ -168,7 +168,7 @@ package actor Archiver {
         var found = try await find(expecting: expected)
         if found == nil, expected == nil { found = try await Archive.create(in: store, for: own) }
         if let found { try requireOwn(found, own) }
-        guard let found, expected ?? found.id == found.id else {
+        guard let found, expected == nil || expected == found.id else {
             throw OperationFailure(
                 .refused, "other-archive",
                 "the cluster has an archive, and it is not in \(store.address). Nothing was written. All archivers must "
@@ -217,7 +217,7 @@ package actor Archiver {
         var (attemptsLeft, wasOvertaken) = (3, false)
         while true {
             do {
-                if let damaged = broken?.history, damaged < head?.history ?? damaged { broken = nil }
+                if let damaged = broken?.history, let head, damaged < head.history { broken = nil }
                 guard broken != nil else { return try await continueLog() }
                 // Nodes would go on trimming up to the end of the broken history.
                 head = nil
@@ -292,7 +292,7 @@ package actor Archiver {
         }
         let found: Head
         // Another archiver may have begun a new history already.
-        if let history = contents.histories.last, broken.map({ $0.history ?? .max < history.id }) ?? true {
+        if let history = contents.histories.last, broken.map({ ($0.history ?? .max) < history.id }) ?? true {
             do { found = try await resume(history, in: archive, contents) } catch  where error.isDamage {
                 upkeep.noteRepair(of: archive.problem(in: error))
                 throw BrokenHistory(reason: archive.problem(in: error), history: history.id)
@@ -447,9 +447,9 @@ private struct RoundBatch {
     mutating func extend(_ shard: ClusterStatus.ShardState, through last: LogIndex, from logs: inout ClusterLogs)
         async throws -> Bool
     {
-        guard runs[shard.group]?.end.index ?? last < last, var run = runs.removeValue(forKey: shard.group) else {
-            return false
-        }
+        guard var run = runs[shard.group], run.end.index < last else { return false }
+        // Out of the table while it grows, so that its entries are not copied.
+        runs[shard.group] = nil
         let before = (count: run.entries.count, bytes: run.bytes)
         defer { runs[shard.group] = run }
         try await logs.extend(&run, of: shard, through: last)

@@ -122,7 +122,7 @@ struct ClusterLogs {
         var best: (node: NodeID, first: LogIndex)?
         for node in nodes(of: shard).reversed() where best?.first != LogIndex(1) {
             guard let replica = await replica(of: shard.group, on: node) else { continue }
-            if replica.first < best?.first ?? LogIndex(.max) { best = (node, replica.first) }
+            if replica.first < (best?.first ?? LogIndex(.max)) { best = (node, replica.first) }
         }
         guard let best else { throw Failure(.unavailable, "no replica of \(shard.shard) answers") }
         return best

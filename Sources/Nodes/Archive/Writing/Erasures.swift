@@ -85,7 +85,7 @@ extension Archiver {
         lost = lost.filter { counted.add($0) }
         // An erasure belongs to the first history that reaches its entry. A later round archives any other.
         for var one in try await erasures(of: logs.status, history: 0) where !counted.containsInAnyHistory(one) {
-            guard let found = ends.first(where: { $0.ends[one.group]?.index ?? .zero >= one.index }) else { continue }
+            guard let found = ends.first(where: { ($0.ends[one.group]?.index ?? .zero) >= one.index }) else { continue }
             one.history = found.history
             if counted.add(one) { lost.append(one) }
         }

@@ -47,10 +47,10 @@ extension Archiver {
         var sets: [[LogName]] = []
         var open: (block: Range<UInt64>?, bytes: Int64, lastRound: UInt64) = (nil, 0, 0)
         var (previous, isSetBack): (LogName?, Bool) = (nil, false)
-        for name in history.log where name.lastRound >= history.snapshots.first?.round ?? 0 {
+        for name in history.log where name.lastRound >= (history.snapshots.first?.round ?? 0) {
             // Readers see in the names that a clock was set back or records were ahead, so merging must not hide that.
             if isSetBack || name.isInTime != previous?.isInTime { open.block = nil }
-            isSetBack = name.through.adding(ClusterTime.tolerance) < previous?.through ?? .zero
+            isSetBack = name.through.adding(ClusterTime.tolerance) < (previous?.through ?? .zero)
             previous = name
             let (block, bytes) = (block(of: name), contents.log[name] ?? 0)
             // A piece whose rounds another has too is merged whatever their size, or it would stay forever.

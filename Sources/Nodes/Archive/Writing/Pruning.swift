@@ -19,7 +19,7 @@ extension Archiver {
         try await archive.delete(
             contents.parts.keys.filter {
                 !finished.contains($0.snapshot) && WallTime(of: $0.snapshot).adding(Self.abandonedAfter) < time.now
-                    && $0.snapshot < finished.max() ?? 0
+                    && $0.snapshot < (finished.max() ?? 0)
             })
         guard let reach = settings.reach, let (kept, first) = start(in: intact(contents), reach: reach, at: time) else {
             return
@@ -79,8 +79,8 @@ extension Archiver {
 extension History {
     /// The cluster's time whenever an object was written after a snapshot, in that order.
     fileprivate func times(after start: SnapshotName?) -> [WallTime] {
-        let rounds = log.filter { $0.lastRound > start?.round ?? 0 }.map { ($0.lastRound, 0, $0.through) }
-        let later = snapshots.filter { $0.id > start?.id ?? 0 }.map { ($0.round, 1, $0.from) }
+        let rounds = log.filter { $0.lastRound > (start?.round ?? 0) }.map { ($0.lastRound, 0, $0.through) }
+        let later = snapshots.filter { $0.id > (start?.id ?? 0) }.map { ($0.round, 1, $0.from) }
         return (rounds + later).sorted { ($0.0, $0.1) < ($1.0, $1.1) }.map(\.2).filter { $0 > .zero }
     }
 }

@@ -19,7 +19,8 @@ struct SecondWriter {
     ///   - hasOvertaken: it was written since this archiver's last round.
     ///   - quietTime: how old the end must be, if nobody was seen writing.
     mutating func mayBeWriting(_ end: EndName, hasOvertaken: Bool, now: WallTime, quietTime: Duration) -> Bool {
-        if hasOvertaken || foreignEnd ?? end != end { lastSeen = .now }
+        let hasMoved = foreignEnd != nil && foreignEnd != end
+        if hasOvertaken || hasMoved { lastSeen = .now }
         foreignEnd = end
         return isActive || (now.adding(.zero - quietTime) < end.through && end.through < now.adding(quietTime))
     }

@@ -80,7 +80,7 @@ extension Archiver {
             guard let end = copy.ends[shard.group], let node = copy.sources[shard.group], end.index > .zero else {
                 continue
             }
-            guard end.index <= moment.ends[shard.group] ?? .zero,
+            guard end.index <= (moment.ends[shard.group] ?? .zero),
                 try await logs.checksum(of: shard, at: end.index, on: node) == end.checksum
             else { throw Failure(.unavailable, "the log of \(shard.shard) did not reach the snapshot") }
         }

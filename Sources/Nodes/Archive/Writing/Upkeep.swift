@@ -164,19 +164,20 @@ extension Archiver {
             upkeep.marked = Set(try await archive.names(AlteredName.self).keys)
             if !upkeep.marked.isEmpty { wanted += all.filter { upkeep.marked.contains(AlteredName(piece: $0)) } }
         }
-        if let turn = upkeep.turn, turn.name >= all.last ?? "", .now - turn.since >= Self.rereadInterval {
+        if let turn = upkeep.turn, turn.name >= (all.last ?? ""), .now - turn.since >= Self.rereadInterval {
             upkeep.turn = nil
         }
-        if let next = all.first(where: { $0 > upkeep.turn?.name ?? "" }) {
+        if let next = all.first(where: { $0 > (upkeep.turn?.name ?? "") }) {
             upkeep.turn = (next, upkeep.turn?.since ?? .now)
             if !wanted.contains(next) { wanted.append(next) }
         }
         for name in wanted where !merged.contains(name) {
             try Task.checkCancellation()
             let damage = try await archive.damage(of: name)
+            let hasNewTag = upkeep.tags?[name].map { $0 != contents.tags[name] } ?? false
             if ErasuresName(name) != nil {
                 upkeep.erasuresDamage = damage ?? upkeep.erasuresDamage
-            } else if damage != nil || upkeep.tags?[name] ?? contents.tags[name] != contents.tags[name] {
+            } else if damage != nil || hasNewTag {
                 // It may have been put back from a copy.
                 upkeep.damaged[name] = damage
             }
@@ -203,9 +204,9 @@ extension Archiver {
             return missing.isEmpty ? [] : altered.isEmpty ? missing : altered
         }
         let wholeCopy = histories.last { $0.first?.from == .zero && $0.moments != nil && damage(of: $0).isEmpty }
-        upkeep.unrepaired = histories.filter { $0.id >= wholeCopy?.id ?? 0 }.flatMap(damage)
+        upkeep.unrepaired = histories.filter { $0.id >= (wholeCopy?.id ?? 0) }.flatMap(damage)
         if upkeep.erasuresDamage != nil { restorable = .zero }
-        guard let newest = histories.last, newest.id >= head?.history ?? 0, let found = damage(of: newest).first else {
+        guard let newest = histories.last, newest.id >= (head?.history ?? 0), let found = damage(of: newest).first else {
             return
         }
         broken = broken ?? BrokenHistory(reason: found, history: newest.id)

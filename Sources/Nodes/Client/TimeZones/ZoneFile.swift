@@ -86,7 +86,8 @@ struct ZoneFile: Sendable {
         /// Big-endian, with a sign.
         mutating func number(bytes count: Int) throws(Flaw) -> Int64 {
             let bytes = try take(count).rest
-            return bytes.reduce(bytes.first ?? 0 >= 0x80 ? -1 : 0) { $0 << 8 | Int64($1) }
+            let isNegative = (bytes.first ?? 0) >= 0x80
+            return bytes.reduce(isNegative ? -1 : 0) { $0 << 8 | Int64($1) }
         }
     }
 }

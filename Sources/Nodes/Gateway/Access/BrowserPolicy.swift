@@ -17,7 +17,7 @@ struct BrowserPolicy: Sendable {
         if let site = head.fields[.fetchSite] {
             isForeign = site != "same-origin" && site != "none"
         } else if let origin = head.fields[.origin], let scheme = origin.firstRange(of: "://") {
-            isForeign = origin[scheme.upperBound...] != head.authority ?? ""
+            isForeign = origin[scheme.upperBound...] != (head.authority ?? "")
         } else {
             isForeign = head.fields[.origin] == "null"
         }

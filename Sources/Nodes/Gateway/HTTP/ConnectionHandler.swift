@@ -342,7 +342,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         // The unread rest of a body may be too long to skip, or never arrive.
         let leavesTooMuch =
             !exchange.hasArrived
-            && (exchange.expectsContinue || parser.bodyLeft ?? .max > responder.configuration.bodyBytesMax)
+            && (exchange.expectsContinue || (parser.bodyLeft ?? .max) > responder.configuration.bodyBytesMax)
         let isLast =
             state != .open || answer.closesConnection || !exchange.keepsAlive || framing == .untilClose
             || isInputClosed && input.readableBytes == 0 || leavesTooMuch

@@ -279,7 +279,7 @@ private let erasureReport = JSONValue.record(
 private let bulkErasureTime = Duration.seconds(20)
 
 private func eraseMany(_ request: APIRequest) async throws -> Answer {
-    guard request.fields[.ifMatch] ?? "*" == "*", request.fields[.ifNoneMatch] == nil else {
+    guard (request.fields[.ifMatch] ?? "*") == "*", request.fields[.ifNoneMatch] == nil else {
         throw GatewayError.malformed(
             "If-Match and If-None-Match are for one entity; for many, put revision into where. Nothing was erased")
     }

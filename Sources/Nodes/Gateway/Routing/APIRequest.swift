@@ -115,7 +115,7 @@ final class APIRequest: Sendable {
             throw unsupported("not be compressed")
         }
         guard let type = fields[.contentType] else {
-            guard fields[.transferEncoding] != nil || fields[.contentLength] ?? "0" != "0" else { return }
+            guard fields[.transferEncoding] != nil || (fields[.contentLength] ?? "0") != "0" else { return }
             throw unsupported("be JSON: send Content-Type: application/json")
         }
         // Most requests need no parsing.

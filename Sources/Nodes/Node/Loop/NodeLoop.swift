@@ -109,7 +109,7 @@ final class NodeLoop {
         engine.diskReported(isFull: health.isFull)
         engine.wipeReported(health.wipe)
         engine.slicesReported(through: health.slicedThrough)
-        if engine.formatFloor >= FormatVersion.fourth { journal.allowNewestSchema() }
+        if engine.formatFloor >= FormatVersion.schema8 { journal.allowNewestSchema() }
         engine.tick()
         flush()
         logLeaderships()

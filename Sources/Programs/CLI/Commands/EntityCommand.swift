@@ -148,8 +148,8 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     private static let pageLimit = 1_024
 
     func validate() throws {
-        guard limit ?? 1 >= 1 else { throw ValidationError("--limit is \(limit!); it must be at least 1.") }
-        guard orderBy == nil || limit ?? .max <= Self.pageLimit else {
+        if let limit, limit < 1 { throw ValidationError("--limit is \(limit); it must be at least 1.") }
+        guard orderBy == nil || (limit ?? .max) <= Self.pageLimit else {
             throw ValidationError("--order-by needs a --limit from 1 to \(Self.pageLimit).")
         }
     }
@@ -170,7 +170,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             while true {
                 let page = try await questions.list(query, after: cursor, limit: min(left, Self.pageLimit))
                 for entity in page.entities { show(entity) }
-                if left == limit ?? .max { noteNullMembers(in: page.entities) }
+                if left == (limit ?? .max) { noteNullMembers(in: page.entities) }
                 left -= page.entities.count
                 cursor = page.next
                 guard page.next != nil, left > 0 else { return page.next }

@@ -175,7 +175,7 @@ struct CrashTestCommand: AsyncParsableCommand {
         guard !faults.contains(.netns) || (command == nil && !faults.contains(.answers)) else {
             throw ValidationError("with netns the nodes serve no HTTP, which --run and answers need; use cut instead.")
         }
-        guard command != nil || !faults.contains(.answers) || callers ?? 4 >= 4 else {
+        guard command != nil || !faults.contains(.answers) || (callers ?? 4) >= 4 else {
             throw ValidationError("answers needs --callers 4 or more, as every fourth caller uses HTTP.")
         }
         guard !faults.contains(.netns) || !faults.contains(where: \.needsRelay) else {

@@ -255,7 +255,7 @@ extension JournalFile {
         while let first = rest.first {
             guard var segment = try log.segment(replica, containing: first), segment.contains(replica, first) else {
                 // Entries after the last segment are in the index in memory.
-                guard index.run(replica)?.first ?? first.next > first else { return }
+                if let run = index.run(replica), run.first <= first { return }
                 rest = rest.dropFirst()
                 continue
             }

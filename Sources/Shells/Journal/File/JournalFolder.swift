@@ -225,13 +225,13 @@ struct FolderWatch {
     private func checkFrames(_ extent: WALExtent, _ connection: Connection) -> String? {
         guard extent.frames > 0 else { return nil }
         // A failed read proves nothing.
-        guard connection.walWord(at: WALExtent.saltInHeader) ?? extent.salt == extent.salt else {
+        if let salt = connection.walWord(at: WALExtent.saltInHeader), salt != extent.salt {
             return "journal.db-wal has lost its beginning"
         }
         guard let known, known.frames > 0, known.salt == extent.salt, known.frames <= extent.frames else { return nil }
         let offset = WALExtent.offset(ofFrame: known.frames - 1) + WALExtent.saltInFrame
-        return connection.walWord(at: offset) ?? extent.salt == extent.salt
-            ? nil : "journal.db-wal has lost frame \(known.frames)"
+        guard let salt = connection.walWord(at: offset), salt != extent.salt else { return nil }
+        return "journal.db-wal has lost frame \(known.frames)"
     }
 
     /// The file's name in the folder, for messages.

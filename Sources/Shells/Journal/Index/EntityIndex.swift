@@ -116,7 +116,7 @@ enum Distances {
                 continue
             }
             guard byte == UInt8(ascii: ",") || offset == text.count - 1, digits > 0,
-                base - distance > positions.last ?? 0
+                base - distance > (positions.last ?? 0)
             else { return nil }
             positions.append(base - distance)
             (distance, digits) = (0, 0)

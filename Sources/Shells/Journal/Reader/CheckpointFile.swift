@@ -48,7 +48,7 @@ extension CheckpointFile.Content {
 
     fileprivate mutating func append(_ bytes: [UInt8], beside journal: String, _ options: JournalOptions) {
         // Commands are refused below the reserve.
-        let hasRoom = options.files.freeBytes(journal) ?? .max > 4 * options.reserveBytes
+        let hasRoom = (options.files.freeBytes(journal) ?? .max) > 4 * options.reserveBytes
         if hasRoom, rest.isEmpty, descriptor < 0 {
             let path = journal + "-copy-" + hexadecimal(UInt64.random(in: .min ... .max))
             descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)

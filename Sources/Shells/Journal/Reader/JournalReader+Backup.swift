@@ -48,8 +48,8 @@ extension JournalReader {
     /// The schema version that a program must know to use this file, whose cluster has this format floor. Migrations
     /// that only add something count once the cluster may use it.
     package func schemaNeeded(atFormat floor: UInt32) -> Int {
-        if floor >= FormatVersion.fourth { return Migrations.newest }
-        return max(statements.version, floor >= FormatVersion.third ? Migrations.workRows : 0)
+        if floor >= FormatVersion.schema8 { return Migrations.newest }
+        return max(statements.version, floor >= FormatVersion.workRows ? Migrations.workRows : 0)
     }
 
     /// Switches a journal that no process has open out of WAL mode, so that it stays a single file and can be read from

@@ -23,7 +23,7 @@ extension JournalReader {
                 return true
             }
         }
-        for index in indexes.reversed() where index > unlisted?.reply.index ?? .zero {
+        for index in indexes.reversed() where index > (unlisted?.reply.index ?? .zero) {
             if let found = try keyAnswer(at: index, replica), found.entity == entity, found.key == key { return found }
         }
         return unlisted

@@ -92,7 +92,7 @@ package struct CrashTestReport: Encodable, Sendable {
         lines.append(
             "faults:          \(faults.isEmpty ? "none" : text(faults))"
                 + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : "")
-                + (answersDropped ?? 0 > 0 ? "; \(counted(answersDropped ?? 0, "answer")) dropped" : ""))
+                + ((answersDropped ?? 0) > 0 ? "; \(counted(answersDropped ?? 0, "answer")) dropped" : ""))
         if let gap = longestGapMilliseconds { lines.append("longest gap:     \(gap) ms between two answers") }
         lines += workload.map(self.lines(of:)) ?? counterLines
         if flips.made > 0 {

@@ -83,7 +83,7 @@ struct WorkloadProof {
         let byShard = Dictionary(grouping: receipts, by: \.shard)
         let firsts = Dictionary(
             nodes.flatMap(\.logs.values).map { ($0.group.shard, $0.group.first) }, uniquingKeysWith: min)
-        receiptsChecked = receipts.count { $0.index >= firsts[$0.shard] ?? .max }
+        receiptsChecked = receipts.count { $0.index >= (firsts[$0.shard] ?? .max) }
         for node in nodes {
             for log in node.logs.values {
                 for receipt in byShard[log.group.shard] ?? [] where receipt.index >= log.group.first {

@@ -42,7 +42,7 @@ extension Simulation {
         let group = host.disk.groups[load.group]
         let entries = group?.entries ?? []
         if let group, verifiesChecksums, !group.isSound { return damaged(host) }
-        if group?.last.index ?? .zero < load.through, host.engine?.awaitsEvents(load.token) ?? false {
+        if (group?.last.index ?? .zero) < load.through, host.engine?.awaitsEvents(load.token) ?? false {
             fail(
                 "node \(host.name) would answer a question for events of group \(load.group) through entry \(load.through), and its disk ends at "
                     + "\(group?.last.index ?? .zero)")

@@ -104,7 +104,7 @@ extension Simulation {
 
 extension ShardWork {
     /// Whether it is a timer that repeats, or is set for more than 20 seconds.
-    fileprivate var outlastsRun: Bool { every != nil || cron != nil || due ?? since > since + 20_000 }
+    fileprivate var outlastsRun: Bool { every != nil || cron != nil || (due ?? since) - since > 20_000 }
 
     fileprivate func summary(of kind: String) -> String {
         "the \(type) “\(name ?? command ?? "")” of \(kind)/\(entity)"

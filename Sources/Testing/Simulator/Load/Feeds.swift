@@ -188,7 +188,7 @@ extension Simulation {
         guard !readers.isEmpty, let kind = watch.directory.kind(runtime.name) else { return true }
         return readers.allSatisfy { reader in
             reader.cursors.enumerated().allSatisfy { shard, cursor in
-                cursor?.passed ?? 0 == 0
+                (cursor?.passed ?? 0) == 0
                     && (cursor?.index.rawValue ?? 0) >= watch.count(GroupID(kind.firstGroup.rawValue + UInt32(shard)))
             }
         }
