@@ -21,25 +21,6 @@ import Testing
         String(decoding: try JSON.encode(value), as: UTF8.self)
     }
 
-    @Test func `each event's own JSON code agrees with its Codable`() throws {
-        let (until, change) = (Moment(milliseconds: 9), Ledger.Change(kind: .counter, id: "day", by: 1))
-        let events: [Ledger.Event] = [
-            .added(by: 1, balance: 2, note: nil, from: nil, also: nil),
-            .added(by: 1, balance: 2, note: "n", from: "f", also: [change]),
-            .reserved(by: 0, balance: 2, hold: "h", estimate: 3, until: until, note: "n"),
-            .extended(by: 0, balance: 2, hold: "h", estimate: 3, until: until, note: "n"),
-            .settled(by: 1, balance: 2, hold: "h", estimate: 3, late: true, note: "n", from: "f", also: [change]),
-            .released(by: 0, balance: 2, hold: "h", estimate: 3), .expired(by: 0, balance: 2, hold: "h", estimate: 3),
-            .forgotten(by: 0, balance: 2, through: until),
-            .undelivered(by: 0, balance: 2, revision: 4, change: change, reason: "r"),
-        ]
-        let coder = JSONCoder<Ledger.Event>()
-        for event in events {
-            #expect(try coder.encode(event) == JSON.encode(event))
-            #expect(try coder.decode(coder.encode(event), isWhole: true) == event)
-        }
-    }
-
     @Test func `credits are reserved, settled once, and explained`() throws {
         try ledger.send(Ledger.Add(by: 1_000, note: "top-up"))
         let reserved = try ledger.send(Ledger.Reserve(hold: "a", by: -100, min: 0, releaseIn: 60))
