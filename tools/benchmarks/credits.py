@@ -90,5 +90,6 @@ def paid_calls(run: Run) -> None:
         many.open_holds(run.size(5_000))
         nodes = {"5,000 further open holds": many, "no further holds": few}
         for name in run.alternating(*nodes):
-            run.measure(name, nodes[name], partial(nodes[name].pay, 1, 2 * run.seconds))
+            # Short, as the holds of quotas that fall behind would reach a ledger's limit.
+            run.measure(name, nodes[name], partial(nodes[name].pay, 1, run.seconds))
         run.ratio("processor time of a paid call with 5,000 further open holds, against none", *nodes, "cpu")
