@@ -44,6 +44,10 @@ extension EndToEnd {
                 #expect(receipt["receipt"]?["revision"]?.integer == 31, "\(erased)")
                 #expect(receipt["pending"]?.array?.count == 1, "\(erased)")
                 try await expectClean([nodes[0], nodes[1]], "with a node away")
+                let repeated = try await stage.run(
+                    ["entity", "erase", "counter", "--prefix", Self.name, "--yes", "--wait", "--timeout", "2"],
+                    at: nodes[0])
+                #expect(repeated.exit == .code(69) && repeated.output.contains("0 erased"), "\(repeated)")
 
                 nodes[2] = try await stage.restart(nodes[2])
                 let again = try await stage.run(

@@ -68,6 +68,20 @@ import Testing
         try JournalFile.opened(folder).0.close()
     }
 
+    @Test func `old copies of rows that came along with the WAL are wiped`() throws {
+        try kill(after: .entry)
+        try folder.sql("PRAGMA wal_checkpoint(TRUNCATE)")
+        try removeWAL()
+        // In the free space of the third page, which has a few rows at its end and is not written again.
+        let (trace, offset) = (Data("alice".utf8), 2 * JournalFile.pageBytes + 200)
+        var bytes = try Data(contentsOf: URL(fileURLWithPath: folder.file))
+        bytes.replaceSubrange(offset..<offset + trace.count, with: trace)
+        try bytes.write(to: URL(fileURLWithPath: folder.file))
+        try JournalFile.opened(folder).0.close()
+        #expect(Data(folder.bytes("journal.db") ?? []).range(of: trace) == nil)
+        #expect(try problems() == [])
+    }
+
     @Test func `the note does not concern a new file in the same folder`() throws {
         try kill(after: .entry)
         try removeWAL()

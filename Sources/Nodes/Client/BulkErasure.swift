@@ -1,6 +1,6 @@
 public import HoldfastEntities
 internal import HoldfastPrimitives
-package import HoldfastProtocol
+internal import HoldfastProtocol
 
 /// Entities that were counted in order to be erased. Nothing is erased until ``erase()``.
 public struct BulkErasure: Sendable {
@@ -29,10 +29,6 @@ public struct BulkErasure: Sendable {
         public var remaining: Int
         /// Why not all are erased; nil if they are.
         public var unfinished: String?
-        /// The newest erasure in each shard.
-        package var receipts: [ShardID: ErasureReceipt] = [:]
-
-        private enum CodingKeys: CodingKey { case counted, erased, changed, unknown, remaining, unfinished }
     }
 
     /// Erases each counted entity, as ``EntityReference/erase()`` does, unless it has had events since the count.
@@ -60,7 +56,7 @@ public struct BulkErasure: Sendable {
             }
             let answered = report.erased + report.changed
             for (entity, result) in zip(group, results) {
-                report.add(result, in: ShardID(kind: questions.kind, number: entity.shard))
+                report.add(result)
                 if case .failure(let failure) = result, failure.code != .revisionMismatch {
                     firstFailure = firstFailure ?? "“\(entity.id)”: \(failure.message)"
                 }
@@ -74,11 +70,9 @@ public struct BulkErasure: Sendable {
 }
 
 extension BulkErasure.Report {
-    fileprivate mutating func add(_ result: Result<ErasureReceipt, Failure>, in shard: ShardID) {
+    fileprivate mutating func add(_ result: Result<ErasureReceipt, Failure>) {
         switch result {
-        case .success(let receipt):
-            erased += 1
-            if receipt.index > (receipts[shard]?.index ?? .zero) { receipts[shard] = receipt }
+        case .success: erased += 1
         case .failure(let failure) where failure.code == .revisionMismatch: changed += 1
         case .failure(let failure) where [.outcomeUnknown, .unreadableReply].contains(failure.code): unknown += 1
         case .failure: return

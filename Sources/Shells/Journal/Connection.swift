@@ -99,7 +99,7 @@ final class Connection {
     }
 
     /// Clears the free space of every page, in a file that SQLite wrote without `FreeSpace` and that no other process
-    /// has open.
+    /// writes.
     func wipeFreeSpace(pageBytes: Int) throws(JournalError) {
         guard let file = Self.file(of: handle), let methods = file.pointee.pMethods else { return }
         let page = UnsafeMutableRawBufferPointer.allocate(byteCount: pageBytes, alignment: 8)

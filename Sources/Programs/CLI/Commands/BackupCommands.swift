@@ -116,6 +116,13 @@ struct JournalBackup: ParsableCommand {
             },
             verifying: { verifying.show($0, of: total) })
         output.show(VerificationReport(found, path: to), text: "\(to): \(found.text), verified")
+        let copy = try JournalReader(file: target)
+        defer { copy.close() }
+        if !output.json, try copy.hasUnfinishedErasures() {
+            StandardError.line(
+                "note: the backup has bytes of erased entities, which the node has yet to overwrite; a restore leaves them "
+                    + "out. For a backup without them, first run `holdfast entity erasure KIND --wait`.")
+        }
     }
 }
 

@@ -36,7 +36,7 @@ struct EntityErase: AsyncParsableCommand {
     @Flag(help: "Confirm; this cannot be undone.")
     var yes = false
 
-    @Flag(help: "Wait until every node has erased it.")
+    @Flag(help: "Wait until every node has erased it; for many, all that was erased of the kind.")
     var wait = false
 
     @Option(
@@ -125,7 +125,7 @@ struct EntityErase: AsyncParsableCommand {
                     ? CommandFailure(.outcomeUnknown, "outcome-unknown", message)
                     : CommandFailure(.unavailable, "failed", message)
             }
-            if wait { try await output.whileWaiting("wiping") { try await waitUntilWiped(report, questions) } }
+            if wait { try await output.whileWaiting("wiping") { try await waitUntilWiped(acting) } }
         }
     }
 
@@ -157,20 +157,19 @@ struct EntityErase: AsyncParsableCommand {
         return (["\(report.erased) erased"] + others.filter { $0.0 > 0 }.map { "\($0) \($1)" }).joined(separator: ", ")
     }
 
-    /// A journal that is clean of a shard's last erasure is clean of the earlier ones.
-    private func waitUntilWiped(_ report: BulkErasure.Report, _ questions: KindQuestions) async throws {
-        let end = ContinuousClock.now + cluster.longLimit
-        for (shard, receipt) in report.receipts {
-            let reason: String?
-            do throws(Failure) {
-                let progress = try await questions.progress(of: receipt, in: shard, patience: end - .now)
-                reason = progress.pending.first.map { "node \($0.node): \($0.reason)" }
-            } catch {
-                reason = "the owner of \(shard) does not answer"
-            }
-            guard let reason else { continue }
-            throw CommandFailure(
-                .unavailable, "timed-out", "all are erased, but some journals may still contain them; \(reason).")
+    /// Waits for all erasures of the kind: those of an earlier run match no more, but may still be in a journal.
+    private func waitUntilWiped(_ acting: ClusterOperator) async throws {
+        let reason: String
+        do {
+            let status = try await acting.erasureStatus(of: nil, in: kind, patience: cluster.longLimit)
+            guard let first = status.pending.first else { return }
+            reason = "node \(first.node): \(first.reason)"
+        } catch let failure as Failure {
+            reason = failure.message
         }
+        throw CommandFailure(
+            .unavailable, "timed-out",
+            "all are erased, but some journals may still contain them; \(reason). "
+                + "To go on waiting: holdfast entity erasure \(kind) --wait")
     }
 }

@@ -47,14 +47,24 @@ extension JournalFile {
         }
         try requireContent(of: path, FolderLock.content(in: directory), options)
         try refreshWAL(path, options)
+        let wasCopiedByOthers = lock.previousNote != nil && (options.files.size(path + "-wal") ?? 0) == 0
         let connection = try Connection(path: path, access: .readWrite, vfs: options.vfs)
         try configure(connection, options)
+        if wasCopiedByOthers { try wipeFreeSpace(connection) }
         try JournalSchema.migrate(connection)
         try JournalSchema.updateViews(connection)
         var row = try FileRow.read(connection)
         try recordStart(&row, options.process, connection)
         KillPoint.pass(.opened)
         return try JournalFile(directory: directory, options: options, connection: connection, lock: lock, row: row)
+    }
+
+    /// When `sqlite3` copies a killed node's WAL, old copies of rows come along in the pages' free space, where no later
+    /// erasure would find them. Flushed before the first commit replaces the note that tells of the kill.
+    private static func wipeFreeSpace(_ connection: Connection) throws(JournalError) {
+        try connection.wipeFreeSpace(pageBytes: pageBytes)
+        let result = connection.flushWritten()
+        guard result == SQLITE_OK else { throw connection.error(result, doing: "wipe free space") }
     }
 
     /// Refuses a file that is older than the lock file's `ContentNote`.

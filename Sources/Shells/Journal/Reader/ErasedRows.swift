@@ -15,7 +15,7 @@ final class ErasedRows {
     private let mayBeUnchecked: Bool
 
     /// Valid within one transaction. A replica without such rows has the value nil.
-    private var hasScrubs = false
+    private(set) var hasScrubs = false
     private var replicas: [Int64: Replica?] = [:]
     /// The same by the replicas' checkpoints, which are read only once.
     private var unchecked: [Int64: Replica?] = [:]

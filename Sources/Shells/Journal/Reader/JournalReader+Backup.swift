@@ -45,6 +45,11 @@ extension JournalReader {
         return verification
     }
 
+    /// Whether the file has rows of erased entities that are still to be overwritten. Readers and restores skip them.
+    package func hasUnfinishedErasures() throws(JournalError) -> Bool {
+        try reading { log.erased?.hasScrubs ?? false }
+    }
+
     /// The schema version that a program must know to use this file, whose cluster has this format floor. Migrations
     /// that only add something count once the cluster may use it.
     package func schemaNeeded(atFormat floor: UInt32) -> Int {
