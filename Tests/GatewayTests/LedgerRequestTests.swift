@@ -22,6 +22,13 @@ import Testing
         }
     }
 
+    private struct Note: Entity {
+        static let kind = "note"
+        static let commands: Commands<Self> = [:]
+        enum Event: Codable, Sendable { case written }
+        mutating func apply(_ event: Event) {}
+    }
+
     private typealias Post = @Sendable (_ path: String, _ body: String) async throws -> HTTPAnswer
 
     /// Runs a gateway, and a caller whose token has these limits.
@@ -43,7 +50,7 @@ import Testing
     }
 
     @Test func `a cluster without ledgers names the setting`() async throws {
-        try await run(Counter.self, AccessLimits(prefixes: ["mine"])) { post in
+        try await run(Note.self, AccessLimits()) { post in
             let answer = try await post("/v1/entities/ledger/mine/add", #"{"by":1}"#)
             #expect(answer.status == 404)
             #expect(answer.body.contains("--kinds counter,ledger"))

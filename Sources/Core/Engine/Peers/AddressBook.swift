@@ -52,7 +52,8 @@ struct AddressBook {
 
     /// - Returns: false if this start of the node, or a later one, is known already.
     mutating func insert(_ peer: PeerIncarnation) -> Bool {
-        guard peer.start > (identities[peer.node]?.start ?? 0), peer.start < Self.lostStart, !lineage.contains(peer.node)
+        guard peer.start > (identities[peer.node]?.start ?? 0), peer.start < Self.lostStart,
+            !lineage.contains(peer.node)
         else { return false }
         identities[peer.node] = peer
         return true

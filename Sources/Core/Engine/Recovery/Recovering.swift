@@ -119,7 +119,9 @@ extension Engine {
         for record in directory.recoveries {
             for takeover in record.takeovers where epochs[takeover.group] == record.epoch {
                 let end = replica(takeover.group)?.raft.promise ?? groups.tombstones[takeover.group]?.promised
-                guard (end?.term.epoch ?? 0) < record.epoch, let shard = directory.shard(takeover.group) else { continue }
+                guard (end?.term.epoch ?? 0) < record.epoch, let shard = directory.shard(takeover.group) else {
+                    continue
+                }
                 if takeover.node == node {
                     if replica(shard.group) == nil { create(shard, isBornHere: false) }
                     if let replica = replica(shard.group) { takeOver(replica, takeover, epoch: record.epoch) }

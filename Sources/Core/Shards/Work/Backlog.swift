@@ -71,7 +71,8 @@ extension ShardMachine {
             let advice =
                 switch queue.type {
                 case .message, .effect: "`outbox list` shows why they wait"
-                case .timer where floor < FormatVersion.workRows: "`cluster finalize` raises it to \(settings.timersMax)"
+                case .timer where floor < FormatVersion.workRows:
+                    "`cluster finalize` raises it to \(settings.timersMax)"
                 case .timer: "Try again when some have fired or were cancelled"
                 }
             throw Failure(

@@ -161,7 +161,9 @@ private struct Excerpt {
     mutating func add(_ runs: [Run], through limits: [GroupID: LogIndex]) throws -> [Run] {
         var (batch, limited) = (WriteBatch(), [Run]())
         for var run in runs {
-            if let until = selection.until, run.entries.contains(where: { $0.recordedAt?.isWithin(until: until) == false }) {
+            if let until = selection.until,
+                run.entries.contains(where: { $0.recordedAt?.isWithin(until: until) == false })
+            {
                 hasLaterRecords = true
             }
             if let limit = limits[run.group] {

@@ -99,7 +99,9 @@ extension Archive {
                     journal.notes = notes + self.notes(on: history, in: contents, at: until) + journal.notes
                     return journal
                 } catch let found as Damage {
-                    if damage == nil || (found.intactThrough ?? .zero) > (damage?.intactThrough ?? .zero) { damage = found }
+                    if damage == nil || (found.intactThrough ?? .zero) > (damage?.intactThrough ?? .zero) {
+                        damage = found
+                    }
                     try FileManager.default.removeItem(atPath: folder)
                     // Older snapshots need the same log.
                     if found.isInLog { break }

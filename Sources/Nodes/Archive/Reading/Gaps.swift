@@ -105,7 +105,9 @@ struct Gaps {
             if let recorded = gap.recordedUpTo, recorded.isWithin(until: selection.until) { return false }
             if let since = selection.since, let through = gap.through, through < since { return false }
             // A lower bound after the upper one is of a wrong clock.
-            guard let until = selection.until, let from = gap.from, from.isWithin(until: gap.through) else { return true }
+            guard let until = selection.until, let from = gap.from, from.isWithin(until: gap.through) else {
+                return true
+            }
             return from <= until
         }
     }

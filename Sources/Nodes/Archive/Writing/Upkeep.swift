@@ -206,7 +206,8 @@ extension Archiver {
         let wholeCopy = histories.last { $0.first?.from == .zero && $0.moments != nil && damage(of: $0).isEmpty }
         upkeep.unrepaired = histories.filter { $0.id >= (wholeCopy?.id ?? 0) }.flatMap(damage)
         if upkeep.erasuresDamage != nil { restorable = .zero }
-        guard let newest = histories.last, newest.id >= (head?.history ?? 0), let found = damage(of: newest).first else {
+        guard let newest = histories.last, newest.id >= (head?.history ?? 0), let found = damage(of: newest).first
+        else {
             return
         }
         broken = broken ?? BrokenHistory(reason: found, history: newest.id)

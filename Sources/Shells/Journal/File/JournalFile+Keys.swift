@@ -173,7 +173,8 @@ extension JournalFile {
         var index = builder.finish()
         // Without their block, keys would be accepted twice. Only `verify` has the time to look for one in the middle.
         let newest = try connection.integer("SELECT max(log_index) FROM key_answers WHERE replica = \(replica)") ?? 0
-        guard try newest <= (connection.integer("SELECT max(last_index) FROM key_hashes WHERE replica = \(replica)") ?? 0)
+        guard
+            try newest <= (connection.integer("SELECT max(last_index) FROM key_hashes WHERE replica = \(replica)") ?? 0)
         else {
             throw .corrupt(path, "the key of entry \(newest) of replica \(replica) is missing in table `key_hashes`")
         }

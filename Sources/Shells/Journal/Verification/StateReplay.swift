@@ -270,7 +270,8 @@ final class StateReplay {
             return
         }
         kind.review.rebuilt += 1
-        if (stored.version ?? 0) < kind.runtime.version, let upgraded = kind.runtime.upgraded(stored), upgraded != made {
+        if (stored.version ?? 0) < kind.runtime.version, let upgraded = kind.runtime.upgraded(stored), upgraded != made
+        {
             kind.review.misled += 1
             if kind.review.misledExample == nil {
                 kind.review.misledExample = "\(difference()); `upgrade` makes \(text(upgraded))"
