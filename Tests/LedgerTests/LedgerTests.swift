@@ -118,14 +118,16 @@ import Testing
         #expect(pages.flatMap(\.holds).map(\.hold) == (0..<Ledger.Limit.openHolds).map { "h\($0)" }.sorted())
     }
 
-    @Test func `leaked holds are forgotten oldest first, and block no new ones`() throws {
+    @Test func `holds that have run out stay chargeable, however many there are`() throws {
         var leaky = LedgerRunner()
-        for number in 0...Ledger.Limit.expiredHolds + 1 {
+        for number in 0..<Ledger.Limit.keptHolds {
             try leaky.send(Ledger.Reserve(hold: "h\(number)", by: 1, releaseIn: 1))
             leaky.now += .seconds(1)
         }
-        #expect(throws: Ledger.Refusal.self) { try leaky.send(Ledger.Settle(hold: "h0", by: 1)) }
-        #expect(try leaky.send(Ledger.Settle(hold: "h1", by: 1)).late)
+        let refusal = #expect(throws: Ledger.Refusal.self) { try leaky.send(Ledger.Reserve(hold: "more", by: 1)) }
+        #expect(refusal?.reason == .tooManyHolds)
+        #expect(try leaky.send(Ledger.Settle(hold: "h0", by: 1)).late)
+        try leaky.send(Ledger.Reserve(hold: "more", by: 1))
     }
 
     @Test func `further changes name their sender, and a refused one is recorded`() throws {

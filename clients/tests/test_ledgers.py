@@ -79,8 +79,8 @@ def test_a_settlement_that_cannot_be_read_releases(url: str) -> None:
         assert figures(client, "long") == [-100, 0, 100, 0]
 
 
-def test_a_block_that_waits_learns_of_a_ledger_that_was_not_charged(url: str) -> None:
-    with Client(url) as client, client.reserve(estimates("lost"), wait=30) as hold:
+def test_a_block_waits_and_learns_of_a_ledger_that_was_not_charged(url: str) -> None:
+    with Client(url) as client, client.reserve(estimates("lost")) as hold:
         client.ledger("lost:quota").release({"hold": hold.name})
     assert hold.receipt and "“lost:quota” has refused 100" in str(hold.receipt.unfinished)
 

@@ -23,7 +23,7 @@ function request()
         isSettling = false
         local name, customer = call(sent - LAG)
         headers["Idempotency-Key"] = "settle:" .. name
-        local path = "/v1/entities/ledger/credit:" .. customer .. "/settle"
+        local path = "/v1/entities/ledger/credit:" .. customer .. "/settle?wait=10"
         return wrk.format("POST", path, headers, SETTLE:format(name, customer, name, customer, name))
     end
     sent = sent + 1

@@ -76,7 +76,8 @@ struct Draft {
             return until
         }
         try check(amount, min: command.min, max: command.max)
-        guard openCount < Ledger.Limit.openHolds else { throw refusal(.tooManyHolds, by: amount, hold: name) }
+        guard openCount < Ledger.Limit.openHolds, ledger.holds.count + ledger.expired.count < Ledger.Limit.keptHolds
+        else { throw refusal(.tooManyHolds, by: amount, hold: name) }
         var stored = storedSums(without: name)
         stored.add(amount)
         guard stored.fit(with: Int128(balance)) else { throw refusal(.overflow, by: amount) }

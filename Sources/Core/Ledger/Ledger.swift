@@ -69,7 +69,6 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
             endHold(name)
         case .expired(_, _, let name, _):
             if let hold = holds.remove(name) { expired.insert(hold, as: name) }
-            expired.removeOldest(expired.count - Limit.expiredHolds)
         case .forgotten(_, _, let through):
             expired.removeOldest(expired.names(endingBy: through).count)
         case .undelivered(_, _, let revision, let change, let reason):
@@ -106,8 +105,9 @@ extension Ledger {
         public static let defaultReleaseIn: Int64 = 300
         /// How long a hold can be settled after it has run out.
         public static let lateSettlement = Duration.days(1)
-        /// The most holds that are kept for that. Beyond it the oldest go, so that leaked holds block no new ones.
-        public static let expiredHolds = 20_000
+        /// The most holds of a ledger, with those that are kept for that. None is dropped early, as its settlement may
+        /// be on its way.
+        public static let keptHolds = 40_000
         /// The most undelivered changes in a state. The events have all.
         public static let undelivered = 100
     }

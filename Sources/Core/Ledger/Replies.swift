@@ -59,7 +59,7 @@ extension Ledger {
             case holdDiffers = "hold-differs"
             /// The amount and the hold's estimate have opposite signs.
             case wrongSign = "wrong-sign"
-            /// The ledger has ``Ledger/Limit/openHolds`` already.
+            /// The ledger has ``Ledger/Limit/openHolds`` or ``Ledger/Limit/keptHolds`` already.
             case tooManyHolds = "too-many-holds"
             /// A figure would leave the range of 64-bit integers.
             case overflow
@@ -87,7 +87,8 @@ extension Ledger {
             case .unknownHold: "\(name) has ended, ran out more than a day ago, or never existed"
             case .holdDiffers: "\(name) is open with \(estimate ?? 0), not \(amount); use another name"
             case .wrongSign: "\(name) is for \(estimate ?? 0), so \(amount) has the wrong sign"
-            case .tooManyHolds: "\(Limit.openHolds) holds are open, which is the limit; settle or release some"
+            case .tooManyHolds:
+                "the ledger has \(Limit.openHolds) open holds, or \(Limit.keptHolds) with those that ran out within a day; settle or release some"
             case .overflow: "with \(amount) and the open holds, a figure would not be a 64-bit integer"
             }
         }

@@ -296,13 +296,14 @@ class AsyncClient(AsyncCluster):
         key: str | None = None,
         release_in: int | None = None,
         note: str | None = None,
-        wait: int | None = None,
+        wait: int = 10,
     ) -> AsyncIterator[LedgerReservation]:
         """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
         An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
         `key`: the call's id; of several blocks with the same key and first ledger, at most one is charged.
-        `wait`: seconds to wait for the other ledgers; `receipt.unfinished` then says if one is not charged.
+        `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
+        Waiting keeps them from falling behind until their holds run out.
         A `Refused` names its ledger in `details["id"]`.
         """
         hold = LedgerReservation(self, estimates, key, release_in, note, wait)
