@@ -1252,7 +1252,10 @@ export interface LedgerReservationOptions {
   /** Seconds after which the holds run out; 300 by default. */
   releaseIn?: number;
   note?: string;
-  /** Wait up to so many seconds, at most 60, for the other ledgers. `receipt.unfinished` then says if one is not charged. */
+  /**
+   * The longest wait for the other ledgers: 10 by default, at most 60. `receipt.unfinished` says if one is not charged.
+   * Waiting keeps them from falling behind until their holds run out.
+   */
   waitSeconds?: number;
 }
 
@@ -1354,7 +1357,8 @@ export class LedgerReservation {
     try {
       const [first, ...others] = this._amounts(this._cost ?? {});
       const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
-      const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: this._options.waitSeconds };
+      const wait = also.length > 0 ? this._options.waitSeconds ?? 10 : 0;
+      const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: wait > 0 ? wait : undefined };
       this.receipt = await this._ledger(first!.id).settle({ hold: this.name, by: first!.by, note: this.note, also }, options);
     } catch (error) {
       // A settlement that is still under way needs its holds.

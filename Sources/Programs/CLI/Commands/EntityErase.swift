@@ -158,7 +158,7 @@ struct EntityErase: AsyncParsableCommand {
     }
 
     /// Waits for all erasures of the kind: those of an earlier run match no more, but may still be in a journal.
-    private func waitUntilWiped(_ acting: ClusterOperator) async throws {
+    private func waitUntilWiped(_ acting: any ClusterOperator) async throws {
         let reason: String
         do {
             let status = try await acting.erasureStatus(of: nil, in: kind, patience: cluster.longLimit)

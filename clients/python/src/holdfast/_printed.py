@@ -1534,11 +1534,11 @@ class LedgerReservation:
         key: str | None,
         release_in: int | None,
         note: str | None,
-        wait: int | None,
+        wait: int,
     ) -> None:
         _require("the number of ledgers", len(estimates), 1, self._LEDGERS_MAX)
         # The node would refuse these only after the work is done.
-        if wait is not None and wait not in range(61):
+        if wait not in range(61):
             raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
         if key is not None and not re.fullmatch(r"[!-~]{1,248}", key):
             raise ValueError(f"the key {key!r} is not 1 to 248 visible ASCII characters, without spaces")
@@ -1554,7 +1554,7 @@ class LedgerReservation:
         self._cost: int | dict[str, int] | None = None
         self._key = f"settle:{key or self.name}"
         self._release_in = release_in
-        self._wait = None if wait is None else int(wait)
+        self._wait = int(wait)
         self._may_be_held: list[str] = []
 
     @property
@@ -1608,7 +1608,8 @@ class LedgerReservation:
             also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self.also]
             body = {"hold": self.name, "by": by, "note": self.note, "also": also}
             requests = self._requests(first)
-            self.receipt = await requests.send("settle", body, requests.command(self._key), None, self._wait)
+            wait = self._wait if also and self._wait else None
+            self.receipt = await requests.send("settle", body, requests.command(self._key), None, wait)
         except (OutcomeUnknown, NotCommitted):
             # A settlement that is still under way needs its holds.
             raise
@@ -1627,13 +1628,14 @@ def _reserve(
     key: str | None = None,
     release_in: int | None = None,
     note: str | None = None,
-    wait: int | None = None,
+    wait: int = 10,
 ) -> Iterator[LedgerReservation]:
     """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
     An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
     `key`: the call's id; of several blocks with the same key and first ledger, at most one is charged.
-    `wait`: seconds to wait for the other ledgers; `receipt.unfinished` then says if one is not charged.
+    `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
+    Waiting keeps them from falling behind until their holds run out.
     A `Refused` names its ledger in `details["id"]`.
     """
     hold = LedgerReservation(self, estimates, key, release_in, note, wait)
