@@ -120,6 +120,17 @@ import Testing
         }
     }
 
+    @Test func `erasing many again under the same key leaves what was written since`() async throws {
+        try await GatewayStage.runNode { (address) async throws in
+            let path = "/v1/entities/counter?prefix=a&count=1"
+            for by in [1, 500] {
+                #expect(try await increment(by, [], at: address).status == 200)
+                #expect(try await HTTPAnswer.to("DELETE", path, ["Idempotency-Key: k"], at: address).status == 200)
+            }
+            #expect(try await increment(1, [], at: address).json["reply"]?.integer == 501)
+        }
+    }
+
     @Test func `an erased id counts as an entity without events`() async throws {
         try await GatewayStage.runNode { address in
             for round in 1...2 {

@@ -73,7 +73,7 @@ import Testing
         try folder.sql("PRAGMA wal_checkpoint(TRUNCATE)")
         try removeWAL()
         // In the free space of the third page, which has a few rows at its end and is not written again.
-        let (trace, offset) = (Data("alice".utf8), 2 * JournalFile.pageBytes + 200)
+        let (trace, offset) = (Data("an old copy".utf8), 2 * JournalFile.pageBytes + 200)
         var bytes = try Data(contentsOf: URL(fileURLWithPath: folder.file))
         bytes.replaceSubrange(offset..<offset + trace.count, with: trace)
         try bytes.write(to: URL(fileURLWithPath: folder.file))

@@ -41,7 +41,10 @@ public struct BulkErasure: Sendable {
     private static let erasuresAtOnce = 256
 
     /// Both are called before each group of erasures; `progress` with the number of entities that were tried.
-    package func erase(progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?) async -> Report {
+    /// - Parameter key: an entity that was erased under it before is left as it is now, and counts as erased.
+    package func erase(key: String? = nil, progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?) async
+        -> Report
+    {
         var report = Report(counted: count, remaining: count)
         var firstFailure: String?
         for start in stride(from: 0, to: count, by: Self.erasuresAtOnce) {
@@ -51,7 +54,7 @@ public struct BulkErasure: Sendable {
             let group = Array(entities[start...].prefix(Self.erasuresAtOnce))
             let results = await questions.concurrently(group) { (entity) async throws(Failure) in
                 try await questions.erase(
-                    Array(entity.id.utf8), in: entity.shard, traces: traces[entity.shard] ?? [],
+                    Array(entity.id.utf8), in: entity.shard, traces: traces[entity.shard] ?? [], key: key,
                     ifRevision: entity.revision)
             }
             let answered = report.erased + report.changed

@@ -20,7 +20,7 @@ extension HTTPOperation {
         HTTPOperation(
             .delete, "/v1/entities/{kind}", id: "{kind}-erase-many", "Erase the entities that match, after a count",
             role: .operate, scope: .erasure, label: "list",
-            parameters: ListParameter.filters.map(Parameter.init) + [.count],
+            parameters: ListParameter.filters.map(Parameter.init) + [.count, .idempotencyKey],
             responses: .read(erasureReport, "All are erased")
                 .adding(202, "Not all are erased: count again, and repeat the request", erasureReport)
                 .adding(409, "Another number of entities match; nothing was erased"),
@@ -283,6 +283,7 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
         throw GatewayError.malformed(
             "If-Match and If-None-Match are for one entity; for many, put revision into where. Nothing was erased")
     }
+    _ = try idempotencyKey(request.fields)
     let given = ListParameter.filters.filter { request.text(Parameter($0)) != nil }
     for parameter in given { try parameter.require(request.text(Parameter(parameter))) }
     guard !given.isEmpty, let count = try request.number(.count) else {
@@ -294,7 +295,7 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
     let erasure = try await request.questions(about: kind).prepareErasure(
         prefix: query[.prefix] ?? "", where: query[.condition] ?? "", expecting: Int(count))
     let deadline = ContinuousClock.now + bulkErasureTime
-    let report = await request.erase(erasure, of: kind) {
+    let report = await request.erase(erasure, of: kind, key: request.fields[.idempotencyKey]) {
         guard request.isStillAuthorized else { return "the token was revoked or changed" }
         return ContinuousClock.now < deadline ? nil : "one request erases for \(bulkErasureTime) at most"
     }

@@ -92,14 +92,15 @@ extension ClusterOperator {
 
     /// Erases the entities that were counted. The act is recorded first, as the process may not live to its end.
     package func erase(
-        _ erasure: BulkErasure, of kind: String, progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?
+        _ erasure: BulkErasure, of kind: String, key: String? = nil, progress: (Int) -> Void = { _ in },
+        until reasonToStop: () -> String?
     ) async
         -> BulkErasure.Report
     {
         if erasure.count > 0 {
             await audit("erase", "up to \(counted(erasure.count, "entity", "entities")) of \(kind)")
         }
-        return await erasure.erase(progress: progress, until: reasonToStop)
+        return await erasure.erase(key: key, progress: progress, until: reasonToStop)
     }
 
     /// Retries all parked items, or those of a kind or a handler, and returns their number.
