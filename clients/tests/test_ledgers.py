@@ -79,6 +79,16 @@ def test_a_settlement_that_cannot_be_read_releases(url: str) -> None:
         assert figures(client, "long") == [-100, 0, 100, 0]
 
 
+def test_a_block_charges_the_estimate_as_it_was_reserved(url: str) -> None:
+    estimate: LedgerEstimate = {"by": -100}
+    with Client(url) as client:
+        with client.reserve({"reused": estimate}) as hold:
+            estimate["by"] = -7
+            with pytest.raises(AttributeError):
+                hold.costs = 1  # type: ignore[attr-defined]
+        assert client.ledger("reused").balance()["balance"] == -100
+
+
 def test_a_block_waits_and_learns_of_a_ledger_that_was_not_charged(url: str) -> None:
     with Client(url) as client, client.reserve(estimates("lost")) as hold:
         client.ledger("lost:quota").release({"hold": hold.name})
@@ -117,6 +127,9 @@ def test_typescript_does_the_same(url: str) -> None:
         console.log(await reserveAll(Object.fromEntries(numbered)).catch(describe));
         console.log(await reserveAll(new Map(numbered)));
         console.log(await end((hold) => {{ hold.note = "x".repeat(257); }}));
+        const reused = {{ by: -100 }};
+        const changed = await client.reserve({{ "ts:reused": reused }}, (hold) => ((reused.by = -7), hold));
+        console.log(changed.receipt.reply.balance);
         const nothing = {{ by: 0, also: [{{ id: "ts:quota", by: 0 }}] }};
         console.log(
           answer,
@@ -127,7 +140,8 @@ def test_typescript_does_the_same(url: str) -> None:
           (await end((hold) => hold, {{ key: "call" }})).receipt,
         );"""
     output = subprocess.check_output(["node", "--input-type=module", "--eval", program], cwd=APPLICATION, timeout=120)
-    assert output.split() == b"RangeError -1 HoldfastError the answer ts:quota RangeError -37 arrived undefined".split()
+    expected = b"RangeError -1 HoldfastError -100 the answer ts:quota RangeError -37 arrived undefined"
+    assert output.split() == expected.split()
     with Client(url) as client:
         assert figures(client, "ts") == [-37, 0, 37, 0]
         assert client.ledger("credit:acme").balance()["available"] == 963

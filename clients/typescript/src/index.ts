@@ -1279,7 +1279,11 @@ export class LedgerReservation {
   constructor(private readonly _cluster: Cluster, estimates: _Estimates, private readonly _options: LedgerReservationOptions) {
     checkOptions(_options, ["key", "releaseIn", "note", "waitSeconds"]);
     const isMap = estimates instanceof globalThis.Map;
-    this._estimates = isMap ? [...estimates].map(([id, estimate]) => [`${id}`, estimate]) : Object.entries(estimates);
+    const entries: Array<[string, LedgerEstimate]> = isMap ? [...estimates] : Object.entries(estimates);
+    // Copies, as the caller may change its objects before the settlement.
+    this._estimates = entries.map(([id, estimate]) => [`${id}`, { ...estimate }]);
+    const unknown = entries.flatMap(([, estimate]) => Object.keys(estimate)).find((name) => !["by", "min", "max"].includes(name));
+    if (unknown !== undefined) throw new RangeError(`an estimate has only by, min and max, not ${unknown}`);
     // The ledger that is settled, and the most that its `also` can reach.
     within("the number of ledgers", this._estimates.length, 1, 17);
     if (!isMap && this._estimates.length > 1 && this._estimates.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
@@ -1365,7 +1369,7 @@ export class LedgerReservation {
       if (error instanceof OutcomeUnknown || error instanceof NotCommitted) throw error;
       await this._release();
       // Only another reservation's settlement can have used the key.
-      if (!(error instanceof HoldfastError) || error.code !== "request-id-conflict") throw error;
+      if (!(error instanceof HoldfastError) || !["request-id-conflict", "erased"].includes(error.code)) throw error;
     }
   }
 }

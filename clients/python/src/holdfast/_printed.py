@@ -1524,6 +1524,10 @@ class LedgerEstimate(TypedDict):
 class LedgerReservation:
     """The holds of one `reserve` block."""
 
+    # So that a misspelt `cost` is an error, and does not charge the estimate.
+    __slots__ = (
+        "_caller", "_cost", "_estimates", "_key", "_may_be_held", "_release_in", "_wait", "also", "name", "note", "receipt",
+    )
     # The ledger that is settled, and the most that its `also` can reach.
     _LEDGERS_MAX = 17
 
@@ -1537,6 +1541,8 @@ class LedgerReservation:
         wait: int,
     ) -> None:
         _require("the number of ledgers", len(estimates), 1, self._LEDGERS_MAX)
+        if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
+            raise ValueError(f"an estimate has only by, min and max, not {', '.join(sorted(unknown))}")
         # The node would refuse these only after the work is done.
         if wait not in range(61):
             raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
@@ -1550,7 +1556,7 @@ class LedgerReservation:
         # After the block: the first ledger's receipt; None if an earlier block has used the key.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
-        self._estimates = dict(estimates)
+        self._estimates = {id: estimate.copy() for id, estimate in estimates.items()}
         self._cost: int | dict[str, int] | None = None
         self._key = f"settle:{key or self.name}"
         self._release_in = release_in
@@ -1616,7 +1622,7 @@ class LedgerReservation:
         except Exception as error:
             await self._release()
             # Only another block's settlement can have used the key.
-            if not isinstance(error, HoldfastError) or error.code != "request-id-conflict":
+            if not isinstance(error, HoldfastError) or error.code not in ("request-id-conflict", "erased"):
                 raise
 
 
