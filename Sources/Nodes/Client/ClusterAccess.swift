@@ -177,7 +177,8 @@ package struct SettlingWatch {
     /// Since when an older coordinator has shown a settled cluster with these owners.
     private var calm: (since: Duration, owners: [NodeID?])?
 
-    /// An older coordinator does not tell its plans, nor does any while a member is down. It begins them once a node has been steady for 2 s.
+    /// A coordinator does not tell its plans if it is older, or while a member is down. It begins them once a node has
+    /// been steady for 2 s.
     private static let calmMin = Duration.seconds(3)
 
     package init(members: Int) { count = members }
