@@ -110,9 +110,10 @@ import Testing
         let cases: [(ShardQuestion.Content, oldest: UInt16)] = [
             (Self.list([:]), 2), (Self.list([.select: "n"]), 3), (Self.list([:], as: .revisions), 4),
             (Self.list([:], as: .ranking(order: "n")), 4), (Self.list([:], as: .aggregate()), 4),
+            (Self.list([:], as: .groups(by: "n")), 5),
         ]
         for (content, oldest) in cases {
-            for version: UInt16 in 2...4 {
+            for version: UInt16 in 2...5 {
                 let refusal = ShardQuestion(kind: "k", shard: 7, content).refusal(in: version)
                 #expect(refusal?.failure.code == (version < oldest ? .badExpression : nil))
                 #expect((request(content).spoken(in: version) == nil) == (version < oldest))
@@ -120,14 +121,17 @@ import Testing
         }
     }
 
-    @Test func `a node answers such a list itself instead of forwarding it to an older owner`() throws {
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, version: FormatVersion.third)
+    @Test(arguments: [(ListResult.aggregate(), UInt32(3)), (.groups(by: "n"), 4)])
+    func `a node answers such a list itself instead of forwarding it to an older owner`(
+        result: ListResult, version: UInt32
+    ) throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, version: version)
         let follower = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm == nil })
-        let question = ShardQuestion(kind: Counter.kind, shard: 0, Self.list([:], as: .aggregate()))
+        let question = ShardQuestion(kind: Counter.kind, shard: 0, Self.list([:], as: result))
         cluster.frames = []
         let token = cluster.ask(.shard(question), at: follower.node)
         try cluster.deliver()
-        #expect(cluster.responses[token] == .failed(try #require(question.refusal(in: 3))))
+        #expect(cluster.responses[token] == .failed(try #require(question.refusal(in: UInt16(version)))))
         #expect(!cluster.frames.joined().contains { if case .forward = $0 { true } else { false } })
     }
 

@@ -119,7 +119,7 @@ import Testing
         #expect(again == nil)
         try write(try JSON.encode(tokens))
         let list = try AccessList(file: file, logger: GatewayConfiguration(address: "").logger)
-        func isAdmitted() -> Bool { (try? list.admit("Bearer \(token)", for: .write)) != nil }
+        func isAdmitted() -> Bool { "Bearer \(token)".withBytes { try? list.admit($0, for: .write) } != nil }
         #expect(isAdmitted())
         // An application's program has another name.
         let advice = #expect(throws: GatewayError.self) { try list.admit(nil, for: .read) }
@@ -178,7 +178,7 @@ import Testing
                         #expect(isRevoked)
                         if name == "shrinks" {
                             var json = try #require(JSONValue.parse(JSON.encode(tokens)).object)
-                            let digest = AccessTokens.digest(Array(token.utf8)[...]).map {
+                            let digest = token.withBytes(SHA256.hash).bytes.map {
                                 String($0 >> 4, radix: 16) + String($0 & 15, radix: 16)
                             }.joined()
                             let narrow: JSONValue = [

@@ -33,6 +33,16 @@ import Testing
                     "aggregates/counter?prefix=a&sum=balance&min=balance&max=id",
                     #"{"count":3,"sum":9007199254740991,"min":-4,"max":"a3"}"#
                 ),
+                (
+                    "aggregates/counter?group-by=balance%3E0&prefix=a&sum=balance&max=id",
+                    #"{"count":3,"sum":9007199254740991,"max":"a3","groups":[{"key":0,"count":1,"sum":-4,"max":"a3"},"#
+                        + #"{"key":1,"count":2,"sum":9007199254740995,"max":"a2"}]}"#
+                ),
+                (
+                    "aggregates/counter?group-by=nullif(substr(id,1,1),'a')",
+                    #"{"count":4,"groups":[{"key":"b","count":1},{"key":null,"count":3}]}"#
+                ),
+                ("aggregates/counter?group-by=id&prefix=z", #"{"count":0,"groups":[]}"#),
                 ("aggregates/counter?where=balance%3E100", #"{"count":2}"#),
                 ("aggregates/counter?where=%22balance%22%3E100", #"{"count":2}"#),
                 ("entities/counter/a2/balance?_=1", #"{"reply":2,"revision":1}"#),
@@ -51,6 +61,10 @@ import Testing
                 ("entities/counter/a1/balance?at=2020-01-01T00:00:00Z", "unknown-member", "current state"),
                 ("entities/counter/a1/balance?_=1&Revision=1", "unknown-member", "current state"),
                 ("aggregates/counter?sum=", "malformed", "is empty"),
+                ("aggregates/counter?group-by=", "malformed", "is empty"),
+                ("aggregates/counter?group-by=1", "bad-expression", "a constant"),
+                ("aggregates/counter?group-by=customer", "bad-expression", "it has: balance"),
+                ("entities/counter?group-by=id", "malformed", "not known"),
                 ("aggregates/counter?max=a%00", "bad-expression", "zero byte"),
                 ("aggregates/counter?limit=1", "malformed", "not known"), ("aggregates/none", "unknown-kind", "none"),
                 ("entities/counter?select=count(*)", "bad-expression", "/v1/aggregates"),

@@ -60,6 +60,48 @@ import Testing
         }
     }
 
+    @Test func `groups span all shards, and each has an exact sum`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 10) { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            // Swift calls the last two equal, but they are different customers.
+            let customers = ["acme", "e\u{301}", "\u{E9}"]
+            try await fill(counters, customers.flatMap { name in (1...20).map { ("\(name):\($0)", Int64($0)) } })
+            try await counters["acme:20"].erase()
+
+            let bill = try await counters.groups(
+                by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance")
+            #expect(bill.map { Array($0.key.utf8) } == customers.map { Array($0.utf8) })
+            #expect(bill.map(\.sum) == [190, 210, 210] && bill.map(\.count) == [19, 20, 20])
+            let parity = try await counters.groups(by: "nullif(balance % 2, 0)", as: Int?.self, max: "balance")
+            #expect(parity.map(\.key) == [1, nil] && parity.map(\.max) == [19, 20])
+            #expect(await code { try await counters.groups(by: "id", as: Int.self) } == .unreadableReply)
+            #expect(await code { try await counters.groups(by: "", as: Int.self) } == .malformed)
+
+            // The total fits, and one group does not.
+            try await fill(counters, [("x1", .max), ("x2", 1), ("y", .min)])
+            #expect(
+                await code { try await counters.groups(by: "substr(id, 1, 1)", as: String.self, sum: "balance") }
+                    == .badExpression)
+        }
+    }
+
+    @Test func `too many groups, or a page without groups, fail the whole answer`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
+            let real = try await cluster.entities(Counter.self)
+            var page = EntityPage(entities: [], next: nil)
+            page.aggregate = Aggregate()
+            let withoutGroups = try JSON.encode(page)
+            var grouping = Grouping()
+            for key in 0...Int64(Grouping.countMax) { grouping.add(Aggregate(), to: .integer(key)) }
+            page.groups = grouping.groups
+            for (json, expected) in [(withoutGroups, Failure.Code.unreadableReply), (try JSON.encode(page), .tooLarge)]
+            {
+                let counters = counters(behind: real) { _ in .document(json) }
+                #expect(await code { try await counters.groups(by: "id", as: Int.self) } == expected)
+            }
+        }
+    }
+
     @Test func `a sum is exact if the owner dies between two pages, and fails if a shard does not answer`() async throws
     {
         try await TestCluster.run(kinds: [Counter.self], shards: 3) { cluster in
@@ -79,6 +121,7 @@ import Testing
                 return .document((try? JSON.encode(page)) ?? [])
             }
             #expect(try await paged.sum(of: "balance") == 1_830)
+            #expect(try await paged.groups(by: "balance % 2", as: Int.self, sum: "balance").map(\.sum) == [930, 900])
 
             let failures: [(Response, Failure.Code)] = [
                 (.failed(RequestFailure(.notCommitted, .timedOut, "no owner")), .timedOut),

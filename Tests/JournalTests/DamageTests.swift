@@ -94,11 +94,30 @@ import Testing
         var expected = Verification()
         (expected.entries, expected.groups, expected.entities, expected.sessions, expected.keys) = (40, 2, 1, 1, 1)
         expected.shardEntries = 40
+        expected.withoutErasures = [group1: LogIndex(20), GroupID(2): LogIndex(20)]
         #expect(try verify(folder) == expected)
         let (file, recovery) = try JournalFile.opened(folder)
         #expect(recovery.groups.map(\.log.entries.count) == [15, 20])
         #expect(try verify(folder) == expected)
         try file.close()
+    }
+
+    @Test(arguments: [(3, 3), (9, 5)] as [(UInt64, UInt64)])
+    func `verification tells how far a log is committed and has no erasure`(commit: UInt64, end: UInt64) throws {
+        let folder = Folder()
+        let file = try JournalFile.withGroup(folder)
+        var log = LogMaker()
+        var erasure = EntryRecord.increment("", 0)
+        erasure.details = EntryRecord.Details(age: .zero, version: 1, salt: .zero)
+        erasure.details?.actions = Array(#"[{"erase":{}}]"#.utf8)
+        let entries = log.increments(5) + [log.record(erasure)] + log.increments(3, from: 6)
+        try file.write(
+            batch {
+                $0.append(group1, entries)
+                $0.commit(group1, LogIndex(commit))
+            })
+        try file.close()
+        #expect(try verify(folder).withoutErasures == [group1: LogIndex(end)])
     }
 
     /// SQL that damages the file, a word from the resulting problem, and whether recovery must notice it too.

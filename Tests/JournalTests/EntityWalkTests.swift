@@ -60,12 +60,27 @@ import Testing
         #expect(extremes?.min == -2.5 && extremes?.max == "ä")
     }
 
+    @Test func `groups are equal as in SQLite, and a page ends before they fill a frame`() throws {
+        let rows = [row("a", "2"), row("b", "2.0"), row("c", #""2""#), row("d", "null"), row("e", "2.5")]
+        let groups = try #require(try page(.groups(by: "n", max: "id"), rows).groups)
+        #expect(groups.map(\.key) == [2, "2", .null, 2.5] && groups.map(\.aggregate.count) == [2, 1, 1, 1])
+        #expect(groups.map(\.aggregate.max) == ["b", "c", "d", "e"])
+
+        var walk = try EntityWalk(EntitySelection([:], as: .groups(by: "id", min: "id", max: "id"), limit: 1))
+        for number in 0..<1_000 where !walk.isFull {
+            try walk.take(row("\(number)" + String(repeating: "x", count: 500), "1"), isHidden: false, StaleStates())
+        }
+        #expect(walk.isFull)
+        #expect(try JSON.encode(walk.page(endingAt: nil)).count < EntitySelection.pageBytesMax + 2_048)
+    }
+
     @Test func `a state that cannot be read fails whatever depends on it`() throws {
         let placeholder = EntityRow(entity: [98], stored: StoredState(revision: 2, state: Array("null".utf8)))
         for unreadable in [row("b", "2", isQuarantined: true), placeholder] {
             let rows = [row("a", "1"), unreadable]
             let lists: [(ListResult, String)] = [
-                (.aggregate(max: "n"), ""), (.aggregate(), "STATE->>'n' > 0"), (.ranking(order: "n"), ""),
+                (.aggregate(max: "n"), ""), (.groups(by: "n"), ""), (.aggregate(), "STATE->>'n' > 0"),
+                (.ranking(order: "n"), ""),
                 (.revisions, "state->>'n' IS NULL"), (.revisions, "n IS NULL"),
             ]
             for (result, condition) in lists {

@@ -36,6 +36,44 @@ import Testing
             })
     }
 
+    @Test(arguments: [false, true])
+    func `a shard's loads come in order, and from the node's own file`(isReplaced: Bool) async throws {
+        func fill(_ journal: Journal, revision: UInt64) async throws {
+            try await birth(journal)
+            var log = LogMaker()
+            let entries = log.increments(3)
+            var (point, state) = checkpoint(entries[2])
+            state.entities = [EntityRow(entity: [65], stored: StoredState(revision: revision, state: [49]))]
+            try await write(
+                journal,
+                batch { [point, state] in
+                    $0.append(group1, entries)
+                    $0.commit(group1, entries[2].index)
+                    $0.checkpoint(group1, at: point, state)
+                })
+        }
+        let (journal, _) = try open()
+        defer { journal.close() }
+        try await fill(journal, revision: 1)
+        defer { try? FileManager.default.removeItem(atPath: folder.path + ".moved") }
+        if isReplaced {
+            try FileManager.default.moveItem(atPath: folder.path, toPath: folder.path + ".moved")
+            let (other, _) = try open()
+            try await fill(other, revision: 2)
+            other.close()
+        }
+        let found = Mutex<[(number: Int, revision: UInt64?)]>([])
+        let request = LoadRequest(entity: [65], wantsState: true, key: nil, checkpoint: LogIndex(3))
+        for number in 0..<50 {
+            journal.load(group1, [request]) { result in
+                found.withLock { $0.append((number, try? result.get().first?.state?.revision)) }
+            }
+        }
+        try await wait("50 loads") { found.withLock { $0.count == 50 } }
+        #expect(found.withLock { $0.map(\.number) } == Array(0..<50))
+        #expect(found.withLock { $0.allSatisfy { $0.revision == 1 } })
+    }
+
     @Test func `completions come in the order of the batches, after which everything is durable and readable`()
         async throws
     {

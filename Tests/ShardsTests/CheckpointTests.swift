@@ -300,7 +300,9 @@ struct CheckpointTests {
         var table = EntityTable(settings: ShardSettings(), isComplete: true)
         var model: [[UInt8]: Int] = [:]
         for _ in 0..<10_000 {
-            let id = Array("\(random.next() % ids)".utf8)
+            let number = random.next() % ids
+            // Around the length that fits into a slot, and with zeros, which fill the rest of it.
+            let id = Array("\(number / 5)".utf8) + [UInt8](repeating: 0, count: [0, 1, 20, 21, 22][Int(number % 5)])
             #expect(table.position(of: id) == model[id])
             if let position = model.removeValue(forKey: id) {
                 table.settle(position)
@@ -311,7 +313,11 @@ struct CheckpointTests {
         }
         let sum = model.values.reduce(0) { $0 + table.slots[$1].size().memory }
         #expect(table.memoryBytes == sum)
+        #expect(model.allSatisfy { table.slots[$0.value].id == $0.key })
     }
+
+    @Test("a slot stays small, as a node may have millions")
+    func slotSize() { #expect(MemoryLayout<EntitySlot>.stride <= 88) }
 
     @Test("lost leadership lets go of entities that only proposals held")
     func evictionAfterLoss() throws {

@@ -4,17 +4,14 @@ What answers a caller should cost the same in both, and what reads the whole jou
 """
 
 import json
-import os
 import shutil
 import signal
-import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from statistics import median
 
-from processes import output_of, timed, wait_until
+from processes import costs_of, output_of, timed, wait_until
 from report import Run
 from systems import KEYS, Holdfast
 
@@ -34,24 +31,6 @@ def _require_space(folder: Path, events: int, copies: int = 1) -> None:
     needed, free = copies * events * BYTES_PER_EVENT + SPARE_BYTES, shutil.disk_usage(folder).free
     if free < needed:
         raise RuntimeError(f"{events:,} events need {needed / 1e9:.0f} GB more in {folder}, which has {free / 1e9:.0f}")
-
-
-def _costs_of(*arguments: object) -> Costs:
-    """Runs a command. Its processor time and memory mean something on a busy machine, too."""
-    with tempfile.TemporaryFile("w+") as output:
-        began = time.monotonic()
-        words = list(map(str, arguments))
-        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as child:
-            try:
-                _, status, used = os.wait4(child.pid, 0)
-            except BaseException:
-                child.terminate()
-                raise
-        if status:
-            output.seek(0)
-            raise RuntimeError(f"`{arguments[1]} {arguments[2]}` failed\n{output.read()[-2000:]}")
-    return {
-        "s": time.monotonic() - began, "processor s": used.ru_utime + used.ru_stime, "peak MiB": used.ru_maxrss / 1024}
 
 
 class Aged(Holdfast):
@@ -93,7 +72,7 @@ def _journals(run: Run) -> list[Aged]:
         with Holdfast(run, 1) as founder:
             founder.stop()
             shutil.move(founder.data, draft)
-        costs = _costs_of(run.programs / "BenchKeys", "age", draft, node.events, node.entities)
+        costs = costs_of(run.programs / "BenchKeys", "age", draft, node.events, node.entities)
         run.figure(f"building {node.name}: processor s", [costs["processor s"]])
         draft.rename(node.journal)
     return nodes
@@ -210,7 +189,7 @@ def age_replica(run: Run) -> None:
 
 def _back_up(node: Aged, folder: Path) -> Iterator[tuple[str, Costs]]:
     with node:
-        yield "`cluster backup`", _costs_of(node.program, "cluster", "backup", "--to", folder, *node.address())
+        yield "`cluster backup`", costs_of(node.program, "cluster", "backup", "--to", folder, *node.address())
         yield "its node", node.costs()
 
 
@@ -232,7 +211,7 @@ def age_restore(run: Run) -> None:
         backup, restored = run.folder / "backup", Aged(run, run.folder / "restored", node.events)
         _require_space(run.folder, node.events, copies=2)
         yield from _back_up(node, backup)
-        yield "`journal restore`", _costs_of(
+        yield "`journal restore`", costs_of(
             node.program, "journal", "restore", "--from", backup, "--data", restored.journal)
         shutil.rmtree(backup)
         began = time.monotonic()
@@ -249,6 +228,6 @@ def age_verify(run: Run) -> None:
     """The same journals: `journal verify`, which rebuilds every state."""
 
     def measure(node: Aged) -> Iterator[tuple[str, Costs]]:
-        yield "`journal verify`", _costs_of(node.program, "journal", "verify", "--data", node.journal)
+        yield "`journal verify`", costs_of(node.program, "journal", "verify", "--data", node.journal)
 
     _report_once(run, measure)

@@ -12,7 +12,7 @@ from systems import DEPOSIT, Holdfast, Sample, order
 
 
 def questions(run):
-    """A sum and the top ten of a million counters, commands during such scans, and erasing a thousand counters."""
+    """Commands during sums of a million counters, and erasing a thousand counters."""
     count = run.size(1_000_000)
     with Holdfast(run, 1, has_http=True) as node:
         node.touch(count)
@@ -20,11 +20,6 @@ def questions(run):
         def total():
             return json.loads(node.get("/v1/aggregates/counter?sum=balance"))["sum"]
 
-        def top_ten():
-            return json.loads(node.get("/v1/entities/counter?order-by=balance+desc&limit=10"))["entities"]
-
-        for name, scan in [("sum", total), ("top ten", top_ten)]:
-            run.figure(f"{name} of {count:,} counters, s", [timed(scan) for _ in run.rounds])
         with concurrent.futures.ThreadPoolExecutor() as pool:
             for _ in run.rounds:
                 node.measure("commands alone", keys=100)

@@ -1,6 +1,6 @@
 -- wrk's increments of counters, for tools/measure. It prints one JSON object with the keys of `holdfast bench --json`.
 -- Arguments: the number of counters, increments in a batch (0: single requests), the start of every idempotency key
--- ("": no keys), and milliseconds between a connection's requests.
+-- ("": no keys), and milliseconds between a connection's requests. PORTS lists a port for each thread.
 -- Requests are put together from prepared pieces, as the load shares the processors with the nodes.
 
 local ITEM = '{"kind":"counter","id":"bench-%d","command":"increment","payload":{"by":1},"key":"%s'
@@ -11,6 +11,9 @@ local sent = 0
 accepted, refused = 0, 0
 
 function setup(thread)
+    local ports = {}
+    for port in (os.getenv("PORTS") or wrk.port):gmatch("%d+") do table.insert(ports, port) end
+    thread.addr = wrk.lookup(wrk.host, ports[#threads % #ports + 1])[1]
     thread:set("number", #threads)
     table.insert(threads, thread)
 end
@@ -18,7 +21,8 @@ end
 function init(arguments)
     counters, size, prefix, pause = tonumber(arguments[1]), tonumber(arguments[2]), arguments[3], tonumber(arguments[4])
     math.randomseed(number)
-    local headers = { ["Content-Type"] = "application/json", Host = wrk.headers.Host }
+    local headers = { ["Content-Type"] = "application/json" }
+    for name, value in pairs(wrk.headers) do headers[name] = value end
     if prefix ~= "" then prefix, headers["Idempotency-Key"] = prefix .. number, prefix .. number .. "#" end
     for i = 1, counters do
         if size > 0 then

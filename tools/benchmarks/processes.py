@@ -9,6 +9,7 @@ import resource
 import signal
 import socket
 import subprocess
+import tempfile
 import time
 
 TICKS = os.sysconf("SC_CLK_TCK")
@@ -48,6 +49,24 @@ def output_of(*arguments, timeout=300, **options):
         raise RuntimeError(
             f"{os.path.basename(words[0])} ended with {done.returncode}\n{done.stdout[-1000:]}{done.stderr[-2000:]}")
     return done.stdout
+
+
+def costs_of(*arguments: object) -> dict[str, float]:
+    """Runs a command. Its processor time and memory mean something on a busy machine, too."""
+    with tempfile.TemporaryFile("w+") as output:
+        began = time.monotonic()
+        words = list(map(str, arguments))
+        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=output, stderr=output) as child:
+            try:
+                _, status, used = os.wait4(child.pid, 0)
+            except BaseException:
+                child.terminate()
+                raise
+        if status:
+            output.seek(0)
+            raise RuntimeError(f"`{arguments[1]} {arguments[2]}` failed\n{output.read()[-2000:]}")
+    return {
+        "s": time.monotonic() - began, "processor s": used.ru_utime + used.ru_stime, "peak MiB": used.ru_maxrss / 1024}
 
 
 class Process(subprocess.Popen):
@@ -96,7 +115,7 @@ def machine_ticks():
 
 
 def usage(processes, folder):
-    """Totals so far: processor seconds by (threads, mode), the machine's ticks, and flushes of the folder's disk."""
+    """Totals so far: processor seconds by (threads, mode), the machine's ticks, and the disk's flushes and bytes."""
     used = collections.Counter()
 
     def add(threads, user, kernel):
@@ -122,5 +141,7 @@ def usage(processes, folder):
     # Only whole disks count flushes.
     with contextlib.suppress(OSError, IndexError):
         disk = pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
-        used["flushes"] = int(disk.read_text().split()[15])
+        fields = disk.read_text().split()
+        used["written"] = 512 * int(fields[6])
+        used["flushes"] = int(fields[15])
     return used

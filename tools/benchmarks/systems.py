@@ -13,6 +13,7 @@ import signal
 import sqlite3
 import tempfile
 import uuid
+from typing import Any
 
 from processes import Process, accepts, free_ports, output_of, wait_until
 
@@ -133,11 +134,12 @@ class Redis(System):
         rate = self.load(callers, 1, rate=50_000 if "pipeline" in work else 200 + 30 * callers, **work).rate
         return super().measure(name, callers, rate=rate, **work)
 
-    def load(self, callers, seconds, reads=0, pipeline=1, rate=10_000):
+    def load(self, callers, seconds, reads=0, pipeline=1, rate=10_000, command=None, keys=KEYS):
         requests = int(rate * seconds)
         text = output_of(
             "redis-benchmark", "-h", "127.0.0.1", "-p", self.port, "-c", callers // pipeline, "-P", pipeline,
-            "-n", requests, "-r", KEYS, "--precision", 3, "--csv", "GET" if reads else "INCR", "bench-__rand_int__")
+            "-n", requests, "-r", keys, "--precision", 3, "--csv",
+            *(command or ["GET" if reads else "INCR", "bench-__rand_int__"]))
         found = dict(zip(*[line.replace('"', "").split(",") for line in text.strip().splitlines()[-2:]]))
         return Sample(requests, *[float(found[key]) for key in ("rps", "p50_latency_ms", "p99_latency_ms")])
 
@@ -145,6 +147,7 @@ class Redis(System):
 class Postgres(System):
     # pgbench opens its connections again for every run, and each is a process with caches to fill.
     WARM_UP_SECONDS = 2
+    SETTINGS: tuple[str, ...] = ()
 
     def __init__(self, run):
         self.bin = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
@@ -161,7 +164,7 @@ class Postgres(System):
         output_of(self.bin / "initdb", *"-D data -A trust -U bench --no-sync -E UTF8 --locale C".split(), **options)
         self.spawn(
             self.bin / "postgres", "-D", "data", "-h", "127.0.0.1", "-p", port, "-k", "", "-c", "max_connections=300",
-            "-c", "synchronous_commit=on", "-c", "fsync=on", **options)
+            "-c", "synchronous_commit=on", "-c", "fsync=on", *[f"--{each}" for each in self.SETTINGS], **options)
         wait_until(self.name, lambda: "ready to accept connections" in self.processes[0].check())
         output_of(self.bin / "psql", self.address, "-c", f"""
             CREATE TABLE counters (id int PRIMARY KEY, value bigint NOT NULL, revision bigint NOT NULL);
@@ -198,6 +201,8 @@ class Holdfast(System):
         self.nodes, self.shards, self.has_http = nodes, shards, has_http
         self.program = run.programs / program
         self.environment = os.environ | (environment or {})
+        # With a token, HTTP has TLS.
+        self.token = None
 
     def start(self):
         self.data = self.folder / "0"
@@ -226,7 +231,8 @@ class Holdfast(System):
         wait_until("a node's `ready`", lambda: "ready" in self.processes[number].check().splitlines())
 
     def command(self, *arguments):
-        return output_of(self.program, *arguments, "--connect", ",".join(f"127.0.0.1:{port}" for port, _ in self.ports))
+        addresses = ",".join(f"127.0.0.1:{port}" for port, _ in self.ports)
+        return output_of(self.program, *arguments, "--connect", addresses, env=self.environment)
 
     def load(self, callers, seconds, reads=0, keys=KEYS, send=(), once=False):
         """`send`: kind, command and payload, in place of an increment. `once`: ends after one for each key."""
@@ -241,13 +247,18 @@ class Holdfast(System):
             self.unknown += sample.errors
         return sample
 
-    def post(self, connections: int, seconds: int, has_keys: bool = False, batch: int = 0, pause: int = 0) -> Sample:
-        """Increments over HTTP at the first node. Each connection waits `pause` milliseconds after an answer."""
+    def post(
+        self, connections: int, seconds: int, has_keys: bool = False, batch: int = 0, pause: int = 0, keys: int = KEYS,
+        nodes: tuple[int, ...] = (0,),
+    ) -> Sample:
+        """Increments over HTTP, with a thread for each of `nodes`. A connection waits `pause` ms after an answer."""
         # With its number, a key is about as long as a UUID.
         prefix = uuid.uuid4().hex[:29] if has_keys else ""
         sample = Sample.of(json.loads(output_of(
-            "wrk", "--threads", 1, "--connections", connections, "--duration", seconds, "--timeout", 30, "--script",
-            HERE / "increments.lua", f"http://127.0.0.1:{self.ports[0][1]}", "--", KEYS, batch, prefix, pause,
+            "wrk", "--threads", len(nodes), "--connections", connections, "--duration", seconds, "--timeout", 30,
+            *(["--header", f"Authorization: Bearer {self.token}"] if self.token else []), "--script",
+            HERE / "increments.lua", f"{'https' if self.token else 'http'}://127.0.0.1:{self.ports[0][1]}", "--", keys,
+            batch, prefix, pause, env=os.environ | {"PORTS": " ".join(str(self.ports[node][1]) for node in nodes)},
         ).splitlines()[-1]))
         if not sample.operations:
             raise RuntimeError(f"the node accepted no request of {connections:,} connections")
@@ -256,7 +267,7 @@ class Holdfast(System):
         self.unknown += (sample.errors + connections) * max(1, batch)
         return sample
 
-    def measure_http(self, name: str, **work: int) -> Sample:
+    def measure_http(self, name: str, **work: Any) -> Sample:
         return self.run.measure(name, self, lambda: self.post(seconds=self.run.seconds, **work))
 
     def check_counters(self) -> None:

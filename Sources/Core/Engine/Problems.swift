@@ -106,7 +106,7 @@ extension Engine {
             member.id == node
             ? 0 : (link?.time(now: now, interval: settings.clockInterval)).map { ($0 - wall).milliseconds }
         state.isDiskImpaired = link?.isImpaired(now: now, interval: settings.impairmentInterval) ?? disk.isImpaired
-        state.format = link.map { UInt32($0.version) } ?? settings.formats.upperBound
+        state.format = link.map { min(UInt32($0.version), FormatVersion.newest) } ?? settings.formats.upperBound
         return state
     }
 

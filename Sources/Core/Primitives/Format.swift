@@ -18,6 +18,8 @@ public enum FormatVersion {
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
     public static let newest: UInt32 = fourth
+    /// Wire version 5 adds a request and nothing that is stored, so it needs no floor of its own.
+    package static let newestOnWire: UInt32 = 5
 }
 
 // The first version that has each feature. Compare floors and peers with these, so that the code says what it asks.
@@ -83,6 +85,9 @@ extension FormatVersion {
     package static var replayMarks: UInt32 { fourth }
     /// A backup can pause trimming.
     package static var trimPauses: UInt32 { fourth }
+
+    /// A shard can aggregate by groups.
+    package static var groupedAggregates: UInt32 { 5 }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

@@ -42,3 +42,55 @@ extension Aggregate: Codable {
         try container.encode(max, forKey: .max)
     }
 }
+
+/// An aggregate for each value of a `group-by`: of one page on a shard's owner, or of all pages in the process that asks.
+package struct Grouping: Sendable {
+    package struct Group: Codable, Hashable, Sendable {
+        /// Null, a number or a text.
+        package var key: JSONValue
+        package var aggregate: Aggregate
+    }
+
+    /// The most groups in a result, and about the most bytes.
+    package static let countMax = 100_000
+    package static let bytesMax = 32 << 20
+
+    /// As in SQLite, 2 equals 2.0, and texts are equal only if their bytes are.
+    private enum Key: Hashable {
+        case text([UInt8])
+        case other(JSONValue)
+    }
+
+    /// In the order in which they were first seen.
+    package private(set) var groups: [Group] = []
+    private var positions: [Key: Int] = [:]
+    /// About the size of their JSON.
+    package private(set) var bytes = 0
+
+    package init() {}
+
+    package mutating func add(_ part: Aggregate, to key: JSONValue) {
+        var key = key
+        if case .number(let number) = key, let whole = Int64(exactly: number) { key = .integer(whole) }
+        let identity: Key = key.string.map { .text(Array($0.utf8)) } ?? .other(key)
+        let position = positions[identity] ?? groups.count
+        if position == groups.count {
+            positions[identity] = position
+            groups.append(Group(key: key, aggregate: Aggregate()))
+        } else {
+            bytes -= Self.bytes(of: groups[position])
+        }
+        groups[position].aggregate.add(part)
+        bytes += Self.bytes(of: groups[position])
+    }
+
+    /// In the order of a sorted list: numbers, then texts, then null.
+    package var sorted: [Group] {
+        groups.sorted { $0.key.isNull == $1.key.isNull ? $0.key.sorts(before: $1.key) : $1.key.isNull }
+    }
+
+    private static func bytes(of group: Group) -> Int {
+        func length(_ value: JSONValue) -> Int { value.string?.utf8.count ?? 0 }
+        return 96 + length(group.key) + length(group.aggregate.min) + length(group.aggregate.max)
+    }
+}

@@ -8,6 +8,7 @@ package enum ListParameter: String, CaseIterable, Sendable {
     case select, prefix
     case order = "order-by"
     case sum, min, max
+    case group = "group-by"
 
     package var summary: String {
         switch self {
@@ -18,6 +19,7 @@ package enum ListParameter: String, CaseIterable, Sendable {
         case .sum: "The member or SQLite expression to add up; an integer for each entity."
         case .min: "The member or SQLite expression whose least value is wanted."
         case .max: "The member or SQLite expression whose greatest value is wanted."
+        case .group: "Also aggregate separately for each value of this member or SQLite expression: substr(id, 1, 4)"
         }
     }
 
@@ -44,6 +46,8 @@ package enum ListResult: Hashable, Sendable {
     case ranking(order: String)
     /// No entities, but their `Aggregate`: the count, and each value that is not empty.
     case aggregate(sum: String = "", min: String = "", max: String = "")
+    /// The same, and an `Aggregate` for each value of `by`.
+    case groups(by: String, sum: String = "", min: String = "", max: String = "")
 
     /// The expressions that it has.
     var texts: [String] {
@@ -51,6 +55,7 @@ package enum ListResult: Hashable, Sendable {
         case .states, .revisions: []
         case .ranking(let order): [order]
         case .aggregate(let sum, let min, let max): [sum, min, max]
+        case .groups(let key, let sum, let min, let max): [key, sum, min, max]
         }
     }
 }
@@ -67,7 +72,7 @@ public struct EntitySelection: Hashable, Sendable {
     public var limit: UInt32
     /// What to return in place of each state; empty for the whole. From wire version 3 on.
     package var select = ""
-    /// Anything but `.states` needs wire version 4.
+    /// Anything but `.states` needs wire version 4, and `.groups` version 5.
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
     package var stateMembers: [String]?
@@ -110,6 +115,8 @@ public struct EntityPage: Codable, Hashable, Sendable {
     package var keys: [JSONValue]?
     /// If it was asked for, in place of the entities.
     package var aggregate: Aggregate?
+    /// If they were asked for, beside `aggregate` and in no order.
+    package var groups: [Grouping.Group]?
 
     public init(entities: [ListedEntity], next: String?) {
         self.entities = entities

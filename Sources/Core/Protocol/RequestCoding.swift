@@ -349,6 +349,8 @@ extension Request {
     /// The request without what this version of the wire protocol lacks; nil if the version is not supported, or
     /// the request would then mean something else.
     public func spoken(in version: UInt16) -> Request? {
+        guard version < FormatVersion.newestOnWire else { return self }
+        if case .shard(let question) = self, question.refusal(in: version) != nil { return nil }
         guard version < FormatVersion.fourth else { return self }
         guard version >= FormatVersion.oldest else { return nil }
         if case .command(let command) = self, command.firstSentAfter != nil { return nil }

@@ -36,6 +36,7 @@ private enum ResultTag {
     static let revisions: UInt8 = 1
     static let ranking: UInt8 = 2
     static let aggregate: UInt8 = 3
+    static let groups: UInt8 = 4
 }
 
 /// Says which work items are listed.
@@ -121,6 +122,7 @@ extension ByteWriter {
         case .revisions: write(ResultTag.revisions)
         case .ranking: write(ResultTag.ranking)
         case .aggregate: write(ResultTag.aggregate)
+        case .groups: write(ResultTag.groups)
         }
         for text in selection.result.texts { writeShort(text) }
     }
@@ -200,6 +202,10 @@ extension ByteReader {
             case ResultTag.ranking: .ranking(order: try readShortString())
             case ResultTag.aggregate:
                 .aggregate(sum: try readShortString(), min: try readShortString(), max: try readShortString())
+            case ResultTag.groups:
+                .groups(
+                    by: try readShortString(), sum: try readShortString(), min: try readShortString(),
+                    max: try readShortString())
             case let other: throw MalformedBytes("result \(other) of a list is not known")
             }
         return selection
@@ -239,14 +245,14 @@ extension ByteReader {
     }
 }
 
-// MARK: Wire versions 2 and 3
+// MARK: Older wire versions
 
 extension ShardQuestion {
-    /// As `Request.spoken(in:)`, for a version below 4.
+    /// As `Request.spoken(in:)`, for a version below 4 that has no `refusal`.
     func spoken(in version: UInt16) -> ShardQuestion? {
         var question = self
         switch content {
-        case .read(.entities) where refusal(in: version) != nil, .operation(.setKeyWindow): return nil
+        case .operation(.setKeyWindow): return nil
         case .read(.work(let after, let isParkedOnly, _)) where version < FormatVersion.workFilters:
             question.content = .read(.work(after: after, isParkedOnly: isParkedOnly))
         case .operation(.erase(var request)):
@@ -262,7 +268,9 @@ extension ShardQuestion {
     package func refusal(in version: UInt16) -> RequestFailure? {
         guard case .read(.entities(let selection)) = content else { return nil }
         let release: String
-        if selection.result != .states, version < FormatVersion.aggregates {
+        if case .groups = selection.result, version < FormatVersion.groupedAggregates {
+            release = "0.4 or older, which has no `group-by`"
+        } else if selection.result != .states, version < FormatVersion.aggregates {
             release = "0.3 or older, which cannot sort or aggregate"
         } else if !selection.select.isEmpty, version < FormatVersion.selections {
             release = "0.2, which has no `select`"

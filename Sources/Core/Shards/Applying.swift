@@ -52,20 +52,16 @@ extension ShardMachine {
     }
 
     private mutating func applyProposal() -> Applied {
-        let position = proposals.queue[0].record.proposal.position
-        let id = entities.slots[position].id
-        let logged = proposals.removeFirst(of: id)
+        let logged = proposals.removeFirst()
         let record = logged.record
-        entities.slots[position].proposals -= 1
+        let id = record.proposal.entity
+        let position = record.proposal.position
         if let value = record.proposal.value {
             entities.markChanged(position)
             entities.slots[position].base = .value(value, revision: record.proposal.revision)
             entities.slots[position].revision = record.proposal.revision
         }
-        if entities.slots[position].proposals == 0 {
-            entities.slots[position].newest = nil
-            entities.settle(position)
-        }
+        entities.removeProposal(of: position)
         let reply = StoredReply(
             index: logged.index, term: logged.term, revision: record.proposal.revision,
             fingerprint: record.proposal.fingerprint, outcome: record.proposal.outcome)
@@ -92,9 +88,9 @@ extension ShardMachine {
         let position = entities.position(of: record.entity)
         if let position, entities.slots[position].revision != revision {
             guard !tombstones.hasBlanks else {
-                let gap = gap(in: record.entity, at: revision)
-                (entities.slots[position].base, entities.slots[position].unapplied, entities.slots[position].revision) =
-                    (gap.base, [], revision)
+                entities.slots[position].base = gap(in: record.entity, at: revision).base
+                entities.slots[position].unapplied = []
+                entities.slots[position].revision = revision
                 return try apply(record, of: entry, beforeEvents)
             }
             throw MalformedBytes(

@@ -81,7 +81,7 @@ extension ShardMachine {
             guard let position = known ?? newSlot(of: command.entity) else {
                 return needs(command.entity, state: true, key: unknownKey)
             }
-            switch entities.slots[position].availability(on: .newest) {
+            switch entities.availability(of: position, on: .newest) {
             case .quarantined(let reason): throw Self.quarantined(command.entity, reason)
             case .notLoaded: return needs(command.entity, state: true, key: unknownKey)
             case .ready(let value, let revision):
@@ -116,7 +116,7 @@ extension ShardMachine {
             entity: command.entity, firstRevision: revision + 1, events: RecordedOutcome.noEvents,
             request: command.request, fingerprint: fingerprint.recorded, reply: [], recordedAt: wall, details: details)
         var proposal = Proposal(
-            position: position, value: nil, revision: revision, request: command.request,
+            entity: command.entity, position: position, value: nil, revision: revision, request: command.request,
             fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
         let context = context(of: command, revision: revision, salt: salt)
         let decided: Decided
@@ -178,7 +178,7 @@ extension ShardMachine {
     /// Decides a command and drops the result: for a forked copy, which may crash.
     public func dryRun(_ command: CommandRequest) {
         guard let position = entities.position(of: command.entity),
-            case .ready(let value, let revision) = entities.slots[position].availability(on: .newest)
+            case .ready(let value, let revision) = entities.availability(of: position, on: .newest)
         else { return }
         _ = value.decide(
             command: command.name, payload: command.payload,
@@ -189,7 +189,7 @@ extension ShardMachine {
     @inline(__always)
     func commitBarrier(_ position: Int) -> LogIndex {
         if settings.broken.contains(.showUncommitted) { return .zero }
-        return entities.slots[position].proposals > 0 ? entities.slots[position].lastProposal : applied
+        return entities.lastProposal(of: position) ?? applied
     }
 
     @inline(__always)
@@ -218,21 +218,16 @@ extension ShardMachine {
             index > applied && index > (proposals.queue.last?.index ?? .zero),
             "entry \(index) proposed after \(proposals.queue.last?.index ?? applied)")
         let position = record.proposal.position
-        noteProposed(record.proposal.actions, of: entities.slots[position].id, at: index, term: term)
-        entities.slots[position].proposals += 1
-        entities.slots[position].lastProposal = index
-        if let value = record.proposal.value {
-            entities.slots[position].newest = value
-            entities.slots[position].newestRevision = record.proposal.revision
-        }
+        noteProposed(record.proposal.actions, of: record.proposal.entity, at: index, term: term)
+        entities.addProposal(of: position, at: index, value: record.proposal.value, revision: record.proposal.revision)
         entities.settle(position)
-        proposals.append(
-            Proposals.Logged(index: index, term: term, record: record), entity: entities.slots[position].id)
+        proposals.append(Proposals.Logged(index: index, term: term, record: record))
     }
 }
 
 /// The effect of a leader's decision once it is committed.
 struct Proposal: Sendable {
+    var entity: [UInt8]
     /// The entity's index in the table. It is not evicted while it has proposals.
     var position: Int
     /// The state that the events lead to; nil if there are none.
@@ -308,20 +303,20 @@ struct Proposals: Sendable {
     func pending(_ key: KeyTable.Key) -> ProposedRequest? { keys[key] }
     var keyCount: Int { keys.count }
 
-    mutating func append(_ logged: Logged, entity: [UInt8]) {
+    mutating func append(_ logged: Logged) {
         let pending = ProposedRequest(index: logged.index, fingerprint: logged.record.proposal.fingerprint)
         switch logged.record.proposal.request {
         case nil: break
         case .session(let request):
             sessions[request.client, default: ClientProposals()].note(request)
             numbered?[Numbered(request)] = pending
-        case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = pending
+        case .key(let key): keys[KeyTable.Key(entity: logged.record.proposal.entity, key: key)] = pending
         }
         queue.append(logged)
     }
 
-    /// Removes the oldest one, which is committed and belongs to this entity.
-    mutating func removeFirst(of entity: [UInt8]) -> Logged {
+    /// Removes the oldest one, which is committed.
+    mutating func removeFirst() -> Logged {
         let logged = queue.removeFirst()
         switch logged.record.proposal.request {
         case nil: break
@@ -330,7 +325,7 @@ struct Proposals: Sendable {
             guard let index = sessions.index(forKey: request.client) else { break }
             sessions.values[index].count -= 1
             if sessions.values[index].count == 0 { sessions.remove(at: index) }
-        case .key(let key): keys[KeyTable.Key(entity: entity, key: key)] = nil
+        case .key(let key): keys[KeyTable.Key(entity: logged.record.proposal.entity, key: key)] = nil
         }
         return logged
     }

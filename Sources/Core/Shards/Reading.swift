@@ -29,7 +29,7 @@ extension ShardMachine {
             return hasAllEntities || !Limits.entityIDBytes.contains(entity.count)
                 ? nil : load(of: entity)
         }
-        guard case .notLoaded = entities.slots[position].availability(on: view) else { return nil }
+        guard case .notLoaded = entities.availability(of: position, on: view) else { return nil }
         return load(of: entity)
     }
 
@@ -38,7 +38,7 @@ extension ShardMachine {
     public func dryRun(entity: [UInt8], query: String, payload: [UInt8], on view: StateView) {
         let value: any EntityValue
         if let position = entities.position(of: entity) {
-            guard case .ready(let found, _) = entities.slots[position].availability(on: view) else { return }
+            guard case .ready(let found, _) = entities.availability(of: position, on: view) else { return }
             value = found
         } else {
             value = runtime.initial
@@ -74,7 +74,7 @@ extension ShardMachine {
                     ReadAnswer(json: try answer(runtime.initial), revision: tombstones.origin(of: entity)),
                     after: applied)
             }
-            switch entities.slots[position].availability(on: view) {
+            switch entities.availability(of: position, on: view) {
             case .notLoaded: return .needs(load(of: entity))
             case .quarantined(let reason): throw Self.quarantined(entity, reason)
             case .ready(let value, let revision):
@@ -98,26 +98,29 @@ extension ShardMachine {
     /// - Complexity: linear in the changes since the last checkpoint; encodes nothing.
     public func changedEntities(where isWanted: ([UInt8]) -> Bool) -> [EntityRow]? {
         var rows: [EntityRow] = []
-        for position in positionsAheadOfCheckpoint where isWanted(entities.slots[position].id) {
+        for position in positionsAheadOfCheckpoint {
+            let id = entities.slots[position].id
+            guard isWanted(id) else { continue }
             guard let content = content(of: position) else { return nil }
-            rows.append(row(of: position, content))
+            rows.append(row(of: position, id: id, content))
         }
         return rows
     }
 
     @inline(__always)
-    func row(of position: Int, _ content: EntityRow.Content) -> EntityRow {
+    func row(of position: Int, id: [UInt8], _ content: EntityRow.Content) -> EntityRow {
         EntityRow(
-            entity: entities.slots[position].id, content: content,
+            entity: id, content: content,
             version: clock.age == nil || entities.slots[position].isUnversioned ? nil : codeID)
     }
 
     /// Up to `limit` loads of states that `changedEntities` lacks.
     public func loadsForListing(limit: Int, where isWanted: ([UInt8]) -> Bool) -> [LoadRequest] {
         var loads: [LoadRequest] = []
-        for position in positionsAheadOfCheckpoint where loads.count < limit && isWanted(entities.slots[position].id) {
+        for position in positionsAheadOfCheckpoint where loads.count < limit {
             guard case .notLoaded = entities.slots[position].base, !isAwaitingCheckpoint(position) else { continue }
-            loads.append(load(of: entities.slots[position].id, isRebuild: false))
+            let id = entities.slots[position].id
+            if isWanted(id) { loads.append(load(of: id, isRebuild: false)) }
         }
         return loads
     }

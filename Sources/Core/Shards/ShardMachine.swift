@@ -178,9 +178,8 @@ public struct ShardMachine: Sendable {
         if settings.broken.contains(.keepLostProposals) { return }
         // Each slot once: settling one may evict another that was settled before it.
         var positions: [Int] = []
-        for position in proposals.queue.map(\.record.proposal.position) where entities.slots[position].proposals > 0 {
-            entities.slots[position].proposals = 0
-            entities.slots[position].newest = nil
+        for position in proposals.queue.map(\.record.proposal.position) where entities.slots[position].hasProposals {
+            entities.dropProposals(of: position)
             positions.append(position)
         }
         proposals.removeAll()

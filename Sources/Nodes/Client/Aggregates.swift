@@ -1,27 +1,37 @@
 public import HoldfastEntities
-package import HoldfastJSON
+public import HoldfastJSON
 package import HoldfastProtocol
 
 /// Questions whose answers need all shards of a kind: aggregates, and lists with an order. They fail if one shard does.
 extension KindQuestions {
-    /// - Parameter query: `where`, `prefix`, and the values for `sum`, `min` and `max`.
+    /// - Parameter query: `where`, `prefix`, and the values for `sum`, `min`, `max` and `group-by`.
     package func aggregate(_ query: ListQuery) async throws(Failure) -> AggregateDocument {
+        let sum = query[.sum] ?? ""
+        let min = query[.min] ?? ""
+        let max = query[.max] ?? ""
+        let result: ListResult =
+            query[.group].map { .groups(by: $0, sum: sum, min: min, max: max) }
+            ?? .aggregate(sum: sum, min: min, max: max)
         var total = Aggregate()
-        let result = ListResult.aggregate(sum: query[.sum] ?? "", min: query[.min] ?? "", max: query[.max] ?? "")
+        var grouping = Grouping()
         try await scan(EntitySelection(query, as: result, limit: 1)) { (_, page) throws(Failure) in
-            guard let part = page.aggregate else { throw Failure.unexpectedAnswer }
+            guard let part = page.aggregate, (page.groups == nil) == (query[.group] == nil) else {
+                throw Failure.unexpectedAnswer
+            }
             total.add(part)
+            for group in page.groups ?? [] { grouping.add(group.aggregate, to: group.key) }
+            guard grouping.groups.count <= Grouping.countMax, grouping.bytes <= Grouping.bytesMax else {
+                throw Failure(
+                    .tooLarge,
+                    "`group-by` gives more than \(Grouping.countMax) groups or \(Grouping.bytesMax >> 20) MiB: ask for "
+                        + "a part at a time, with `prefix` or `where`")
+            }
         }
-        guard let sum = Int64(exactly: total.sum) else {
-            throw Failure(
-                .badExpression,
-                "the sum overflows: \(total.sum) does not fit a signed 64-bit integer. Sum fewer entities at a time")
+        var document = try AggregateDocument(total, asked: query)
+        guard query[.group] != nil else { return document }
+        document.groups = try grouping.sorted.map { (group) throws(Failure) in
+            try AggregateDocument(group.aggregate, of: group.key, asked: query)
         }
-        func isAsked(_ parameter: ListParameter) -> Bool { !query[parameter, default: ""].isEmpty }
-        var document = AggregateDocument(count: total.count)
-        if isAsked(.sum) { document.sum = sum }
-        if isAsked(.min) { document.min = total.min }
-        if isAsked(.max) { document.max = total.max }
         return document
     }
 
@@ -72,11 +82,46 @@ extension KindQuestions {
 
 /// An aggregate as HTTP and `--json` show it: the count, and what else was asked for.
 package struct AggregateDocument: Encodable, Sendable {
+    /// Only a group has one.
+    package var key: JSONValue?
     package var count: Int
     package var sum: Int64?
     package var min: JSONValue?
     package var max: JSONValue?
+    package var groups: [AggregateDocument]?
+
+    fileprivate init(_ aggregate: Aggregate, of key: JSONValue? = nil, asked query: ListQuery) throws(Failure) {
+        guard let exactSum = Int64(exactly: aggregate.sum) else {
+            let subject = key.map { "the sum of the group \($0)" } ?? "the sum"
+            throw Failure(
+                .badExpression,
+                "\(subject) overflows: \(aggregate.sum) does not fit a signed 64-bit integer. Sum fewer entities at a time"
+            )
+        }
+        self.key = key
+        count = aggregate.count
+        if !query[.sum, default: ""].isEmpty { sum = exactSum }
+        if !query[.min, default: ""].isEmpty { min = aggregate.min }
+        if !query[.max, default: ""].isEmpty { max = aggregate.max }
+    }
 }
+
+/// The entities that have one value in common; see ``EntityCollection/groups(by:as:sum:min:max:prefix:where:)``.
+public struct AggregateGroup<Key> {
+    /// The value that they have in common.
+    public var key: Key
+    /// How many they are.
+    public var count: Int
+    /// 0 if it was not asked for.
+    public var sum: Int64
+    /// Null if it was not asked for, or if no entity has a value.
+    public var min: JSONValue
+    /// The same.
+    public var max: JSONValue
+}
+
+extension AggregateGroup: Sendable where Key: Sendable {}
+extension AggregateGroup: Equatable where Key: Equatable {}
 
 /// Aggregates, which the shards' owners compute.
 ///
@@ -115,6 +160,29 @@ extension EntityCollection {
         try Self.decode(try await aggregate(.max, of: value, prefix, condition).max)
     }
 
+    /// Counts and aggregates separately for each value of a member or an SQLite expression, in one pass.
+    ///
+    /// ```swift
+    /// let bill = try await counters.groups(by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance")
+    /// ```
+    /// - Parameter type: of the keys; an optional one if the value may be null.
+    /// - Returns: the groups in the order of their keys: numbers, then texts by their bytes, then null.
+    /// - Throws: as ``sum(of:prefix:where:)``, and `.tooLarge` for more than 100,000 groups.
+    public func groups<Key: Decodable>(
+        by value: String, as type: Key.Type, sum: String? = nil, min: String? = nil, max: String? = nil,
+        prefix: String = "", where condition: String = ""
+    ) async throws(Failure) -> [AggregateGroup<Key>] {
+        var query: ListQuery = [.group: value, .sum: sum, .min: min, .max: max].compactMapValues { $0 }
+        for (parameter, text) in query { try parameter.require(text) }
+        query[.prefix] = prefix
+        query[.condition] = condition
+        return try await (questions().aggregate(query).groups ?? []).map { (group) throws(Failure) in
+            AggregateGroup(
+                key: try Self.decode(group.key ?? .null, as: type), count: group.count, sum: group.sum ?? 0,
+                min: group.min ?? .null, max: group.max ?? .null)
+        }
+    }
+
     private func aggregate(_ function: ListParameter, of value: String, _ prefix: String, _ condition: String)
         async throws(Failure) -> AggregateDocument
     {
@@ -124,6 +192,10 @@ extension EntityCollection {
 
     private static func decode<Value: Decodable>(_ value: JSONValue?) throws(Failure) -> Value? {
         guard let value, !value.isNull else { return nil }
+        return try decode(value, as: Value.self)
+    }
+
+    private static func decode<Value: Decodable>(_ value: JSONValue, as type: Value.Type) throws(Failure) -> Value {
         do throws(JSONError) { return try JSON.decode(Value.self, from: value.serialized()) } catch {
             throw Failure(.unreadableReply, "\(value) is not a \(Value.self): \(error)")
         }

@@ -148,9 +148,9 @@ final class Responder: Sendable {
 
     private func route(_ open: OpenRequest, to target: RequestTarget, _ names: KindNames.Names) throws -> AnswerStep {
         let head = open.head
-        let operations = target.route.operations(named: target.name, names)
+        var operations: [HTTPOperation] { target.route.operations(named: target.name, names) }
         let method = head.method == .head ? .get : head.method
-        let operation = operations.first { $0.method == method }
+        let operation = target.route.operation(method, named: target.name, names)
         if let label = (operation ?? operations.first)?.label { open.routing.withLock { $0.label = label } }
         let caller = try authorize(head, target, for: operation ?? target.route.leastRestricted)
         guard let operation else { return .answer(try Self.otherMethod(head.method, than: operations)) }
@@ -172,7 +172,9 @@ final class Responder: Sendable {
         try browsers.checkHost(head)
         var caller: AccessCaller?
         if let access, let role = operation.role {
-            caller = try access.admit(head.fields[.authorization], for: role)
+            caller = try head.fields.withValue(of: .authorization) { (value) throws(GatewayError) in
+                try access.admit(value, for: role)
+            }
             try caller?.limits.check(
                 kind: target.kind.isEmpty ? nil : target.kind, id: target.hasID ? target.id : nil, name: target.name,
                 operation.scope)

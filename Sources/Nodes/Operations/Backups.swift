@@ -187,10 +187,12 @@ public enum Backups {
         try Restoration.check(shards: options.shards, in: reader)
         let erasures = try options.erasuresFile.map(ErasureList.init(file:))
         let kinds = KindRuntime.withForms(options.kinds + SystemKinds.all)
-        _ = try source.verify(replaying: options.checksStates ? kinds : [], progress: options.progress(of: .verifying))
+        let verified = try source.verify(
+            replaying: options.checksStates ? kinds : [], progress: options.progress(of: .verifying))
         var restoration = try Restoration(
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) }, erasures: erasures,
-            shards: options.shards, surveying: options.progress(of: .surveying))
+            shards: options.shards, withoutErasures: verified.withoutErasures,
+            surveying: options.progress(of: .surveying))
         if !options.isPartial { try restoration.requireAllShards() }
         if options.isDryRun { return restoration.summary }
         options.onPlan(restoration.summary)

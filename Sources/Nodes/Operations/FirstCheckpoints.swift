@@ -11,7 +11,7 @@ package import HoldfastShards
 /// A start holds all entries after the checkpoints in memory, so it could not begin with a long history. A cluster's
 /// backup and an export have no checkpoints, and a restore cannot keep those of shards that it changes.
 package struct FirstCheckpoints {
-    private let kinds: [KindRuntime]
+    let kinds: [KindRuntime]
     private let progress: OperationProgress
     /// Fewer entries than these, in all shards together, are left to the start.
     var entriesMin = SmallSteps.areOn ? SmallSteps.restoreEntriesMin : 100_000
@@ -20,12 +20,12 @@ package struct FirstCheckpoints {
     var dirtyBytesMax = 256 << 20
     var settings = ShardSettings()
 
-    private static let loadsMax = 4_096
-
     package init(kinds: [KindRuntime] = [], progress: @escaping OperationProgress = { _, _ in }) {
-        (self.kinds, self.progress) = (kinds, progress)
+        self.kinds = kinds
+        self.progress = progress
     }
 
+    /// Replays the logs that have no checkpoint yet.
     /// - Returns: the kinds that are left to the start, as this program lacks their code.
     func write(to file: JournalFile, in folder: String) throws -> [String] {
         try file.writeCommits()
@@ -43,45 +43,81 @@ package struct FirstCheckpoints {
                 absent.insert(kind)
                 continue
             }
-            var machine = try ShardMachine(runtime: runtime, settings: settings, restored: .newborn)
+            let replay = try Replay(of: replica.group, named: replica.shard, runtime, self, to: file, in: folder)
             try reader.forEachBatch(of: replica, from: LogIndex(1)) { entries in
-                for entry in entries {
-                    try Self.explaining(replica) { _ = try machine.apply(entry) }
-                    guard
-                        machine.dirtyEntries >= dirtyEntriesMax || machine.dirtyBytes >= dirtyBytesMax
-                            || entry.index == replica.lastIndex
-                    else { continue }
-                    try Self.explaining(replica) { try Self.checkpoint(&machine, of: replica.group, reader, file) }
-                }
-                progress(done + Int64(machine.applied.rawValue), total)
+                try replay.apply(entries)
+                progress(done + Int64(entries.last?.index.rawValue ?? 0), total)
             }
+            try replay.checkpoint()
         }
         return absent.sorted()
     }
 
-    private static func explaining(_ replica: ShardStatus, _ step: () throws -> Void) throws {
-        do { try step() } catch let error as MalformedBytes {
-            throw OperationFailure.corrupt("no node could replay \(replica.shard): \(error). Nothing was made.")
-        }
-    }
+    /// The replay of one shard.
+    final class Replay {
+        private let group: GroupID
+        private let name: String
+        private let limits: FirstCheckpoints
+        private let file: JournalFile
+        private let folder: String
+        private var machine: ShardMachine
 
-    private static func checkpoint(
-        _ machine: inout ShardMachine, of group: GroupID, _ reader: JournalReader, _ file: JournalFile
-    ) throws {
-        guard machine.beginCheckpoint() != nil else { return }
-        // States that have left memory since the last checkpoint.
-        while case let requests = machine.loadsForCheckpoint(limit: loadsMax), !requests.isEmpty {
-            for (request, result) in zip(requests, try reader.load(group, requests)) {
-                try machine.loaded(request, result)
+        private static let loadsMax = 4_096
+
+        init(
+            of group: GroupID, named name: String, _ runtime: KindRuntime, _ limits: FirstCheckpoints,
+            to file: JournalFile, in folder: String
+        ) throws {
+            self.group = group
+            self.name = name
+            self.limits = limits
+            self.file = file
+            self.folder = folder
+            machine = try ShardMachine(runtime: runtime, settings: limits.settings, restored: .newborn)
+        }
+
+        /// Applies the next entries, which must be in the file.
+        func apply(_ entries: [Entry]) throws {
+            for entry in entries {
+                try explaining { _ = try machine.apply(entry) }
+                if machine.dirtyEntries >= limits.dirtyEntriesMax || machine.dirtyBytes >= limits.dirtyBytesMax {
+                    try checkpoint()
+                }
             }
         }
-        guard let state = machine.makeCheckpoint() else { throw MalformedBytes("its checkpoint lacks a state") }
-        let point = SnapshotPoint(
-            index: state.index, term: state.term, checksum: state.checksum, configuration: NewCluster.alone)
-        var batch = WriteBatch()
-        batch.checkpoint(group, at: point, state)
-        try file.writeCopy(batch)
-        try file.reclaimAll()
-        machine.checkpointWritten(state.index)
+
+        /// Call it after the last entry, too.
+        func checkpoint() throws {
+            guard machine.beginCheckpoint() != nil else { return }
+            let state = try explaining { try makeCheckpoint() }
+            let point = SnapshotPoint(
+                index: state.index, term: state.term, checksum: state.checksum, configuration: NewCluster.alone)
+            var batch = WriteBatch()
+            batch.checkpoint(group, at: point, state)
+            try file.writeCopy(batch)
+            try file.reclaimAll()
+            machine.checkpointWritten(state.index)
+        }
+
+        private func makeCheckpoint() throws -> ShardCheckpoint {
+            var reader: JournalReader?
+            defer { reader?.close() }
+            // States that have left memory since the last checkpoint.
+            while case let requests = machine.loadsForCheckpoint(limit: Self.loadsMax), !requests.isEmpty {
+                let opened = try reader ?? JournalReader(directory: folder)
+                reader = opened
+                for (request, result) in zip(requests, try opened.load(group, requests)) {
+                    try machine.loaded(request, result)
+                }
+            }
+            guard let state = machine.makeCheckpoint() else { throw MalformedBytes("its checkpoint lacks a state") }
+            return state
+        }
+
+        private func explaining<Value>(_ step: () throws -> Value) throws -> Value {
+            do { return try step() } catch let error as MalformedBytes {
+                throw OperationFailure.corrupt("no node could replay \(name): \(error). Nothing was made.")
+            }
+        }
     }
 }

@@ -22,6 +22,7 @@ package struct Restoration {
     private var points: [GroupID: RestorePoint]
     package private(set) var summary = RestoreReport()
     private let erasures: ErasureList?
+    private let withoutErasures: [GroupID: LogIndex]
     /// As they are in the new cluster.
     private let kinds: [KindRecord]
     private var splitter: ShardSplitter
@@ -30,14 +31,17 @@ package struct Restoration {
 
     /// - Parameters:
     ///   - shards: new numbers of shards, by kind.
+    ///   - withoutErasures: as in `Verification`.
     ///   - surveying: counts the shards in the passes that `until` and `shards` need before the copy.
     package init(
         _ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil, shards: [String: Int] = [:],
+        withoutErasures: [GroupID: LogIndex] = [:],
         surveying: @escaping OperationProgress = { _, _ in }
     ) throws {
         self.surveying = surveying
         self.source = source
         self.erasures = erasures
+        self.withoutErasures = withoutErasures
         if erasures != nil { summary.erased = 0 }
         old = try source.replayDirectory()
         kinds = try old.kinds(multiplying: shards)
@@ -135,15 +139,31 @@ package struct Restoration {
         verifying: @escaping OperationProgress = { _, _ in }, progress: (Int64) -> Void = { _ in }
     ) throws {
         if summary.multiplied != nil { try surveyWork() }
+        let replayed = try kindsToReplay(by: checkpoints)
         summary.withoutStates = try NewCluster.make(in: folder, checkpoints, verifying: verifying) { file, cluster in
             summary.cluster = cluster.description
             let new = try NewCluster.write(
                 to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: old)
             for shard in old.shards {
-                let copies = try splitter.shards(from: shard.id).map { Copy(try new.shard(named: "\($0)")) }
+                var copies = try splitter.shards(from: shard.id).map { Copy(try new.shard(named: "\($0)")) }
+                // The states of several copies might not fit in memory together.
+                if copies.count == 1, replicas[shard.name]?.checkpointIndex == .zero,
+                    let runtime = replayed.last(where: { $0.name == shard.kind })
+                {
+                    copies[0].replay = try FirstCheckpoints.Replay(
+                        of: copies[0].shard.group, named: shard.name, runtime, checkpoints, to: file, in: folder)
+                }
                 try write(shard, as: copies, to: file, progress)
             }
         }
+    }
+
+    /// The kinds whose logs are replayed while they are copied, which saves reading them again.
+    private func kindsToReplay(by checkpoints: FirstCheckpoints) throws -> [KindRuntime] {
+        let entries = replicas.values.filter { $0.checkpointIndex == .zero }.reduce(0) {
+            $0 + ((points[$1.group]?.through ?? $1.lastIndex) - LogIndex.zero)
+        }
+        return entries >= checkpoints.entriesMin ? try source.applicable(checkpoints.kinds) : []
     }
 
     /// Any shard may have messages for a multiplied kind.
@@ -165,6 +185,7 @@ package struct Restoration {
     private struct Copy {
         let shard: ShardRecord
         var log = NewLog()
+        var replay: FirstCheckpoints.Replay?
 
         init(_ shard: ShardRecord) { self.shard = shard }
     }
@@ -191,7 +212,10 @@ package struct Restoration {
         }
         try copy(replica, shard.id, to: &copies, checkpoint, &eraser, file, progress)
         let records = eraser.records()
-        for position in copies.indices { try append(records, to: &copies[position], file) }
+        for position in copies.indices {
+            try append(records, to: &copies[position], file)
+            try copies[position].replay?.checkpoint()
+        }
         if eraser.count > 0 { summary.erased? += eraser.count }
     }
 
@@ -249,7 +273,7 @@ package struct Restoration {
         progress(entriesRead)
     }
 
-    /// Reads a shard's log once, to learn which entities are erased.
+    /// Reads a shard's log, to learn which entities are erased.
     /// - Parameter start: the checkpoint with which a trimmed log begins.
     private mutating func eraser(of replica: ShardStatus, _ shard: ShardID, from start: WholeCheckpoint?) throws
         -> LogEraser
@@ -268,7 +292,9 @@ package struct Restoration {
                 for entry in entries { eraser.survey(retained: entry) }
             }
         }
-        try survey(replica, after: start, with: &eraser)
+        // A list concerns every entry. Without one, only the log's own erasures matter.
+        let skipped = lists.isEmpty ? withoutErasures[replica.group] : nil
+        try survey(replica, after: max(start?.point.index ?? .zero, skipped ?? .zero), with: &eraser)
         for (entity, obstacle) in eraser.kept {
             let reason =
                 switch obstacle {
@@ -282,9 +308,9 @@ package struct Restoration {
         return eraser
     }
 
-    private func survey(_ replica: ShardStatus, after start: WholeCheckpoint?, with eraser: inout LogEraser) throws {
+    private func survey(_ replica: ShardStatus, after start: LogIndex, with eraser: inout LogEraser) throws {
         let end = points[replica.group]?.through ?? replica.lastIndex
-        try source.forEachBatch(of: replica, from: start?.point.index.next ?? LogIndex(1)) { entries in
+        try source.forEachBatch(of: replica, from: start.next) { entries in
             for entry in entries { eraser.survey(entry, isCopied: entry.index <= end) }
         }
     }
@@ -296,6 +322,7 @@ package struct Restoration {
         batch.append(copy.shard.group, entries)
         batch.commit(copy.shard.group, entries.last!.index)
         try file.writeCopy(batch)
+        try copy.replay?.apply(entries)
     }
 
     private mutating func copy(
@@ -335,6 +362,7 @@ package struct Restoration {
         batch.append(group, entries)
         batch.commit(group, copy.log.next.previous)
         try file.writeCopy(batch)
+        try copy.replay?.apply(entries)
         guard let due else { return }
         func save(_ state: ShardCheckpoint) throws {
             var batch = WriteBatch()

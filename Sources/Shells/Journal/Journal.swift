@@ -6,11 +6,12 @@ public import HoldfastShards
 public import Logging
 import Synchronization
 
-/// A node's journal: one SQLite file and its threads. One writes; one copies the WAL; one reads for commands and
-/// followers; one does long reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no
+/// A node's journal: one SQLite file and its threads. One writes; one copies the WAL; one reads for followers, and
+/// eight for commands, as each waits for the disk page by page; one does long reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no
 /// feed waits for that; two to four evaluate lists, whose conditions are written by clients.
 ///
-/// Calls return at once. Answers arrive through the `hop` given to `open`, in the order of the calls of each kind.
+/// Calls return at once. Answers arrive through the `hop` given to `open`, in the order of the calls of each kind
+/// for one group.
 /// After an error of write, flush or commit the journal writes nothing more, answers every batch with that error, and
 /// sets `health.failure`: the process must end, and the next start recovers.
 public final class Journal: Sendable {
@@ -25,6 +26,8 @@ public final class Journal: Sendable {
     private let historyReads: ReadThread
     /// Each shard's lists stay on one of them.
     private let listReads: [ReadThread]
+    /// The same for its loads.
+    private let loadReads: [LoadThread]
     private let traceQueue = TraceQueue()
     private let isNewestSchemaAllowed = Atomic(false)
 
@@ -53,14 +56,23 @@ public final class Journal: Sendable {
                 "start-counter": "\(recovery.identity.starts.count)",
             ])
         let writer = Writer(file, logger: logger, hop: hop)
-        return (Journal(writer, readers, hop), recovery)
+        let openReader: LoadThread.Open = {
+            [path = file.path, index = file.index, gate = file.readGate, id = file.identity.file] ()
+                throws(JournalError) in
+            let reader = try JournalReader(path: path, index: index, options: options, cacheKiB: LoadThread.cacheKiB)
+            reader.gate = gate
+            reader.isUrgent = true
+            if try reader.identity().file == id { return reader }
+            throw .corrupt(path, "it was replaced while the node ran")
+        }
+        return (Journal(writer, readers, openReader, hop), recovery)
     }
 
     private typealias Readers = (
         main: JournalReader, bulk: JournalReader, history: JournalReader, lists: [JournalReader]
     )
 
-    private init(_ writer: Writer, _ readers: Readers, _ hop: @escaping Hop) {
+    private init(_ writer: Writer, _ readers: Readers, _ openReader: @escaping LoadThread.Open, _ hop: @escaping Hop) {
         path = readers.main.path
         self.writer = writer
         writing = WorkThread(name: "journal-write", idle: { writer.idle() })
@@ -68,6 +80,7 @@ public final class Journal: Sendable {
         bulkReads = ReadThread("journal-bulk", readers.bulk, hop)
         historyReads = ReadThread("journal-history", readers.history, hop)
         listReads = readers.lists.map { ReadThread("journal-list", $0, hop) }
+        loadReads = (0..<LoadThread.count).map { [reads] _ in LoadThread(openReader, fallback: reads, hop) }
     }
 
     /// Reports that no earlier release will open the file again, so that it gets its index by entity. Cheap if repeated.
@@ -132,7 +145,7 @@ public final class Journal: Sendable {
         _ group: GroupID, _ requests: [LoadRequest],
         completion: @escaping @Sendable (Result<[LoadResult], JournalError>) -> Void
     ) {
-        reads.run(completion) { reader throws(JournalError) in try reader.load(group, requests) }
+        loadReads[Int(group.rawValue) % loadReads.count].load(group, requests, completion)
     }
 
     /// See `JournalReader.events`.
@@ -217,40 +230,10 @@ public final class Journal: Sendable {
     @discardableResult
     public func close() -> JournalError? {
         writer.beginClosing()
+        for thread in loadReads { thread.close() }
         for thread in [reads, bulkReads, historyReads] + listReads { thread.close() }
         writing.stop()
         return writer.close()
-    }
-}
-
-/// A reader on a thread of its own.
-///
-/// `@unchecked Sendable`: only that thread uses the reader, and `close` after the thread has ended.
-private final class ReadThread: @unchecked Sendable {
-    private let thread: WorkThread
-    private let reader: JournalReader
-    private let hop: Journal.Hop
-
-    init(_ name: String, _ reader: JournalReader, _ hop: @escaping Journal.Hop) {
-        thread = WorkThread(name: name)
-        self.reader = reader
-        self.hop = hop
-    }
-
-    func run<Value: Sendable>(
-        _ completion: @escaping @Sendable (Result<Value, JournalError>) -> Void,
-        _ body: @escaping @Sendable (JournalReader) throws(JournalError) -> Value
-    ) {
-        let isAccepted = thread.submit { [self] in
-            let result = Result { () throws(JournalError) in try body(reader) }
-            hop { completion(result) }
-        }
-        if !isAccepted { hop { completion(.failure(.closed)) } }
-    }
-
-    func close() {
-        thread.stop()
-        reader.close()
     }
 }
 

@@ -47,6 +47,8 @@ with Client(sys.argv[1]) as client:
 
     totals = client.account.aggregate(sum="balance", min="balance", max="balance", prefix="n")
     show(totals["count"], totals["sum"], totals["min"], totals["max"])
+    groups = client.account.aggregate(sum="balance", group_by="substr(id, 1, 1)", prefix="n")["groups"]
+    assert groups == [{"key": "n", "count": totals["count"], "sum": totals["sum"]}], groups
     show([each["id"] for each in client.account.entities(prefix="n", order_by="balance desc", limit=2)])
     show(*(len(list(client.account.entities(prefix="n", limit=limit))) for limit in (None, 1030, 0)))
     show([each["state"] for each in client.account.select("balance", where="id = 'bob'")])

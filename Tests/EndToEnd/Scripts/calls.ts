@@ -42,6 +42,8 @@ show(...large.map((each) => each instanceof HoldfastError && each.status));
 
 const totals = await client.account.aggregate({ sum: "balance", min: "balance", max: "balance", prefix: "n" });
 show(totals.count, totals.sum, totals.min, totals.max);
+const { groups } = await client.account.aggregate({ sum: "balance", groupBy: "substr(id, 1, 1)", prefix: "n" });
+if (groups?.length !== 1 || groups[0].key !== "n" || groups[0].sum !== totals.sum) throw new Error("wrong groups");
 show((await all(client.account.entities({ prefix: "n", orderBy: "balance desc", limit: 2 }))).map((each) => each.id));
 show(...(await Promise.all([undefined, 1030, 0].map(async (limit) => (await all(client.account.entities({ prefix: "n", limit }))).length))));
 show((await all(client.account.select("balance", { where: "id = 'bob'" }))).map((each) => each.state));

@@ -20,6 +20,12 @@ def _totals_and_order(life: Life, kind: str, prefix: str, balances: dict[Entity,
     expected["max"] = max(values, default=None)
     life.judge.expect("questions", totals == expected, f"{path} must be {expected}, and is {totals}")
 
+    path = f"/v1/aggregates/{kind}?sum=balance&group-by=substr(id,-1)&{urllib.parse.urlencode(filters)}"
+    grouped = life.cluster.get(path)["groups"]
+    parts = {key: [value for name, value in chosen.items() if name[-1] == key] for key in {name[-1] for name in chosen}}
+    groups = [{"key": key, "count": len(parts[key]), "sum": sum(parts[key])} for key in sorted(parts)]
+    life.judge.expect("questions", grouped == groups, f"{path} must be {groups}, and is {grouped}")
+
     order = {"order-by": "balance asc" if sign == 1 else "balance desc", "limit": limit}
     path = f"/v1/entities/{kind}?{urllib.parse.urlencode(filters | order)}"
     top = [(row["id"], row["state"]["balance"]) for row in life.cluster.get(path)["entities"]]

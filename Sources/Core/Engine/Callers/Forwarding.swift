@@ -171,7 +171,7 @@ extension Engine {
             request = request.traced(by: spans?.startUntilAnswer("forward", of: pending) ?? parent)
         }
         let version = peers[target]?.version ?? UInt16(FormatVersion.oldest)
-        if version < FormatVersion.fourth {
+        if version < FormatVersion.newestOnWire {
             if case .shard(let question) = request, let refusal = question.refusal(in: version) {
                 return forwardedReply(id, .failed(refusal), from: target)
             }

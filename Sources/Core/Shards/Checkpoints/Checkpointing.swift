@@ -88,7 +88,8 @@ extension ShardMachine {
             // The rows take the states over, so that the journal's thread releases them, and not the node's loop.
             guard let content = exchange(&underWay.entities[step].content, with: .nothing) else { continue }
             if case .nothing = content { continue }
-            result.entities.append(row(of: underWay.entities[step].position, content))
+            let position = underWay.entities[step].position
+            result.entities.append(row(of: position, id: entities.slots[position].id, content))
         }
         // The search for an erased entity's id may take long, however small the checkpoint is.
         let knowsErasedIDs = result.scrubs.allSatisfy { $0.entity != nil }

@@ -325,7 +325,7 @@ extension ShardMachine {
     public var wantsCheckpoint: Bool {
         rebuildsWanted.contains { entity in
             guard let position = entities.position(of: entity) else { return false }
-            return entities.slots[position].isChanged && entities.slots[position].proposals == 0
+            return entities.slots[position].isChanged && !entities.slots[position].hasProposals
         }
     }
 
@@ -367,7 +367,7 @@ extension ShardMachine {
     /// entity can be read again.
     mutating func dropState(_ position: Int) {
         let slot = entities.slots[position]
-        guard runtime.isAbsent || rebuildsWanted.contains(slot.id), slot.proposals == 0, !slot.isErased, !slot.isPinned
+        guard runtime.isAbsent || rebuildsWanted.contains(slot.id), !slot.hasProposals, !slot.isErased, !slot.isPinned
         else { return }
         entities.slots[position].base = .notLoaded(revision: slot.revision)
         entities.slots[position].unapplied = []

@@ -7,6 +7,9 @@ struct EntityTable: Sendable {
     var slots: [EntitySlot] = []
     private var free: [Int] = []
     private var index = SlotIndex()
+    /// For the slots with a `proposedPosition`.
+    private var proposed: [Proposed] = []
+    private var freeProposed: [Int32] = []
     /// Slots that can be evicted, least recently used first.
     private var evictable = RecencyList()
     private var evictableBytes = 0
@@ -50,7 +53,7 @@ struct EntityTable: Sendable {
     mutating func indexForErasures(by pepper: UniqueID) {
         self.pepper = pepper
         erasureIndex = SlotIndex()
-        for position in slots.indices where !slots[position].id.isEmpty {
+        for position in slots.indices where slots[position].compactID.count > 0 {
             erasureIndex.insert(erasureHash(of: position, pepper), at: position)
         }
     }
@@ -63,7 +66,7 @@ struct EntityTable: Sendable {
     mutating func add(_ slot: consuming EntitySlot) -> Int {
         let position = free.popLast() ?? slots.count
         if position < slots.count { slots[position] = slot } else { slots.append(slot) }
-        index.insert(SlotIndex.hash(slots[position].id), at: position)
+        index.insert(slots[position].compactID.withBytes(SlotIndex.hash), at: position)
         if let pepper { erasureIndex.insert(erasureHash(of: position, pepper), at: position) }
         measure(position)
         return position
@@ -77,7 +80,7 @@ struct EntityTable: Sendable {
     }
 
     private mutating func relist(_ position: Int) {
-        precondition(!slots[position].id.isEmpty, "the slot \(position) was evicted")
+        precondition(slots[position].compactID.count > 0, "the slot \(position) was evicted")
         unlist(position)
         guard slots[position].isEvictable else { return }
         measure(position)
@@ -150,7 +153,7 @@ struct EntityTable: Sendable {
     private mutating func evict(_ position: Int) {
         unlist(position)
         memoryBytes -= Int(slots[position].counted.memory)
-        index.remove(SlotIndex.hash(slots[position].id), at: position)
+        index.remove(slots[position].compactID.withBytes(SlotIndex.hash), at: position)
         if let pepper { erasureIndex.remove(erasureHash(of: position, pepper), at: position) }
         // Frees the state now, not when the slot is reused.
         slots[position] = EntitySlot(id: [], base: .notLoaded(revision: 0))
@@ -175,7 +178,7 @@ struct EntityTable: Sendable {
         slots.withUnsafeBufferPointer { slots in
             for next in step..<min(step + Self.prefetchCount, count) {
                 let position = position(next)
-                sum &+= slots[position].id.count &+ slots[position].checkpointPosition
+                sum &+= slots[position].compactID.count &+ slots[position].checkpointPosition
                 guard case .value(let value, _) = slots[position].base else { continue }
                 sum &+= Unmanaged<AnyObject>.passUnretained(value).toOpaque().load(as: Int.self)
             }
@@ -198,6 +201,75 @@ struct EntityTable: Sendable {
     }
 }
 
+// MARK: Proposals
+
+extension EntityTable {
+    /// What a leader has proposed for an entity, and not committed yet.
+    struct Proposed: Sendable {
+        var count = 0
+        var last = LogIndex.zero
+        /// The state including all of it; nil if none of it has events.
+        var newest: (any EntityValue)?
+        var newestRevision: UInt64 = 0
+    }
+
+    /// Which requests the entity can answer now.
+    @inline(__always)
+    func availability(of position: Int, on view: StateView) -> EntitySlot.Availability {
+        let offset = Int(slots[position].proposedPosition)
+        if view == .newest, offset >= 0, let newest = proposed[offset].newest {
+            return .ready(newest, revision: proposed[offset].newestRevision)
+        }
+        return slots[position].availability
+    }
+
+    /// The entity's revision, including its proposals.
+    func newestRevision(of position: Int) -> UInt64 {
+        let offset = Int(slots[position].proposedPosition)
+        return offset >= 0 && proposed[offset].newest != nil
+            ? proposed[offset].newestRevision : slots[position].revision
+    }
+
+    /// The index of the entity's last proposal; nil if it has none.
+    @inline(__always)
+    func lastProposal(of position: Int) -> LogIndex? {
+        slots[position].hasProposals ? proposed[Int(slots[position].proposedPosition)].last : nil
+    }
+
+    /// - Parameter value: the state that the proposal leads to; nil if it has no events.
+    mutating func addProposal(of position: Int, at index: LogIndex, value: (any EntityValue)?, revision: UInt64) {
+        if !slots[position].hasProposals {
+            if freeProposed.isEmpty {
+                freeProposed.append(Int32(proposed.count))
+                proposed.append(Proposed())
+            }
+            slots[position].proposedPosition = freeProposed.removeLast()
+        }
+        let offset = Int(slots[position].proposedPosition)
+        proposed[offset].count += 1
+        proposed[offset].last = index
+        guard let value else { return }
+        proposed[offset].newest = value
+        proposed[offset].newestRevision = revision
+    }
+
+    /// The entity's oldest proposal is committed.
+    mutating func removeProposal(of position: Int) {
+        let offset = Int(slots[position].proposedPosition)
+        proposed[offset].count -= 1
+        guard proposed[offset].count == 0 else { return }
+        dropProposals(of: position)
+        settle(position)
+    }
+
+    /// Call `settle` afterwards.
+    mutating func dropProposals(of position: Int) {
+        let offset = exchange(&slots[position].proposedPosition, with: -1)
+        proposed[Int(offset)] = Proposed()
+        freeProposed.append(offset)
+    }
+}
+
 /// The positions of slots by their ids: a hash table with linear probing.
 ///
 /// Unlike a dictionary it stores the hashes, so it reads no id when it grows, and only the matching one in a look-up.
@@ -214,14 +286,14 @@ private struct SlotIndex: Sendable {
     private var mask: Int { cells.count - 1 }
 
     /// `Hasher` has a secret key, so callers cannot choose ids that collide.
-    static func hash(_ id: [UInt8]) -> UInt32 {
+    static func hash(_ id: UnsafeRawBufferPointer) -> UInt32 {
         var hasher = Hasher()
-        id.withUnsafeBytes { hasher.combine(bytes: $0) }
+        hasher.combine(bytes: id)
         return UInt32(truncatingIfNeeded: hasher.finalize())
     }
 
     func position(of id: [UInt8], in slots: [EntitySlot]) -> Int? {
-        position(of: Self.hash(id)) { slots[$0].id == id }
+        position(of: id.withUnsafeBytes(Self.hash)) { slots[$0].compactID.equals(id) }
     }
 
     @inline(__always)
@@ -262,135 +334,5 @@ private struct SlotIndex: Sendable {
             index = (index + 1) & mask
         }
         cells[gap] = Cell()
-    }
-}
-
-/// What a shard keeps in memory about one entity.
-struct EntitySlot: Sendable {
-    var id: [UInt8]
-    /// The committed state, except for the events in `unapplied`.
-    var base: Base
-    /// Committed events after `base`, oldest first, if the entity is not loaded or is quarantined.
-    var unapplied: [EventRun] = []
-    /// Why the first of them could not be applied to the loaded state.
-    var unappliedReason: String?
-    /// The committed revision, `unapplied` included.
-    var revision: UInt64
-    /// The state including everything proposed; nil if nothing with events is proposed.
-    var newest: (any EntityValue)?
-    var newestRevision: UInt64
-    /// Proposals not yet committed, and the index of the last.
-    var proposals = 0
-    var lastProposal = LogIndex.zero
-    /// Its position in the checkpoint under way, or -1.
-    var checkpointPosition = -1
-    /// The `size` that the table's sums currently include.
-    fileprivate var counted: (bytes: UInt32, memory: UInt32) = (0, 0)
-    /// The revision at which it was erased, while it has no newer events.
-    var erasedAt: UInt64?
-    var isErased: Bool { erasedAt == revision }
-    /// Whether its state derives from a stored state without a code version.
-    var isUnversioned = false
-    /// Whether it changed since the last checkpoint began, and is in the table's list of changes.
-    var isChanged = false
-    /// Whether a forked copy is going to try a request on it.
-    var isPinned = false
-
-    enum Base: Sendable {
-        /// In the journal, at `revision` minus the events in `unapplied`.
-        case notLoaded(revision: UInt64)
-        case value(any EntityValue, revision: UInt64)
-        /// This program cannot read the journal's state.
-        indirect case unreadable(StoredState, reason: String)
-
-        var revision: UInt64 {
-            switch self {
-            case .notLoaded(let revision), .value(_, let revision): revision
-            case .unreadable(let state, _): state.revision
-            }
-        }
-    }
-
-    init(id: [UInt8], base: Base) {
-        self.id = id
-        self.base = base
-        revision = base.revision
-        newestRevision = base.revision
-    }
-
-    /// The slot, its entries in the index and the list of evictable slots, and the allocation of its id.
-    private static var overhead: Int { MemoryLayout<Self>.stride + 16 + 24 + 48 }
-
-    /// The approximate bytes of its id and its state's JSON, and an estimate of all the memory that it takes.
-    /// `mutating`, so that the call does not copy the slot.
-    mutating func size() -> (bytes: Int, memory: Int) {
-        let own = unapplied.reduce(id.count) { $0 + $1.events.count }
-        let memory = Self.overhead + own + 64 * unapplied.count
-        switch base {
-        case .notLoaded: return (own, memory)
-        case .value(let value, _): return (own + value.bytes, memory + value.memoryBytes)
-        case .unreadable(let stored, let reason):
-            return (own + stored.state.count, memory + own + stored.state.count + reason.utf8.count)
-        }
-    }
-
-    /// Which requests the entity can answer now.
-    enum Availability {
-        case ready(any EntityValue, revision: UInt64)
-        case notLoaded
-        /// - Parameter reason: what could not be read, at which revision, and why.
-        case quarantined(reason: String)
-    }
-
-    @inline(__always)
-    func availability(on view: StateView) -> Availability {
-        if view == .newest, let newest { return .ready(newest, revision: newestRevision) }
-        switch base {
-        case .notLoaded: return .notLoaded
-        case .unreadable(let state, let reason):
-            return .quarantined(reason: "its state at revision \(state.revision): \(reason)")
-        case .value(let value, let revision):
-            guard unapplied.isEmpty else {
-                return .quarantined(
-                    reason: "an event behind revision \(revision)" + (unappliedReason.map { ": \($0)" } ?? ""))
-            }
-            return .ready(value, revision: revision)
-        }
-    }
-
-    /// Whether committed events are applied at once.
-    var readsEvents: Bool { if case .value = base { unapplied.isEmpty } else { false } }
-
-    /// Whether it can leave memory: the journal's newest checkpoint has all of it, and nothing uses it.
-    var isEvictable: Bool { !isChanged && checkpointPosition < 0 && proposals == 0 && !isPinned }
-
-    /// From now on keeps events without running the entity's code.
-    mutating func halt(version: UInt32, reason: String) {
-        guard readsEvents, case .value(let value, let revision) = base else { return }
-        base = .unreadable(
-            StoredState(revision: revision, state: (try? value.encoded()) ?? StoredState.lost, version: version),
-            reason: reason)
-    }
-
-    /// Adds committed events. They are applied if the state is loaded and can read them.
-    /// - Parameter count: the number of events, if known.
-    /// - Throws: if the events are not a JSON array.
-    mutating func append(_ run: EventRun, count: Int? = nil) throws(MalformedBytes) {
-        if case .value(let value, let baseRevision) = base, unapplied.isEmpty {
-            do throws(Unreadable) {
-                let (next, count) = try value.applying(run)
-                revision = baseRevision + UInt64(count)
-                base = .value(next, revision: revision)
-                return
-            } catch {
-                // Quarantine: the events are kept unchanged.
-                unappliedReason = error.reason
-            }
-        }
-        guard let count = count ?? EventArray.count(run.events) else {
-            throw MalformedBytes("the events of \(String(decoding: id, as: UTF8.self)) are not a JSON array")
-        }
-        unapplied.append(run)
-        revision += UInt64(count)
     }
 }

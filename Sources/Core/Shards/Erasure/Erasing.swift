@@ -47,14 +47,12 @@ extension ShardMachine {
 
     /// Includes proposals; 0 if the entity is not in memory.
     public func newestRevision(of entity: [UInt8]) -> UInt64 {
-        entities.position(of: entity).map {
-            entities.slots[$0].proposals > 0 ? entities.slots[$0].newestRevision : entities.slots[$0].revision
-        } ?? 0
+        entities.position(of: entity).map(entities.newestRevision) ?? 0
     }
 
     /// Whether an entry of the entity is proposed and not committed yet.
     package func hasProposals(of entity: [UInt8]) -> Bool {
-        entities.position(of: entity).map { entities.slots[$0].proposals > 0 } ?? false
+        entities.position(of: entity).map { entities.slots[$0].hasProposals } ?? false
     }
 
     /// The key of the hashes in the shard's erasures. It stays the same while this replica leads.
@@ -120,7 +118,7 @@ extension ShardMachine {
                 return .needs(load(of: entity))
             }
             let slot = entities.slots[position]
-            if case .notLoaded = slot.availability(on: .newest) { return .needs(load(of: entity)) }
+            if case .notLoaded = entities.availability(of: position, on: .newest) { return .needs(load(of: entity)) }
             entities.settle(position)
             var revision = max(newestRevision(of: entity), slot.revision)
             var traces = traces
@@ -166,7 +164,8 @@ extension ShardMachine {
                 records.append(self.payload(of: .actions(json), wall: wall, at: instant, salt: salt))
             }
             let proposal = Proposal(
-                position: position, value: runtime.initial, revision: revision, request: nil, fingerprint: 0,
+                entity: entity, position: position, value: runtime.initial, revision: revision, request: nil,
+                fingerprint: 0,
                 outcome: .null(), recordedAt: clock.time, age: clock.reading, actions: [.erase(erasure)])
             let payload = records.removeLast()
             return .propose(keys: records, StagedRecord(payload, proposal), revision: revision)
@@ -187,7 +186,7 @@ extension ShardMachine {
                 retryAfterMilliseconds: 20)
         }
         var count = work.countUnderWay(of: name) { settling[$0] == .retry }
-        if let position = entities.position(of: entity), entities.slots[position].proposals > 0,
+        if let position = entities.position(of: entity), entities.slots[position].hasProposals,
             !settings.broken.contains(.eraseDespiteProposals)
         {
             for logged in proposals.queue where logged.record.proposal.position == position {

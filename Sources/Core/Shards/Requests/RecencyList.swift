@@ -9,9 +9,12 @@ struct RecencyList: Sendable {
     private(set) var count = 0
 
     private struct Link {
-        var older = -1
-        var newer = -1
-        var isIn = false
+        /// -1 at the ends of the list.
+        var older: Int32
+        var newer: Int32
+
+        static var absent: Link { Link(older: -2, newer: -2) }
+        var isIn: Bool { older >= -1 }
     }
 
     func contains(_ position: Int) -> Bool { position < links.count && links[position].isIn }
@@ -20,9 +23,9 @@ struct RecencyList: Sendable {
     mutating func use(_ position: Int) {
         if newest == position { return }
         remove(position)
-        while links.count <= position { links.append(Link()) }
-        links[position] = Link(older: newest, newer: -1, isIn: true)
-        if newest >= 0 { links[newest].newer = position } else { oldest = position }
+        while links.count <= position { links.append(.absent) }
+        links[position] = Link(older: Int32(newest), newer: -1)
+        if newest >= 0 { links[newest].newer = Int32(position) } else { oldest = position }
         newest = position
         count += 1
     }
@@ -31,9 +34,9 @@ struct RecencyList: Sendable {
     mutating func remove(_ position: Int) {
         guard contains(position) else { return }
         let link = links[position]
-        if link.older >= 0 { links[link.older].newer = link.newer } else { oldest = link.newer }
-        if link.newer >= 0 { links[link.newer].older = link.older } else { newest = link.older }
-        links[position] = Link()
+        if link.older >= 0 { links[Int(link.older)].newer = link.newer } else { oldest = Int(link.newer) }
+        if link.newer >= 0 { links[Int(link.newer)].older = link.older } else { newest = Int(link.older) }
+        links[position] = .absent
         count -= 1
     }
 }

@@ -21,7 +21,7 @@ extension ShardMachine {
         guard runtime.isCounter else { return false }
         clock.read(at: instant, wall: wall)
         guard let end = expiry(of: entity), end <= Moment(clock.time), let position = entities.position(of: entity),
-            case .ready = entities.slots[position].availability(on: .newest)
+            case .ready = entities.availability(of: position, on: .newest)
         else { return false }
         return (try? checkAvailability(of: entity)) != nil
     }

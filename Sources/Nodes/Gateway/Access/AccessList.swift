@@ -8,7 +8,8 @@ internal import Synchronization
 /// The tokens of a file, which is read again when it changes.
 final class AccessList: Sendable {
     private struct State {
-        var callers: [AccessCaller]
+        /// By digest. The time of a look-up may tell something about a digest, but no token can be found from that.
+        var callers: [SHA256.Digest: AccessCaller]
         /// The file's contents when last read, valid or not.
         var bytes: [UInt8]
         /// Why the file was invalid the last time.
@@ -71,9 +72,9 @@ final class AccessList: Sendable {
         }
     }
 
-    private static func callers(_ bytes: [UInt8], _ file: String) throws(NodeError) -> [AccessCaller] {
+    private static func callers(_ bytes: [UInt8], _ file: String) throws(NodeError) -> [SHA256.Digest: AccessCaller] {
         do throws(JSONError) {
-            return try AccessTokens(json: bytes).tokens.compactMap { token in
+            let callers: [AccessCaller] = try AccessTokens(json: bytes).tokens.compactMap { token in
                 // The name is stored with each command, where its length is limited. A name written by hand may be
                 // longer.
                 let name = String(decoding: token.name.utf8.prefix(AccessTokens.nameBytes.upperBound), as: UTF8.self)
@@ -81,6 +82,7 @@ final class AccessList: Sendable {
                     AccessCaller(digest: $0, role: token.role, name: name, limits: token.limits ?? AccessLimits())
                 }
             }
+            return Dictionary(callers.map { ($0.digest, $0) }) { $1 }
         } catch {
             throw NodeError(.configuration, "the file of tokens \(file) cannot be used: \(error)")
         }
@@ -89,18 +91,19 @@ final class AccessList: Sendable {
     // MARK: Requests
 
     /// - Throws: 401 without a known token, 403 if its role is not sufficient.
-    func admit(_ authorization: String?, for role: AccessRole) throws(GatewayError) -> AccessCaller {
+    func admit(_ authorization: Bytes?, for role: AccessRole) throws(GatewayError) -> AccessCaller {
         guard let authorization else {
             throw .unauthorized(
                 "a token is needed: send Authorization: Bearer TOKEN; the command `token create` makes one",
                 problem: nil)
         }
-        let parts = authorization.split(separator: " ", maxSplits: 1, omittingEmptySubsequences: true)
-        guard parts.count == 2, parts[0].lowercased() == "bearer" else {
+        let scheme = authorization.prefix { $0 != UInt8(ascii: " ") }
+        let token = authorization[scheme.endIndex...].trimmed
+        guard scheme.equalsIgnoringCase("bearer".utf8), !token.isEmpty else {
             throw .unauthorized("the Authorization is not of the form Bearer TOKEN", problem: nil)
         }
-        let digest = AccessTokens.digest(Array(parts[1].trimmingCharacters(in: .whitespaces).utf8)[...])
-        guard let found = caller(with: digest) else {
+        let digest = SHA256.hash(token)
+        guard let found = state.withLock({ $0.callers[digest] }) else {
             throw .unauthorized("the token is not known here, or not any more", problem: "invalid_token")
         }
         try found.require(role)
@@ -108,28 +111,30 @@ final class AccessList: Sendable {
     }
 
     /// Whether a caller's token is unchanged since it was admitted. For long requests and streams.
-    func knows(_ caller: AccessCaller) -> Bool { state.withLock { $0.callers }.contains(caller) }
-
-    /// Compares all bytes of every digest, so that the time taken does not reveal how many bytes matched.
-    private func caller(with digest: [UInt8]) -> AccessCaller? {
-        let callers = state.withLock { $0.callers }
-        var found: AccessCaller?
-        for caller in callers {
-            var difference: UInt8 = 0
-            for (left, right) in zip(caller.digest, digest) { difference |= left ^ right }
-            if difference == 0 { found = caller }
-        }
-        return found
+    func knows(_ caller: AccessCaller) -> Bool {
+        let known = state.withLock { $0.callers[caller.digest] }
+        return known === caller || known?.hasSameRights(as: caller) == true
     }
 }
 
 /// The token that an HTTP request came with.
-struct AccessCaller: Hashable, Sendable {
+final class AccessCaller: Sendable {
     /// The token's digest.
-    var digest: [UInt8]
-    var role: AccessRole
-    var name: String
-    var limits: AccessLimits
+    let digest: SHA256.Digest
+    let role: AccessRole
+    let name: String
+    let limits: AccessLimits
+
+    init(digest: SHA256.Digest, role: AccessRole, name: String, limits: AccessLimits) {
+        self.digest = digest
+        self.role = role
+        self.name = name
+        self.limits = limits
+    }
+
+    func hasSameRights(as other: AccessCaller) -> Bool {
+        role == other.role && name == other.name && limits == other.limits
+    }
 
     func require(_ needed: AccessRole) throws(GatewayError) {
         guard role < needed else { return }

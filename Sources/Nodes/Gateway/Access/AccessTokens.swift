@@ -56,7 +56,7 @@ package struct AccessTokens: Codable, Hashable, Sendable {
         guard !tokens.contains(where: { $0.name == name }) else { return nil }
         var generator = SystemRandomNumberGenerator()
         let secret = Self.prefix + (0..<4).map { _ in Self.hex(generator.next()) }.joined()
-        let digest = Self.digest(Array(secret.utf8)[...])
+        let digest = secret.withBytes(SHA256.hash).bytes
         tokens.append(
             Token(
                 name: name, role: role, limits: limits.isEmpty ? nil : limits,
@@ -73,8 +73,6 @@ package struct AccessTokens: Codable, Hashable, Sendable {
 
     // MARK: Hashes
 
-    static func digest(_ token: ArraySlice<UInt8>) -> [UInt8] { SHA256.hash(token) }
-
     private static func hex(_ number: some FixedWidthInteger & UnsignedInteger) -> String {
         let digits = String(number, radix: 16)
         return String(repeating: "0", count: number.bitWidth / 4 - digits.count) + digits
@@ -83,16 +81,14 @@ package struct AccessTokens: Codable, Hashable, Sendable {
 
 extension AccessTokens.Token {
     /// Nil if the text is not a digest.
-    var digest: [UInt8]? {
-        guard sha256.utf8.count == 64 else { return nil }
-        var bytes: [UInt8] = []
-        var rest = sha256[...]
-        while !rest.isEmpty {
-            guard let byte = UInt8(rest.prefix(2), radix: 16), !rest.hasPrefix("+") else { return nil }
-            bytes.append(byte)
-            rest = rest.dropFirst(2)
+    var digest: SHA256.Digest? {
+        let digits = sha256.utf8.compactMap(\.hexDigit)
+        guard sha256.utf8.count == 64, digits.count == 64 else { return nil }
+        var digest = SHA256.Digest()
+        for (position, digit) in digits.enumerated() {
+            digest[position / 8] = digest[position / 8] << 4 | UInt32(digit)
         }
-        return bytes
+        return digest
     }
 }
 

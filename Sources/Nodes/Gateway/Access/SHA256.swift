@@ -2,40 +2,39 @@
 ///
 /// Implemented here because swift-crypto would add BoringSSL to the build of every program with HTTP.
 enum SHA256 {
-    /// - Returns: 32 bytes.
-    static func hash(_ message: some Collection<UInt8>) -> [UInt8] {
-        var padded = Array(message)
-        let bits = UInt64(padded.count) &* 8
-        padded.append(0x80)
-        padded.append(contentsOf: repeatElement(0, count: (120 - padded.count % 64) % 64))
-        for shift in stride(from: 56, through: 0, by: -8) { padded.append(UInt8(truncatingIfNeeded: bits >> shift)) }
+    typealias Digest = SIMD8<UInt32>
 
+    /// Allocates nothing, as each request with a token needs it.
+    static func hash(_ message: Bytes) -> Digest {
+        let bits = UInt64(message.count) &* 8
+        // With a byte 0x80, zeros, and the length in 8 bytes.
+        let paddedCount = (message.count + 8) / 64 * 64 + 64
+        func byte(at position: Int) -> UInt8 {
+            if position < message.count { return message[message.startIndex + position] }
+            if position == message.count { return 0x80 }
+            return position < paddedCount - 8
+                ? 0 : UInt8(truncatingIfNeeded: bits >> (8 * (paddedCount - 1 - position)))
+        }
         var state = initial
-        var schedule = [UInt32](repeating: 0, count: 64)
-        for block in stride(from: 0, to: padded.count, by: 64) {
-            for index in 0..<16 {
-                let start = block + index * 4
-                schedule[index] =
-                    UInt32(padded[start]) << 24 | UInt32(padded[start + 1]) << 16 | UInt32(padded[start + 2]) << 8
-                    | UInt32(padded[start + 3])
+        withUnsafeTemporaryAllocation(of: UInt32.self, capacity: 64) { schedule in
+            for block in stride(from: 0, to: paddedCount, by: 64) {
+                for index in 0..<16 {
+                    schedule[index] = (0..<4).reduce(0) { $0 << 8 | UInt32(byte(at: block + 4 * index + $1)) }
+                }
+                for index in 16..<64 {
+                    let early = schedule[index - 15]
+                    let late = schedule[index - 2]
+                    let sigma0 = rotated(early, 7) ^ rotated(early, 18) ^ early >> 3
+                    let sigma1 = rotated(late, 17) ^ rotated(late, 19) ^ late >> 10
+                    schedule[index] = schedule[index - 16] &+ sigma0 &+ schedule[index - 7] &+ sigma1
+                }
+                compress(UnsafeBufferPointer(schedule), into: &state)
             }
-            for index in 16..<64 {
-                let (early, late) = (schedule[index - 15], schedule[index - 2])
-                let sigma0 = rotated(early, 7) ^ rotated(early, 18) ^ early >> 3
-                let sigma1 = rotated(late, 17) ^ rotated(late, 19) ^ late >> 10
-                schedule[index] = schedule[index - 16] &+ sigma0 &+ schedule[index - 7] &+ sigma1
-            }
-            compress(schedule, into: &state)
         }
-        var digest: [UInt8] = []
-        digest.reserveCapacity(32)
-        for word in state {
-            for shift: UInt32 in [24, 16, 8, 0] { digest.append(UInt8(truncatingIfNeeded: word >> shift)) }
-        }
-        return digest
+        return state
     }
 
-    private static func compress(_ schedule: [UInt32], into state: inout [UInt32]) {
+    private static func compress(_ schedule: UnsafeBufferPointer<UInt32>, into state: inout Digest) {
         let constants = constants
         var (a, b, c, d) = (state[0], state[1], state[2], state[3])
         var (e, f, g, h) = (state[4], state[5], state[6], state[7])
@@ -46,12 +45,12 @@ enum SHA256 {
             let second = sum0 &+ (a & b ^ a & c ^ b & c)
             (h, g, f, e, d, c, b, a) = (g, f, e, d &+ first, c, b, a, first &+ second)
         }
-        for (index, word) in [a, b, c, d, e, f, g, h].enumerated() { state[index] &+= word }
+        state &+= Digest(a, b, c, d, e, f, g, h)
     }
 
     private static func rotated(_ word: UInt32, _ count: UInt32) -> UInt32 { word >> count | word << (32 - count) }
 
-    private static let initial: [UInt32] = [
+    private static let initial: Digest = [
         0x6A09_E667, 0xBB67_AE85, 0x3C6E_F372, 0xA54F_F53A, 0x510E_527F, 0x9B05_688C, 0x1F83_D9AB, 0x5BE0_CD19,
     ]
 
@@ -65,4 +64,9 @@ enum SHA256 {
         0x19A4_C116, 0x1E37_6C08, 0x2748_774C, 0x34B0_BCB5, 0x391C_0CB3, 0x4ED8_AA4A, 0x5B9C_CA4F, 0x682E_6FF3,
         0x748F_82EE, 0x78A5_636F, 0x84C8_7814, 0x8CC7_0208, 0x90BE_FFFA, 0xA450_6CEB, 0xBEF9_A3F7, 0xC671_78F2,
     ]
+}
+
+extension SHA256.Digest {
+    /// All 32.
+    var bytes: [UInt8] { (0..<32).map { UInt8(truncatingIfNeeded: self[$0 / 4] >> (24 - 8 * ($0 % 4))) } }
 }

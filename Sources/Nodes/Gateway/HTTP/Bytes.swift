@@ -9,6 +9,9 @@ extension Bytes {
         return prefix(count)
     }
 
+    /// Proxies may change or drop other bytes in a header field.
+    var isVisibleASCII: Bool { allSatisfy { $0 >= 0x21 && $0 <= 0x7E } }
+
     /// Without the blanks and tabs at its ends.
     var trimmed: Bytes {
         let rest = drop { $0 == 0x20 || $0 == 0x09 }
@@ -32,8 +35,7 @@ extension String {
         return try text.withUTF8 { bytes in Result { () throws(Failure) in try body(bytes[...]) } }.get()
     }
 
-    /// Proxies may change or drop other bytes in a header field.
-    var isVisibleASCII: Bool { withBytes { $0.allSatisfy { $0 >= 0x21 && $0 <= 0x7E } } }
+    var isVisibleASCII: Bool { withBytes(\.isVisibleASCII) }
 }
 
 /// For the answers to commands, which are written by hand for speed.

@@ -336,8 +336,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// Encodes the head of the answer. The request then no longer counts towards `requestsMax`.
     private func begin(_ answer: Answer, _ framing: AnswerHead.Framing) -> ByteBuffer {
-        // Room for a head and a receipt.
-        var buffer = ByteBufferAllocator().buffer(capacity: 512)
+        var buffer = loop.takeBuffer()
         guard let exchange else { return buffer }
         // The unread rest of a body may be too long to skip, or never arrive.
         let leavesTooMuch =
@@ -362,6 +361,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         // The gateway may have started to shut down while a long answer was written.
         guard exchange.keepsAlive, state == .open else { return close(after: buffer) }
         context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
+        loop.reuse(buffer)
         if exchange.hasArrived { finishExchange() }
     }
 

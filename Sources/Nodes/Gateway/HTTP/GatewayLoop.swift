@@ -18,6 +18,7 @@ final class GatewayLoop: Sendable {
     private let connections: NIOLoopBoundBox<[ObjectIdentifier: ConnectionHandler]>
     private let batch = Mutex<[(request: Request, completion: @Sendable (Response) -> Void)]>([])
     private let responses: ResponseQueue
+    private let spareBuffer: NIOLoopBoundBox<ByteBuffer?>
 
     init(_ loop: any EventLoop, _ responder: Responder) {
         self.loop = loop
@@ -27,6 +28,7 @@ final class GatewayLoop: Sendable {
         isTraced = responder.configuration.tracer != nil
         connections = .makeBoxSendingValue([:], eventLoop: loop)
         responses = ResponseQueue(to: loop)
+        spareBuffer = .makeBoxSendingValue(nil, eventLoop: loop)
     }
 
     // MARK: Connections
@@ -43,6 +45,21 @@ final class GatewayLoop: Sendable {
 
     func add(_ connection: ConnectionHandler) { connections.value[ObjectIdentifier(connection)] = connection }
     func remove(_ connection: ConnectionHandler) { connections.value[ObjectIdentifier(connection)] = nil }
+
+    /// Room for a head and a receipt.
+    private static let bufferBytes = 512
+
+    /// An empty buffer for an answer.
+    func takeBuffer() -> ByteBuffer {
+        var buffer = spareBuffer.value.take() ?? ByteBufferAllocator().buffer(capacity: Self.bufferBytes)
+        // This allocates a new one if the socket has not taken the last answer yet.
+        buffer.clear()
+        return buffer
+    }
+
+    func reuse(_ buffer: ByteBuffer) {
+        if buffer.capacity == Self.bufferBytes { spareBuffer.value = buffer }
+    }
 
     // MARK: Requests
 

@@ -4,7 +4,7 @@ internal import HoldfastPrimitives
 /// A request's header fields. They stay bytes until one is asked for, and the names that the gateway reads become
 /// numbers: most look-ups are for fields that are absent, which costs `HTTPFields` a comparison of texts with each one.
 struct RequestFields: Hashable, Sendable {
-    enum Name: CaseIterable {
+    enum Name: UInt32, CaseIterable {
         case host, contentType, contentLength, idempotencyKey, authorization, accept, connection, contentEncoding
         case expect, fetchSite, ifMatch, ifNoneMatch, lastEventID, origin, requestedMethod, traceparent
         case transferEncoding
@@ -31,6 +31,8 @@ struct RequestFields: Hashable, Sendable {
             }
         }
 
+        fileprivate var bit: UInt32 { 1 << rawValue }
+
         private static let all = allCases
 
         init?(_ bytes: Bytes) {
@@ -53,6 +55,8 @@ struct RequestFields: Hashable, Sendable {
 
     private var bytes: [UInt8] = []
     private var fields: [Field] = []
+    /// The `bit` of each known name that occurs.
+    private var names: UInt32 = 0
 
     /// - Parameter known: the result of `Name(name)`.
     mutating func append(_ name: Bytes, known: Name?, value: Bytes) {
@@ -65,12 +69,27 @@ struct RequestFields: Hashable, Sendable {
         bytes.append(contentsOf: UnsafeBufferPointer(rebasing: name))
         bytes.append(contentsOf: UnsafeBufferPointer(rebasing: value))
         fields.append(Field(known: known, name: start..<middle, value: middle..<bytes.count))
+        names |= known?.bit ?? 0
     }
 
-    func contains(_ name: Name) -> Bool { fields.contains { $0.known == name } }
+    func contains(_ name: Name) -> Bool { names & name.bit != 0 }
 
     /// The values of all fields of that name, as one list.
-    subscript(name: Name) -> String? { values(separatedBy: ", ") { $0.known == name } }
+    subscript(name: Name) -> String? { contains(name) ? values(separatedBy: ", ") { $0.known == name } : nil }
+
+    /// Whether the field occurs once, with this value in any case. Most requests then need no parsing.
+    func has(_ name: Name, equalTo text: StaticString) -> Bool {
+        let wanted = UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
+        return withValue(of: name) { $0?.equalsIgnoringCase(wanted) ?? false }
+    }
+
+    /// Passes the value without copying it; nil unless the field occurs exactly once.
+    func withValue<Value, Failure>(of name: Name, _ body: (Bytes?) throws(Failure) -> Value) throws(Failure) -> Value {
+        guard let position = fields.firstIndex(where: { $0.known == name }),
+            position == fields.lastIndex(where: { $0.known == name })
+        else { return try body(nil) }
+        return try bytes.withUnsafeBufferPointer { (bytes) throws(Failure) in try body(bytes[fields[position].value]) }
+    }
 
     /// The caller's span; nil if it names none, or an invalid one.
     var traceparent: Traceparent? {
@@ -107,7 +126,7 @@ extension RequestFields {
 }
 
 extension Bytes {
-    fileprivate func equalsIgnoringCase(_ other: some Collection<UInt8>) -> Bool {
+    func equalsIgnoringCase(_ other: some Collection<UInt8>) -> Bool {
         func small(_ byte: UInt8) -> UInt8 {
             byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte
         }

@@ -124,7 +124,9 @@ struct RequestHead: Hashable, Sendable {
     mutating func finish() throws(GatewayError) {
         try checkHost()
         length = try bodyLength()
-        if let connection = fields[.connection]?.lowercased() {
+        if fields.has(.connection, equalTo: "keep-alive") {
+            keepsAlive = true
+        } else if let connection = fields[.connection]?.lowercased() {
             let options = connection.split(separator: ",").map(\.trimmed)
             keepsAlive = !options.contains("close") && (!isHTTP10 || options.contains("keep-alive"))
         }

@@ -157,5 +157,5 @@ private func hash(of element: String) -> String {
     let content =
         page.components(separatedBy: "<\(element)>").dropFirst().first?.components(separatedBy: "</\(element)>")
         .first ?? ""
-    return "'sha256-\(Data(SHA256.hash(content.utf8)).base64EncodedString())'"
+    return "'sha256-\(Data(String(content).withBytes(SHA256.hash).bytes).base64EncodedString())'"
 }

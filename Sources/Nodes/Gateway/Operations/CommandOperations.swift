@@ -176,6 +176,11 @@ private func secondsUntilExpiry(in refusal: [UInt8]?, isReplayed: Bool) -> Int64
 }
 
 func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
+    let valid: [UInt8]? = fields.withValue(of: .idempotencyKey) { value in
+        guard let value, Limits.requestKeyBytes.contains(value.count), value.isVisibleASCII else { return nil }
+        return Array(UnsafeBufferPointer(rebasing: value))
+    }
+    if let valid { return .key(valid) }
     guard let text = fields[.idempotencyKey] else { return nil }
     guard text.isVisibleASCII else {
         throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters, and no spaces")

@@ -27,13 +27,14 @@ extension HTTPOperation {
             handler: eraseMany),
         HTTPOperation(
             .get, "/v1/aggregates/{kind}", id: "{kind}-aggregate",
-            "Count the entities that match, and get a sum, minimum or maximum",
+            "Count the entities that match, and get a sum, minimum or maximum, also by groups",
             role: .read, scope: .entities, label: "list", parameters: aggregateParameters.map(Parameter.init),
             responses: .read(
                 .record(
                     ["count": .count],
                     optional: [
                         "sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any"), "note": .text,
+                        "groups": .list(of: aggregateGroup),
                     ]),
                 "The result over all shards; min and max are null if no entity has a value"),
             handler: aggregate),
@@ -68,8 +69,11 @@ extension Parameter {
 }
 
 private let listParameters: [ListParameter] = [.condition, .select, .prefix, .order]
-private let aggregatedValues: [ListParameter] = [.sum, .min, .max]
+private let aggregatedValues: [ListParameter] = [.sum, .min, .max, .group]
 private let aggregateParameters = aggregatedValues + ListParameter.filters
+private let aggregateGroup = JSONValue.record(
+    ["key": .reference("Any"), "count": .count],
+    optional: ["sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any")])
 
 extension APIRequest {
     /// These parameters of the URL, narrowed to the ids that the token allows.

@@ -114,12 +114,11 @@ final class APIRequest: Sendable {
         if let coding = fields[.contentEncoding], coding.lowercased() != "identity" {
             throw unsupported("not be compressed")
         }
+        guard !fields.has(.contentType, equalTo: "application/json") else { return }
         guard let type = fields[.contentType] else {
             guard fields[.transferEncoding] != nil || (fields[.contentLength] ?? "0") != "0" else { return }
             throw unsupported("be JSON: send Content-Type: application/json")
         }
-        // Most requests need no parsing.
-        guard type != "application/json" else { return }
         let parts = type.lowercased().split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" && $0 != "\"" } }
         guard parts.first == "application/json", parts.dropFirst().allSatisfy({ $0 == "charset=utf-8" }) else {
             throw unsupported("be application/json in UTF-8, not \(type)")

@@ -73,16 +73,31 @@ final class Route: Sendable {
     ///
     /// A name that this node's program does not know may be either: the shard's owner decides.
     func operations(named name: String, _ names: KindNames.Names) -> [HTTPOperation] {
+        var found: [HTTPOperation] = []
+        forEachOperation(named: name, names) { found.append($0) }
+        return found
+    }
+
+    /// The one of those that has this method.
+    func operation(_ method: HTTPRequest.Method, named name: String, _ names: KindNames.Names) -> HTTPOperation? {
+        var found: HTTPOperation?
+        forEachOperation(named: name, names) { if found == nil, $0.method == method { found = $0 } }
+        return found
+    }
+
+    @inline(__always)
+    private func forEachOperation(named name: String, _ names: KindNames.Names, _ body: (HTTPOperation) -> Void) {
         let isFixed = entries.contains { $0.lastSegment == .fixed(name) }
-        let (isCommand, isQuery) = (names.commands.contains(name), names.queries.contains(name))
-        return entries.compactMap { operation, segment in
+        let isCommand = names.commands.contains(name)
+        let isQuery = names.queries.contains(name)
+        for (operation, segment) in entries {
             let applies =
                 switch segment {
                 case .command: isCommand || !isQuery && !(isFixed && names.isRunning)
                 case .query: isQuery || operation.method == .get && !isCommand && !isFixed
                 default: name.isEmpty || segment == .fixed(name)
                 }
-            return applies ? operation : nil
+            if applies { body(operation) }
         }
     }
 

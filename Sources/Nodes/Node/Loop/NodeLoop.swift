@@ -198,14 +198,19 @@ final class NodeLoop {
     }
 
     /// A completion that passes a result to the engine, in a turn of its own. A journal error ends the node.
+    /// - Parameter sharesFlush: results that arrive together are then flushed together, so their commands share a write.
     private func inTurn<Value>(
-        _ body: @escaping (Engine, Value) -> Void
+        sharesFlush: Bool = false, _ body: @escaping (Engine, Value) -> Void
     ) -> @Sendable (Result<Value, JournalError>) -> Void {
         let bound = NIOLoopBound((node: self, body: body), eventLoop: loop)
         return { result in
             let (node, body) = bound.value
             guard !node.hasStopped else { return }
             switch result {
+            case .success(let value) where sharesFlush:
+                node.beginTurn()
+                body(node.engine, value)
+                node.flushSoon()
             case .success(let value): node.turn { body($0, value) }
             case .failure(let error): node.failed(error)
             }
@@ -237,7 +242,9 @@ final class NodeLoop {
     private func load(_ load: EngineOutputs.StateLoad) {
         journal.load(
             load.group, load.requests,
-            completion: inTurn { $0.loaded(load.group, load.requests, $1, isCheckpoint: load.isCheckpoint) })
+            completion: inTurn(sharesFlush: true) {
+                $0.loaded(load.group, load.requests, $1, isCheckpoint: load.isCheckpoint)
+            })
     }
 
     private func load(_ load: EngineOutputs.EntryLoad) {

@@ -11,8 +11,9 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
         discussion: """
             Prints what is asked for, in the order count, sum, min, max and separated by tabs; by default the count. A \
             value is a member of the state or an SQLite expression. The result is exact and from all shards, or the \
-            command fails. For example:
+            command fails. With --group-by, it prints a line for each group, which begins with its key. For example:
               entity aggregate counter --sum balance --prefix acme:2026-12
+              entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"
             """)
 
     @Argument(help: "The entities' kind, as in counter.")
@@ -30,19 +31,23 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
     @Option(help: ArgumentHelp("Print the maximum of this value.", valueName: "value"))
     var max: String?
 
+    @OptionGroup var grouping: GroupOptions
     @OptionGroup var filter: FilterOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let values: ListQuery = [.sum: sum, .min: min, .max: max].compactMapValues { $0 }
-        let result = try await output.whileWaiting("scanning") { try await cluster.aggregate(values, of: kind, filter) }
-        let cells = [
-            count || values.isEmpty ? "\(result.count)" : nil, result.sum?.description, result.min?.description,
-            result.max?.description,
-        ]
-        output.show(result, text: cells.compactMap { $0 }.joined(separator: "\t"))
+        let result = try await output.whileWaiting("scanning") {
+            try await cluster.aggregate(values, by: grouping, of: kind, filter)
+        }
+        output.show(result, withCount: count || values.isEmpty)
     }
+}
+
+struct GroupOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("Aggregate separately for each value of this; at most 100,000.", valueName: "value"))
+    var groupBy: String?
 }
 
 struct CounterSum: AsyncParsableCommand, ShowingCommand {
@@ -51,24 +56,41 @@ struct CounterSum: AsyncParsableCommand, ShowingCommand {
         abstract: "Print the sum of all counters, or of those that match.",
         discussion: "Short for: entity aggregate counter --sum balance")
 
+    @OptionGroup var grouping: GroupOptions
     @OptionGroup var filter: FilterOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let result = try await output.whileWaiting("scanning") {
-            try await cluster.aggregate([.sum: "balance"], of: Counter.kind, filter)
+            try await cluster.aggregate([.sum: "balance"], by: grouping, of: Counter.kind, filter)
         }
-        output.show(result, text: "\(result.sum ?? 0)")
+        output.show(result, withCount: false)
     }
 }
 
 extension ClusterOptions {
-    fileprivate func aggregate(_ values: ListQuery, of kind: String, _ filter: FilterOptions) async throws
+    fileprivate func aggregate(_ values: ListQuery, by grouping: GroupOptions, of kind: String, _ filter: FilterOptions)
+        async throws
         -> AggregateDocument
     {
-        let query = values.merging(filter.query) { $1 }
+        var query = values.merging(filter.query) { $1 }
+        query[.group] = grouping.groupBy
         for (parameter, text) in query { try parameter.require(text) }
         return try await withCluster { try await $0.questions(about: kind, timeout: limit).aggregate(query) }
+    }
+}
+
+extension OutputOptions {
+    /// One line, or one for each group.
+    fileprivate func show(_ result: AggregateDocument, withCount: Bool) {
+        let lines = (result.groups ?? [result]).map { row in
+            let cells = [
+                row.key.map { Printable.text($0.string ?? $0.description) }, withCount ? "\(row.count)" : nil,
+                row.sum?.description, row.min?.description, row.max?.description,
+            ]
+            return cells.compactMap { $0 }.joined(separator: "\t")
+        }
+        show(result, lines: lines)
     }
 }

@@ -38,7 +38,8 @@ struct Invocation {
 
     /// Options that choose entities or numbers. To drop one would give a wrong result.
     private static let selectingOptions: Set = [
-        "where", "prefix", "select", "order-by", "sum", "min", "max", "at", "by", "entity", "handler", "count",
+        "where", "prefix", "select", "order-by", "group-by", "sum", "min", "max", "at", "by", "entity", "handler",
+        "count",
     ]
 
     /// The parser keeps the last value of an option. That lets a script override a default, so most only get a note.

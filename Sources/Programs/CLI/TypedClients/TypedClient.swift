@@ -78,7 +78,8 @@ package struct TypedClient {
     /// must be one that no kind is likely to have, as a renamed type breaks the programs that import it.
     static let reservedTypes: Set<String> = [
         // In both languages.
-        "Aggregated", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity", "Erased", "ErrorDetails",
+        "Aggregated", "AggregatedGroup", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity",
+        "Erased", "ErrorDetails",
         "FeedOptions", "HoldfastError", "Iterable", "Kind", "Listed", "NO_KEY", "NotCommitted", "OutcomeUnknown",
         "Prepared", "Receipt", "Recorded", "Refused", "SendOptions", "Snapshot", "TypeError",
         // In TypeScript.

@@ -24,6 +24,9 @@ struct EntityWalk {
     private var bytes = 0
     private var ranking: Ranking?
     private var aggregate = Aggregate()
+    private var grouping = Grouping()
+    /// The value of `group-by`, for an aggregate.
+    private var groupKey: RowCondition?
 
     private enum Result {
         case list
@@ -43,18 +46,27 @@ struct EntityWalk {
         limit = Int(min(selection.limit, EntitySelection.limitMax))
         condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition)
         select = selection.select.isEmpty ? nil : try RowCondition(select: selection.select)
+        func key(_ text: String) throws(ConditionError) -> RowCondition {
+            // In SQL it would be the number of a column.
+            guard Int(text.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
+            return try RowCondition(value: text)
+        }
         var values: [RowCondition?] = []
         switch selection.result {
         case .states: result = .list
         case .revisions: result = .revisions
         case .ranking(let text):
             let order = ListOrder(text)
-            // In SQL it would be the number of a column.
-            guard Int(order.value.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
-            let key = try RowCondition(value: order.value)
-            (values, result, ranking) = ([key], .ranking(key: key), Ranking(order, limit: limit))
+            let key = try key(order.value)
+            values = [key]
+            result = .ranking(key: key)
+            ranking = Ranking(order, limit: limit)
         case .aggregate(let sum, let min, let max):
             values = try [value(sum), value(min), value(max)]
+            result = .aggregate(sum: values[0], min: values[1], max: values[2])
+        case .groups(let text, let sum, let min, let max):
+            groupKey = try key(text)
+            values = try [value(sum), value(min), value(max), groupKey]
             result = .aggregate(sum: values[0], min: values[1], max: values[2])
         }
         isExact = if case .list = result { false } else { true }
@@ -90,7 +102,7 @@ struct EntityWalk {
         }
         // An expression may use up the page's time with a single row.
         let readsClock = isCheckDue || condition != nil || select != nil || !values.isEmpty
-        let size = ranking?.bytes ?? bytes
+        let size = (ranking?.bytes ?? bytes) + grouping.bytes
         isFull =
             entities.count >= limit || size >= EntitySelection.pageBytesMax
             || (readsClock && ContinuousClock.now >= end)
@@ -100,7 +112,7 @@ struct EntityWalk {
     /// rows of a sum or a top ten do. The entity must not be hidden or erased.
     /// - Returns: false if the row needs `take`.
     mutating func takeInPlace(_ row: StateRows.Borrowed, _ stale: StaleStates) -> Bool {
-        guard hasCheckedNames, condition == nil, row.revision > 0,
+        guard hasCheckedNames, condition == nil, groupKey == nil, row.revision > 0,
             !stale.isOfOtherCode(StoredState(revision: row.revision, state: [], version: row.version))
         else { return false }
         switch result {
@@ -147,6 +159,7 @@ struct EntityWalk {
             part.min = try min?.scalar(id: id, revision: revision, state: state) ?? .null
             part.max = try max?.scalar(id: id, revision: revision, state: state) ?? .null
             aggregate.add(part)
+            if let groupKey { grouping.add(part, to: try groupKey.scalar(id: id, revision: revision, state: state)) }
         }
     }
 
@@ -167,6 +180,7 @@ struct EntityWalk {
         var page = EntityPage(entities: entities, next: last.map { String(decoding: $0, as: UTF8.self) })
         if let first = ranking?.first { (page.entities, page.keys) = (first.map(\.entity), first.map(\.key)) }
         if case .aggregate = result { page.aggregate = aggregate }
+        if groupKey != nil { page.groups = grouping.groups }
         return page
     }
 }

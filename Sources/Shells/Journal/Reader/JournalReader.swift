@@ -36,7 +36,9 @@ public final class JournalReader {
     }
 
     /// - Parameter index: the writer's, if it is in this process.
-    init(path: String, index: PositionIndex?, options: JournalOptions = JournalOptions()) throws(JournalError) {
+    init(path: String, index: PositionIndex?, options: JournalOptions = JournalOptions(), cacheKiB: Int = 16_384)
+        throws(JournalError)
+    {
         guard options.files.size(path) != nil else { throw .notFound(path) }
         if index == nil {
             _ = try JournalFile.checkedVersion(path, options, Connection.readingAccess(path, options.files))
@@ -46,7 +48,7 @@ public final class JournalReader {
             vfs: options.vfs)
         sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
         try connection.execute("PRAGMA query_only = ON")
-        try connection.execute("PRAGMA cache_size = -16384")
+        try connection.execute("PRAGMA cache_size = -\(cacheKiB)")
         self.options = options
         self.index = index ?? PositionIndex()
         ownsIndex = index == nil
@@ -188,18 +190,14 @@ public final class JournalReader {
             var next = from
             while next <= through {
                 let positions = try log.positions(replica, from: next, limit: min(through - next + 1, 4_096))
-                for position in positions {
-                    guard let entry = try log.entry(replica, next, at: position) else {
-                        // The entry was truncated meanwhile or is not committed yet.
-                        log.dropCache()
-                        return before.term
-                    }
-                    guard entry.follows(checksum) else { throw .wrongChecksum(path, next, of: group) }
-                    guard body(entry) else { return before.term }
+                let isWhole = try log.forEachEntry(replica, from: next, at: positions) { entry throws(JournalError) in
+                    guard entry.follows(checksum) else { throw .wrongChecksum(path, entry.index, of: group) }
                     checksum = entry.checksum
-                    next = next.next
+                    return body(entry)
                 }
-                if positions.isEmpty { break }
+                // An entry may have been truncated meanwhile, or not be committed yet.
+                guard isWhole, !positions.isEmpty else { break }
+                next = next + positions.count
             }
             return before.term
         }

@@ -28,6 +28,11 @@ enum JournalRow {
         row.isNull(column) ? 0 : entityHash(row.borrowed(column))
     }
 
+    /// False if the current row's record surely is no erasure or part of one. Those have actions and no entity.
+    static func mayErase(_ row: Statement) -> Bool {
+        row.isBlob(5) || (!row.isNull(20) && !row.borrowed(20).isEmpty && row.borrowed(6).isEmpty)
+    }
+
     /// The columns that identify a row, each read once, as reading columns from SQLite is slow.
     struct Head {
         let replica: Int64

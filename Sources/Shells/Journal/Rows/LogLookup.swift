@@ -13,6 +13,7 @@ final class LogLookup {
     /// Nil for a file without its tables.
     let entities: EntityIndex?
     private let row: Statement
+    private let rowsFrom: Statement
     private let rowBefore: Statement
     private let segmentStarts: Statement
     private let segmentAt: Statement
@@ -27,6 +28,9 @@ final class LogLookup {
         self.connection = connection
         self.index = index
         row = try connection.prepare("SELECT \(try JournalRow.columns(connection)) FROM journal WHERE position = ?1")
+        rowsFrom = try connection.prepare(
+            "SELECT \(try JournalRow.columns(connection)), position FROM journal WHERE position >= ?1 ORDER BY position"
+        )
         entities = try EntityIndex(connection)
         rowBefore = try connection.prepare(
             """
@@ -57,6 +61,29 @@ final class LogLookup {
         return entry
     }
 
+    /// Calls `body` with the entries from `first` on, which are at these positions, until it returns false. Their
+    /// checksums are not checked yet. Neighbouring rows are read without a search.
+    /// - Returns: false if an entry has no row, or `body` returned false.
+    func forEachEntry(
+        _ replica: Int64, from first: LogIndex, at positions: ArraySlice<Int64>,
+        _ body: (Entry) throws(JournalError) -> Bool
+    ) throws(JournalError) -> Bool {
+        defer { rowsFrom.reset() }
+        var following: Int64?
+        for (offset, position) in positions.enumerated() {
+            if position != following {
+                rowsFrom.reset()
+                rowsFrom.bind(1, position)
+            }
+            guard try rowsFrom.step(), rowsFrom.integer(JournalRow.columnCount) == position,
+                let entry = try entry(of: rowsFrom, replica, at: position), entry.index == first + offset,
+                try body(entry)
+            else { return false }
+            following = position &+ 1
+        }
+        return true
+    }
+
     /// The entry at a position that the index by entity lists. Its checksum is not checked yet.
     func indexedEntry(_ replica: Int64, at position: Int64) throws(JournalError) -> Entry {
         guard let entry = try entry(replica, at: position) else {
@@ -69,6 +96,10 @@ final class LogLookup {
         row.bind(1, position)
         guard try row.step() else { return nil }
         defer { row.reset() }
+        return try entry(of: row, replica, at: position)
+    }
+
+    private func entry(of row: Statement, _ replica: Int64, at position: Int64) throws(JournalError) -> Entry? {
         guard row.integer(0) == replica else { return nil }
         guard var entry = JournalRow.entry(row) else {
             throw .corrupt(connection.path, "row \(position) of table `journal` is not a valid entry")

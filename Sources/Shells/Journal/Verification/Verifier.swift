@@ -1,6 +1,6 @@
 import HoldfastEngine
 import HoldfastEntities
-import HoldfastPrimitives
+package import HoldfastPrimitives
 public import HoldfastShards
 import Synchronization
 
@@ -76,6 +76,8 @@ public struct Verification: Hashable, Sendable {
     public var hasMoreProblems = false
     /// The problems that a change of a kind's code cannot explain.
     package var damage: [String] = []
+    /// For each shard, a committed entry up to which its log has no erasure. A restore need not search there.
+    package var withoutErasures: [GroupID: LogIndex] = [:]
 
     public static let problemsMax = 100
     public var isSound: Bool { problems.isEmpty }
@@ -104,6 +106,7 @@ final class Verifier {
 
     /// The position in one replica's checksum chain.
     private final class Chain {
+        let group: GroupID
         let name: String
         /// False for the directory.
         let hasEntities: Bool
@@ -115,6 +118,8 @@ final class Verifier {
         /// Set after damage, so that one problem is reported once.
         var isBroken = false
         var forms = ShardForms()
+        /// The first entry that may belong to an erasure.
+        var firstErasure: LogIndex?
         /// In how many parts its entities are replayed after the pass over the journal; 0 if that pass does it.
         var laterParts: UInt32 = 0
         /// For those parts: the positions of its rows that no segment lists.
@@ -124,6 +129,7 @@ final class Verifier {
         var entries: Int64 { Int64(clamping: max(base.index, commit).rawValue) - Int64(clamping: first.rawValue) + 1 }
 
         init(_ group: StoredGroup, base: LogPoint) {
+            self.group = group.group
             name = group.name
             hasEntities = !group.descriptor.kind.isEmpty
             first = group.first
@@ -283,6 +289,9 @@ final class Verifier {
             found.entries += 1
             if chain.hasEntities { found.shardEntries += 1 }
             follow(row, head, chain, position)
+            if chain.firstErasure == nil, head.type == .record, JournalRow.mayErase(row) {
+                chain.firstErasure = head.index
+            }
             if head.type == .record, chain.isReplayed(head.index), let replay {
                 passEvents(row, head.replica, head.index, chain, to: replay, chain.firstPart)
                 if chain.laterParts > 0, position > flushed { chain.unlisted.append(position) }
@@ -391,6 +400,9 @@ final class Verifier {
         for replica in order {
             guard let chain = chains[replica], !chain.isBroken else { continue }
             let end = chain.last.index
+            if chain.hasEntities {
+                found.withoutErasures[chain.group] = min(chain.firstErasure?.previous ?? end, chain.commit)
+            }
             if end < max(chain.base.index, chain.commit) {
                 found.note(
                     "\(chain.name) ends at entry \(end); its checkpoint is at \(chain.base.index), its commit index \(chain.commit)"

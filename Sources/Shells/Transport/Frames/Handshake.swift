@@ -3,7 +3,7 @@ public import HoldfastPrimitives
 /// The versions of the wire protocol that this build speaks.
 public enum WireVersion {
     /// See `docs/reference/wire-protocol.md`.
-    public static let supported: ClosedRange<UInt16> = UInt16(FormatVersion.oldest)...UInt16(FormatVersion.newest)
+    public static let supported: ClosedRange<UInt16> = UInt16(FormatVersion.oldest)...UInt16(FormatVersion.newestOnWire)
 }
 
 /// Identifies a side of a connection in the handshake.

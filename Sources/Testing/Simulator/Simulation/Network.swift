@@ -155,7 +155,7 @@ extension Simulation {
 
     private func meet(_ host: SimulatedHost, _ other: SimulatedHost) {
         let start = other.disk.identity.starts.count
-        turn(host) { $0.peerConnected(other.node!, startCounter: start, version: UInt16(FormatVersion.newest)) }
+        turn(host) { $0.peerConnected(other.node!, startCounter: start, version: UInt16(FormatVersion.newestOnWire)) }
     }
 
     /// Whether both sides accept each other. A process ends if it learns that its file is an old copy.

@@ -4,6 +4,7 @@ from ._async import AsyncClient, AsyncCounter, AsyncKind, AsyncLedger, key_of
 from ._printed import (
     NO_KEY,
     Aggregated,
+    AggregatedGroup,
     Change,
     Client,
     Counter,
@@ -65,6 +66,7 @@ from ._printed import (
 __all__ = [
     "NO_KEY",
     "Aggregated",
+    "AggregatedGroup",
     "AsyncClient",
     "AsyncCounter",
     "AsyncKind",

@@ -171,10 +171,19 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         return _items(self._cluster, _list_page(self._name, choices, limit))
 
     async def aggregate(
-        self, *, sum: str | None = None, min: str | None = None, max: str | None = None, **filters: Unpack[_Filters]
+        self,
+        *,
+        sum: str | None = None,
+        min: str | None = None,
+        max: str | None = None,
+        group_by: str | None = None,
+        **filters: Unpack[_Filters],
     ) -> Aggregated:
-        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression."""
-        search = _search({"sum": sum, "min": min, "max": max, **_known(filters, "aggregate")})
+        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression.
+
+        So does `group_by`, with which the result also has `groups`, in the order of their keys.
+        """
+        search = _search({"sum": sum, "min": min, "max": max, "group-by": group_by, **_known(filters, "aggregate")})
         aggregated: Aggregated = await self._cluster._read("GET", f"/v1/aggregates/{self._name}{search}", "count")
         return aggregated
 

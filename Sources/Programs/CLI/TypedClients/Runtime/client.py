@@ -141,6 +141,16 @@ class Listed(TypedDict, Generic[_State]):
     quarantined: NotRequired[bool]
 
 
+class AggregatedGroup(TypedDict):
+    """The entities for which `group_by` has the value `key`."""
+
+    key: Any
+    count: int
+    sum: NotRequired[int]
+    min: NotRequired[Any]
+    max: NotRequired[Any]
+
+
 class Aggregated(TypedDict):
     """The number of entities, and the values that were asked for. Without entities, `min` and `max` are None."""
 
@@ -148,6 +158,7 @@ class Aggregated(TypedDict):
     sum: NotRequired[int]
     min: NotRequired[Any]
     max: NotRequired[Any]
+    groups: NotRequired[list[AggregatedGroup]]
 
 
 class Erased(TypedDict):
@@ -1088,10 +1099,19 @@ class Kind(Generic[_Entity, _State, _Event]):
         return self._cluster._items(_list_page(self._name, choices, limit))
 
     def aggregate(
-        self, *, sum: str | None = None, min: str | None = None, max: str | None = None, **filters: Unpack[_Filters]
+        self,
+        *,
+        sum: str | None = None,
+        min: str | None = None,
+        max: str | None = None,
+        group_by: str | None = None,
+        **filters: Unpack[_Filters],
     ) -> Aggregated:
-        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression."""
-        search = _search({"sum": sum, "min": min, "max": max, **_known(filters, "aggregate")})
+        """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression.
+
+        So does `group_by`, with which the result also has `groups`, in the order of their keys.
+        """
+        search = _search({"sum": sum, "min": min, "max": max, "group-by": group_by, **_known(filters, "aggregate")})
         aggregated: Aggregated = self._cluster._call("GET", f"/v1/aggregates/{self._name}{search}", "count")
         return aggregated
 

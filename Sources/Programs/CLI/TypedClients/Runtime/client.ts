@@ -119,6 +119,13 @@ export interface Aggregated {
   sum?: number;
   min?: number | string | null;
   max?: number | string | null;
+  /** With `groupBy`, in the order of their keys. */
+  groups?: AggregatedGroup[];
+}
+
+/** The entities for which `groupBy` has the value `key`. */
+export interface AggregatedGroup extends Omit<Aggregated, "groups"> {
+  key: number | string | null;
 }
 
 /** The entity is no longer served. `clean` has the nodes that have overwritten it, and `pending` the others. */
@@ -781,8 +788,8 @@ export interface Kind<Item, State, Event> {
   entities(options?: _ListOptions): AsyncIterableIterator<Listed<State>>;
   /** As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression. */
   select<Result = unknown>(value: string, options?: _ListOptions): AsyncIterableIterator<Listed<Result>>;
-  /** Counts the entities with events. `sum`, `min` and `max` each name a member of the state, or are an SQLite expression. A sum beyond 2^53 is an error. */
-  aggregate(options?: _Filters & { sum?: string; min?: string; max?: string }): Promise<Aggregated>;
+  /** Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an SQLite expression. A sum beyond 2^53 is an error. */
+  aggregate(options?: _Filters & { sum?: string; min?: string; max?: string; groupBy?: string }): Promise<Aggregated>;
   /** All events up to now, after a position or from the oldest one on. */
   events(options?: FeedOptions): AsyncIterableIterator<Event>;
   /** All events and then new ones as they happen, without end. Reconnects if necessary. `after: "now"` skips the existing events. */
@@ -823,11 +830,14 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
     }
   }
 
-  async function aggregate(options: _Filters & { sum?: string; min?: string; max?: string } = {}): Promise<Aggregated> {
-    checkOptions(options, [..._filters, "sum", "min", "max"]);
-    const choices = { ...filters(options), sum: options.sum, min: options.min, max: options.max };
+  async function aggregate(options: _Filters & { sum?: string; min?: string; max?: string; groupBy?: string } = {}): Promise<Aggregated> {
+    checkOptions(options, [..._filters, "sum", "min", "max", "groupBy"]);
+    const choices = { ...filters(options), sum: options.sum, min: options.min, max: options.max, "group-by": options.groupBy };
     const aggregated = await scan(`/v1/aggregates/${name}${search(choices)}`, "count");
-    if (!Number.isSafeInteger(aggregated.sum ?? 0)) throw new RangeError(`the sum is about ${aggregated.sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`);
+    for (const { sum, key } of [aggregated, ...(aggregated.groups ?? [])]) {
+      if (!Number.isSafeInteger(sum ?? 0)) throw new RangeError(`the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`);
+      if (Number.isInteger(key) && !Number.isSafeInteger(key)) throw new RangeError(`a group's key is about ${key}, and JavaScript rounds integers beyond 2^53: group by CAST(… AS TEXT)`);
+    }
     return aggregated;
   }
 

@@ -1,0 +1,1 @@
+SELECT sum(balance) FROM keyed_counters;

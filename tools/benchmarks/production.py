@@ -1,0 +1,145 @@
+"""The parts of tools/measure for what a real installation adds: TLS, a load balancer, a disk, and restores."""
+
+import contextlib
+import os
+import shutil
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+from processes import costs_of, output_of, timed
+from report import Run
+from systems import Holdfast
+
+CONNECTIONS = 64
+
+
+class Secured(Holdfast):
+    """With TLS on both ports, and tokens."""
+
+    def start(self) -> None:
+        def run(*words: str) -> str:
+            return str(output_of(self.program, *words, cwd=self.folder))
+
+        run("certificates", "ca")
+        run("certificates", "node", "node", "--host", "127.0.0.1")
+        self.token = run("token", "create", "bench", "--role", "write").strip()
+        files = self.folder / "certificates"
+        self.environment |= {
+            "HOLDFAST_TLS_CA": str(files / "ca.pem"), "HOLDFAST_TLS_CERTIFICATE": str(files / "node.pem"),
+            "HOLDFAST_TLS_KEY": str(files / "node.key"), "HOLDFAST_HTTP_TOKENS": str(self.folder / "tokens.json")}
+        super().start()
+
+
+def tls(run: Run) -> None:
+    """Three nodes, HTTP with keys: with TLS and tokens against without."""
+    with Secured(run, 3, has_http=True) as secured, Holdfast(run, 3, has_http=True) as plain:
+        clusters = {"with TLS and tokens": secured, "without": plain}
+        for cluster in clusters.values():
+            cluster.post(CONNECTIONS, 1, has_keys=True)
+        for name in run.alternating(*clusters):
+            clusters[name].measure_http(name, connections=CONNECTIONS, has_keys=True)
+        for cluster in clusters.values():
+            cluster.check_counters()
+    run.ratio("3 nodes, HTTP with keys: with TLS and tokens against without", *clusters)
+    run.ratio("the same: processor time", *clusters, "cpu")
+
+
+def balancer(run: Run) -> None:
+    """Three nodes, HTTP with keys: requests at all nodes, as from a load balancer, against all at one."""
+    cases = {"at all nodes": (0, 1, 2), "at one node": (0, 0, 0)}
+    with Holdfast(run, 3, has_http=True) as cluster:
+        cluster.post(CONNECTIONS, 1, has_keys=True, nodes=(0, 1, 2))
+        for name in run.alternating(*cases):
+            cluster.measure_http(name, connections=CONNECTIONS - 1, has_keys=True, nodes=cases[name])
+        cluster.check_counters()
+    run.ratio("3 nodes, requests at all nodes against at one: processor time", *cases, "cpu")
+
+
+def writes(run: Run) -> None:
+    """What the device writes for an increment with a key on one node: at 100 a second, and at full load."""
+    cases = {"about 100 a second": {"connections": 1, "pause": 9}, "full load": {"connections": CONNECTIONS}}
+    with Holdfast(run, 1, has_http=True) as node:
+        for name in run.alternating(*cases):
+            os.sync()
+            node.measure_http(name, has_keys=True, **cases[name])
+    for name in cases:
+        written = [sample.used["written"] / sample.operations for sample in run.samples[name]]
+        run.figure(f"bytes that the device writes for an increment, {name}", written)
+
+
+class Cold(Holdfast):
+    """With memory for few entities."""
+
+    def node_options(self) -> list[object]:
+        return ["--entity-memory-bytes", 1 << 20]
+
+
+@contextlib.contextmanager
+def _uncached(file: Path) -> Iterator[None]:
+    """Drops the file from the page cache ten times a second, as if it were many times larger than the memory."""
+    done = threading.Event()
+
+    def drop() -> None:
+        while not done.wait(0.1):
+            os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    with file.open("rb") as opened:
+        thread = threading.Thread(target=drop)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
+
+
+def _programs(run: Run) -> dict[str, str]:
+    return {"this build": "holdfast"} | ({"the other": run.options.other} if run.options.other else {})
+
+
+def cold(run: Run) -> None:
+    """Increments of a million counters that must be read from disk, and a start after `kill -9`; also of --other."""
+    count = run.size(1_000_000)
+    starts: dict[str, list[float]] = {name: [] for name in _programs(run)}
+
+    def restart(node: Holdfast) -> None:
+        node.start_node()
+        node.command("counter", "get", *[f"bench-{number}" for number in range(100)])
+
+    with contextlib.ExitStack() as stack:
+        nodes = {name: stack.enter_context(Cold(run, 1, program=program)) for name, program in _programs(run).items()}
+        for node in nodes.values():
+            node.touch(count, callers=1024)
+            node.stop()
+        for name in run.alternating(*nodes):
+            node = nodes[name]
+            node.start_node()
+            with _uncached(node.data / "journal.db"):
+                node.measure(name, seconds=2 * run.seconds, keys=count)
+            node.load(256, 2 * run.seconds, keys=count)
+            node.discard()
+            starts[name].append(timed(lambda node=node: restart(node)))
+            node.stop()
+    for name in nodes:
+        run.figure(f"increments/s of counters on disk, {name}", run.values(name))
+        run.figure(f"answers of all shards after `kill -9` under load, s, {name}", starts[name])
+    if run.options.other:
+        version = output_of(run.options.other, "--version").strip()
+        run.ratio(f"increments of counters on disk, against {version}", *nodes)
+
+
+def restore(run: Run) -> None:
+    """The restore of a cluster's backup, with a million events of 100,000 counters, against its verification."""
+    backup, restored = run.folder / "backup", run.folder / "restored"
+    with Holdfast(run, 1) as node:
+        events = node.fill(run.size(1_000_000), keys=run.size(100_000))
+        node.command("cluster", "backup", "--to", backup)
+    restores, ratios = [], []
+    for _ in run.rounds:
+        verified = costs_of(node.program, "journal", "verify", "--from", backup)["processor s"]
+        restores.append(costs_of(node.program, "journal", "restore", "--from", backup, "--data", restored)["processor s"])
+        ratios.append(restores[-1] / verified)
+        shutil.rmtree(restored)
+    run.figure("a restore: processor µs for an event", [1e6 * seconds / events for seconds in restores])
+    run.figure("the same against `journal verify`", ratios)

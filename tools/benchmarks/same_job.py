@@ -1,0 +1,130 @@
+"""The parts of tools/measure in which other systems do Holdfast's job: increments with keys and events, and a bill."""
+
+import json
+import re
+import time
+from collections.abc import Callable
+from functools import partial
+
+from processes import costs_of, output_of
+from report import Run
+from systems import HERE, KEYS, Holdfast, Postgres, Redis, Sample
+
+CONNECTIONS = 64
+
+
+class KeyedPostgres(Postgres):
+    """With counters that are at 1, and with memory enough for them."""
+
+    SETTINGS = ("shared_buffers=512MB", "max_wal_size=4GB")
+
+    def __init__(self, run: Run, counters: int) -> None:
+        super().__init__(run)
+        self.counters = counters
+
+    def start(self) -> None:
+        super().start()
+        self.psql("-v", f"keys={self.counters}", "-f", HERE / "postgres/keyed-schema.sql")
+
+    def psql(self, *arguments: object) -> str:
+        return str(output_of(self.bin / "psql", self.address, "-XAtq", "-v", "ON_ERROR_STOP=1", *arguments))
+
+    def total(self) -> int:
+        return int(self.psql("-f", HERE / "postgres/sum.sql"))
+
+    def sums(self) -> Sample:
+        """In counters a second."""
+        text = output_of(self.bin / "pgbench", "-n", "-f", HERE / "postgres/sum.sql", "-T", self.run.seconds, self.address)
+        count, rate = (float(re.findall(pattern, text)[0]) for pattern in (r"processed: (\d+)", r"tps = ([\d.]+)"))
+        return Sample(int(count) * self.counters, rate * self.counters)
+
+
+def _beside_redis(run: Run) -> None:
+    with Holdfast(run, 1, has_http=True) as node, Redis(run, "redis-server") as store:
+        script = output_of("redis-cli", "-p", store.port, "SCRIPT", "LOAD", (HERE / "keyed-increment.lua").read_text())
+        call = ("EVALSHA", script.strip(), 0, "__rand_int__", "__rand_int____rand_int__")
+        ours, theirs, bare = "HTTP with keys, beside Redis", f"{store.name}, a script", f"{store.name}, INCR"
+        cases = {
+            ours: partial(node.measure_http, connections=CONNECTIONS, has_keys=True),
+            theirs: partial(store.measure, callers=CONNECTIONS, command=call, keys=2_000_000_000),
+            bare: partial(store.measure, callers=CONNECTIONS)}
+        node.post(CONNECTIONS, 1, has_keys=True)
+        for name in run.alternating(*cases):
+            cases[name](name)
+        node.check_counters()
+    run.figure("1 node, HTTP with keys, 64 connections: increments/s", run.values(ours))
+    run.ratio(f"the same against a script in {store.name} that keeps key and event", ours, theirs)
+    run.ratio("the same against a bare INCR", ours, bare)
+
+
+def _beside_postgres(run: Run, counters: int) -> None:
+    label = f"{counters:,} counter{'s' * (counters > 1)}"
+    with Holdfast(run, 1, has_http=True) as node, KeyedPostgres(run, counters) as postgres:
+        ours = f"HTTP with keys, {label}"
+        theirs = {f"{postgres.name}, {label}, {count} connections": count for count in (16, CONNECTIONS)}
+        node.post(CONNECTIONS, 1, has_keys=True, keys=counters)
+        answered = 0
+        for name in run.alternating(ours, *theirs):
+            if name == ours:
+                node.measure_http(name, connections=CONNECTIONS, has_keys=True, keys=counters)
+            else:
+                answered += postgres.measure(name, theirs[name], script="keyed-increment", keys=counters).operations
+        node.check_counters()
+        if (found := postgres.total() - counters) != answered:
+            raise RuntimeError(f"PostgreSQL has {found:,} increments after {answered:,} answers")
+    best = max(theirs, key=lambda name: sum(run.values(name)))
+    run.ratio(f"1 node, HTTP with keys, against {best}, its best", ours, best)
+
+
+def same_job(run: Run) -> None:
+    """Increments with a key and a kept event on one node, beside Redis and PostgreSQL, which do the same."""
+    _beside_redis(run)
+    for counters in (KEYS, 1):
+        _beside_postgres(run, counters)
+
+
+def _repeated(seconds: int, count: int, scan: Callable[[], None]) -> Sample:
+    """Scans of `count` counters, for at least so long."""
+    began, scans = time.monotonic(), 0
+    while time.monotonic() - began < seconds:
+        scan()
+        scans += 1
+    return Sample(scans * count, scans * count / (time.monotonic() - began))
+
+
+def sums(run: Run) -> None:
+    """The sum, the top ten and a bill of a million counters, beside plain SQL on the same file, and PostgreSQL."""
+    count = run.size(1_000_000)
+    states = "FROM entities WHERE entity LIKE 'bench-%'"
+    questions = {
+        "sum": ("/v1/aggregates/counter?sum=balance", "SELECT sum(state->>'balance') FROM entities"),
+        "top ten": (
+            "/v1/entities/counter?order-by=balance+desc&limit=10",
+            "SELECT entity, state FROM entities ORDER BY state->>'balance' DESC, entity LIMIT 10"),
+        "1,000 groups": (
+            "/v1/aggregates/counter?sum=balance&group-by=substr(id,-3)",
+            "SELECT substr(entity, -3), sum(state->>'balance') FROM entities GROUP BY 1")}
+
+    def ask(path: str) -> None:
+        answer = json.loads(node.get(path))
+        if answer.get("sum") != count and len(answer.get("entities", [])) != 10:
+            raise RuntimeError(f"{path} gives {answer}")
+
+    with Holdfast(run, 1, has_http=True) as node, KeyedPostgres(run, count) as postgres:
+        node.touch(count, callers=1024)
+        # A stop writes all states into the file.
+        node.stop()
+        node.start_node()
+        if node.query(f"SELECT count(*) {states}")[0][0] != count or postgres.total() != count:
+            raise RuntimeError("counters are missing")
+        ratios: dict[str, list[float]] = {name: [] for name in questions}
+        for _ in run.rounds:
+            for name, (path, sql) in questions.items():
+                ours = run.measure(name, node, partial(_repeated, run.seconds, count, partial(ask, path)))
+                plain = costs_of("sqlite3", "-readonly", node.data / "journal.db", sql)["processor s"]
+                ratios[name].append(ours.cpu * count / plain)
+            run.measure(postgres.name, postgres, postgres.sums)
+    for name in questions:
+        run.figure(f"{name} of {count:,} counters, s", [count / rate for rate in run.values(name)])
+        run.figure("the same: processor time against plain SQL on the same file", ratios[name])
+    run.ratio(f"the sum against {postgres.name}: rate", "sum", postgres.name)
