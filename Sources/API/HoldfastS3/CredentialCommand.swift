@@ -27,7 +27,8 @@ actor CredentialCommand {
     private static let pauseAfterFailure: TimeInterval = 10
 
     init(_ command: String, now: @escaping @Sendable () -> Date = { Date() }) {
-        (self.command, self.now) = (command, now)
+        self.command = command
+        self.now = now
     }
 
     func forget() { keys = nil }
@@ -100,7 +101,8 @@ actor CredentialCommand {
         }
         let life = expiry.timeIntervalSince(now)
         guard life > 0 else { throw failure("has printed keys that have expired, by this machine's clock") }
-        (keys.expiry, keys.renewal) = (expiry, now + max(life - margin, life / 2))
+        keys.expiry = expiry
+        keys.renewal = now + max(life - margin, life / 2)
         return keys
     }
 }

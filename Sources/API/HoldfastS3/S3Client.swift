@@ -32,7 +32,9 @@ final class S3Client: Sendable {
     init(_ bucket: Bucket, _ credentials: CredentialSource, authorities: String?, _ patience: Patience)
         throws(OperationFailure)
     {
-        (self.bucket, self.credentials, self.patience) = (bucket, credentials, patience)
+        self.bucket = bucket
+        self.credentials = credentials
+        self.patience = patience
         var configuration = HTTPClient.Configuration()
         // A redirect would take the session token to another host.
         configuration.redirectConfiguration = .disallow

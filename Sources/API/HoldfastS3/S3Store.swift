@@ -75,7 +75,8 @@ struct S3Store: ObjectStore {
             }
             guard let token = page.nextToken else { break }
             tokens.insert(token)
-            (query["continuation-token"], query["start-after"]) = (token, nil)
+            query["continuation-token"] = token
+            query["start-after"] = nil
         }
         // Servers that keep folders list `a/b` before `a-b`.
         return Array(objects.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }.prefix(max(limit, 0)))

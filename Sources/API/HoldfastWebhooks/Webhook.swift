@@ -48,7 +48,8 @@ public struct Webhook: Sendable {
     /// A webhook with other rules than the defaults.
     /// - Parameter secret: `whsec_` and base64; nil to send requests unsigned.
     public init(url: String, secret: String? = nil, options: Options) {
-        (self.url, self.options) = (url, options)
+        self.url = url
+        self.options = options
         let text = secret.map { $0.hasPrefix("whsec_") ? String($0.dropFirst(6)) : $0 }
         key = text.flatMap { Data(base64Encoded: $0) }.map(Array.init)
         isKeyMalformed = secret != nil && key == nil

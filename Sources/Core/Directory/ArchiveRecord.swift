@@ -24,7 +24,9 @@ package struct ArchiverIdentity: Hashable, Codable, Sendable {
     package var location: String
 
     package init(id: UniqueID, name: String, location: String) {
-        (self.id, self.name, self.location) = (id, name, location)
+        self.id = id
+        self.name = name
+        self.location = location
     }
 }
 

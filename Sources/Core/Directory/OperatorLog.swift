@@ -19,8 +19,12 @@ public struct OperatorAct: Hashable, Codable, Sendable {
         id: UniqueID? = nil, time: Int64 = 0, caller: String? = nil, source: String = "", action: String,
         subject: String
     ) {
-        (self.id, self.time, self.caller) = (id, time, caller)
-        (self.source, self.action, self.subject) = (source, action, subject)
+        self.id = id
+        self.time = time
+        self.caller = caller
+        self.source = source
+        self.action = action
+        self.subject = subject
     }
 }
 

@@ -10,7 +10,9 @@ public struct RecoveryRecord: Hashable, Codable, Sendable {
     package var takeovers: [Takeover]
 
     package init(lineage: [NodeID], epoch: UInt64, takeovers: [Takeover]) {
-        (self.lineage, self.epoch, self.takeovers) = (lineage, epoch, takeovers)
+        self.lineage = lineage
+        self.epoch = epoch
+        self.takeovers = takeovers
     }
 }
 
@@ -33,8 +35,13 @@ package struct Takeover: Hashable, Codable, Sendable {
         group: GroupID, node: NodeID, committed: LogIndex, kept: LogIndex, isComplete: Bool, voters: [NodeID],
         learners: [NodeID]
     ) {
-        (self.group, self.node, self.committed, self.kept) = (group, node, committed, kept)
-        (self.isComplete, self.voters, self.learners) = (isComplete, voters, learners)
+        self.group = group
+        self.node = node
+        self.committed = committed
+        self.kept = kept
+        self.isComplete = isComplete
+        self.voters = voters
+        self.learners = learners
     }
 }
 
@@ -91,7 +98,8 @@ extension DirectoryState {
             // A first voter that has no replica yet must not begin the shard again.
             shards[offset].initialVoters = []
             shards[offset].replicas = (takeover.voters + takeover.learners).sorted()
-            (shards[offset].preferredLeader, shards[offset].pinnedLeader) = (takeover.node, nil)
+            shards[offset].preferredLeader = takeover.node
+            shards[offset].pinnedLeader = nil
             // The index may go back: the directory may know members from entries that are lost.
             shards[offset].reported = ReportedConfiguration(
                 group: takeover.group, index: takeover.kept.next, voters: takeover.voters, learners: takeover.learners)

@@ -120,7 +120,8 @@ public struct RetainedEntries: Hashable, Sendable {
         var (term, checksum) = (previousTerm, previousChecksum)
         for entry in entries {
             guard entry.term >= term, entry.follows(checksum) else { return false }
-            (term, checksum) = (entry.term, entry.checksum)
+            term = entry.term
+            checksum = entry.checksum
         }
         return true
     }

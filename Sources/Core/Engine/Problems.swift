@@ -25,7 +25,8 @@ struct ProblemList {
 
     mutating func update(_ found: [Problem], on node: NodeID, coordinator: NodeID?, now: Instant, wall: WallTime) {
         let before = firstSeen
-        (firstSeen, own) = ([:], [])
+        firstSeen = [:]
+        own = []
         for var problem in found {
             let first = before[problem.id] ?? (at: now, wall: wall)
             firstSeen[problem.id] = first

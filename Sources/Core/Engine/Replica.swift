@@ -185,7 +185,8 @@ struct Groups {
         let parts = sweepsSlowly ? Self.sweepTicksMax : min(Self.sweepTicksMax, all.count / Self.sweptPerTick + 1)
         let part = ticks % parts
         let swept = isFullSweepDue ? all[...] : all[all.count * part / parts..<all.count * (part + 1) / parts]
-        (ticks, isFullSweepDue) = (ticks + 1, false)
+        ticks = ticks + 1
+        isFullSweepDue = false
         for replica in swept { keepActive(replica, visits: 1) }
         if swept.count == all.count { active = all }
         return swept

@@ -228,14 +228,22 @@ extension ShardWork {
         let json: JSONText
         switch item.order {
         case .tell(let message):
-            (type, toKind, toEntity, command) = ("message", message.kind, message.id, message.command)
+            type = "message"
+            toKind = message.kind
+            toEntity = message.id
+            command = message.command
             json = message.payload
         case .timer(let order):
-            (type, name, command, every) = ("timer", order.name, order.command, order.every)
-            (cron, zone) = (order.schedule?.cron, order.schedule?.zone)
+            type = "timer"
+            name = order.name
+            command = order.command
+            every = order.every
+            cron = order.schedule?.cron
+            zone = order.schedule?.zone
             json = order.payload
         case .perform(let order):
-            (type, name) = ("effect", order.effect)
+            type = "effect"
+            name = order.effect
             json = order.payload
         default: return nil
         }

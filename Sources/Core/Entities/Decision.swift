@@ -118,7 +118,8 @@ extension Decision {
     public func after<C: Command>(_ delay: Duration, as name: String, send command: C, unlessPending: Bool) -> Decision
     where C.Target.Event == Event {
         setting(name, command) { order throws(Failure) in
-            (order.after, order.unlessPending) = (max(0, delay.wholeMilliseconds), unlessPending)
+            order.after = max(0, delay.wholeMilliseconds)
+            order.unlessPending = unlessPending
         }
     }
 
@@ -232,9 +233,11 @@ extension Decision {
 
     init(_ chain: ActionChain?, adding action: Action) {
         if let chain, chain.page.count < 256 {
-            (earlier, page) = (chain.earlier, chain.page + [action])
+            earlier = chain.earlier
+            page = chain.page + [action]
         } else {
-            (earlier, page) = (chain, [action])
+            earlier = chain
+            page = [action]
         }
     }
 

@@ -99,7 +99,8 @@ package struct EventUpcaster: Sendable {
     /// Nil if no version has changed any event.
     package init?(_ upcasts: Upcasts, version: UInt32) {
         guard !upcasts.isEmpty else { return nil }
-        (self.upcasts, self.version) = (upcasts, version)
+        self.upcasts = upcasts
+        self.version = version
     }
 
     /// See `Upcasts.upcast`.

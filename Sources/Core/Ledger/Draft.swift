@@ -61,7 +61,8 @@ struct Draft {
     {
         try charge(amount, beside: ledger.holds.sums)
         events.append(.added(by: amount, balance: balance, note: note, from: from, also: also.isEmpty ? nil : also))
-        (changes, self.note) = (also, note)
+        changes = also
+        self.note = note
     }
 
     /// - Returns: when the hold runs out.
@@ -105,7 +106,8 @@ struct Draft {
             .settled(
                 by: amount, balance: balance, hold: name, estimate: hold.by, late: isLate ? true : nil, note: note,
                 from: from, also: also.isEmpty ? nil : also))
-        (changes, self.note) = (also, note)
+        changes = also
+        self.note = note
         let overrun = amount.magnitude > hold.by.magnitude ? amount.magnitude - hold.by.magnitude : 0
         return Ledger.Settled(figures, overrun: Int64(clamping: overrun), late: isLate)
     }

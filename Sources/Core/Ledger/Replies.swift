@@ -26,7 +26,9 @@ extension Ledger {
         public let until: Moment
 
         init(_ figures: Figures, until: Moment) {
-            (balance, held, available) = (figures.balance, figures.held, figures.available)
+            balance = figures.balance
+            held = figures.held
+            available = figures.available
             self.until = until
         }
     }
@@ -41,7 +43,9 @@ extension Ledger {
         public let late: Bool
 
         init(_ figures: Figures, overrun: Int64, late: Bool) {
-            (balance, held, available) = (figures.balance, figures.held, figures.available)
+            balance = figures.balance
+            held = figures.held
+            available = figures.available
             self.overrun = overrun
             self.late = late
         }

@@ -68,11 +68,15 @@ package struct BorrowedRecord {
         guard let firstRevision = reader.number(UInt64.self), let recordedAt = reader.number(Int64.self),
             let fingerprint = reader.number(UInt64.self), let tag = reader.number(UInt8.self), tag <= 2
         else { return false }
-        (self.firstRevision, self.recordedAt, self.fingerprint) = (firstRevision, recordedAt, fingerprint)
+        self.firstRevision = firstRevision
+        self.recordedAt = recordedAt
+        self.fingerprint = fingerprint
         if tag == 1, !readSession(&reader) { return false }
         if tag == 2, !readKey(&reader) { return false }
         guard let entity = reader.short(), let events = reader.long(), let reply = reader.long() else { return false }
-        (self.entity, self.events, self.reply) = (entity, events, reply)
+        self.entity = entity
+        self.events = events
+        self.reply = reply
         return true
     }
 
@@ -83,7 +87,8 @@ package struct BorrowedRecord {
             let age = reader.number(Int64.self), let version = reader.number(UInt32.self),
             let tag = reader.number(UInt8.self), tag <= 2
         else { return false }
-        (self.firstRevision, self.recordedAt) = (firstRevision, recordedAt)
+        self.firstRevision = firstRevision
+        self.recordedAt = recordedAt
         if tag == 1, !readSession(&reader) { return false }
         guard let digest = reader.number(UInt64.self), reader.offset == Int(skeleton),
             isIntact || Checksum.xxh64(reader.rest, seed: 0) == digest,
@@ -93,7 +98,10 @@ package struct BorrowedRecord {
         guard let events = reader.long(), let reply = reader.long(), let metadata = reader.long(),
             let actions = reader.long()
         else { return false }
-        (self.fingerprint, self.entity, self.events, self.reply) = (fingerprint, entity, events, reply)
+        self.fingerprint = fingerprint
+        self.entity = entity
+        self.events = events
+        self.reply = reply
         details = Details(age: age, version: version, salt: salt, metadata: metadata, actions: actions)
         return true
     }

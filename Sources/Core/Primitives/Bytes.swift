@@ -205,7 +205,8 @@ public enum Base64URL {
         text.reserveCapacity((bytes.count * 4 + 2) / 3)
         var (buffer, bits) = (UInt32(0), 0)
         for byte in bytes {
-            (buffer, bits) = (buffer << 8 | UInt32(byte), bits + 8)
+            buffer = buffer << 8 | UInt32(byte)
+            bits = bits + 8
             while bits >= 6 {
                 bits -= 6
                 text.append(letters[Int(buffer >> UInt32(bits) & 63)])
@@ -222,7 +223,8 @@ public enum Base64URL {
         var (buffer, bits) = (UInt32(0), 0)
         for byte in text.utf8 {
             guard let value = value(of: byte) else { return nil }
-            (buffer, bits) = (buffer << 6 | value, bits + 6)
+            buffer = buffer << 6 | value
+            bits = bits + 6
             guard bits >= 8 else { continue }
             bits -= 8
             bytes.append(UInt8(truncatingIfNeeded: buffer >> UInt32(bits)))

@@ -95,8 +95,11 @@ extension EntryRecord {
             events.withUnsafeBytes { events in
                 reply.withUnsafeBytes { reply in
                     var record = BorrowedRecord()
-                    (record.entity, record.events, record.reply) = (entity, events, reply)
-                    (record.firstRevision, record.fingerprint) = (firstRevision, fingerprint)
+                    record.entity = entity
+                    record.events = events
+                    record.reply = reply
+                    record.firstRevision = firstRevision
+                    record.fingerprint = fingerprint
                     record.recordedAt = recordedAt.milliseconds
                     return withDetails(&record)
                 }

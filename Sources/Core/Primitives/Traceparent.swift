@@ -20,7 +20,9 @@ public struct Traceparent: Hashable, Sendable, LosslessStringConvertible {
             let span = UInt64(parts[2], radix: 16), let flags = UInt8(parts[3], radix: 16), high | low != 0, span != 0
         else { return nil }
         // Unknown flags must not be passed on. Version 00 has “sampled” and “random”; of others only the first is known.
-        (trace, self.span, self.flags) = (UniqueID(high: high, low: low), span, flags & (parts[0] == "00" ? 3 : 1))
+        trace = UniqueID(high: high, low: low)
+        self.span = span
+        self.flags = flags & (parts[0] == "00" ? 3 : 1)
     }
 
     public var description: String {

@@ -32,7 +32,9 @@ package struct ArchiveProgress: Codable, Sendable {
     package var restorable: Int64?
 
     package init(lease: UInt64, positions: [ArchivePosition]? = nil, error: String? = nil) {
-        (self.lease, self.positions, self.error) = (lease, positions, error)
+        self.lease = lease
+        self.positions = positions
+        self.error = error
     }
 }
 
@@ -43,7 +45,9 @@ package struct ArchivePosition: Codable, Hashable, Sendable {
     package var term: Term
 
     package init(group: GroupID, index: LogIndex, term: Term) {
-        (self.group, self.index, self.term) = (group, index, term)
+        self.group = group
+        self.index = index
+        self.term = term
     }
 }
 
@@ -54,6 +58,7 @@ package struct ArchiveAnswer: Codable, Sendable {
     package var positions: [ArchivePosition]
 
     package init(record: ArchiveRecord, positions: [ArchivePosition] = []) {
-        (self.record, self.positions) = (record, positions)
+        self.record = record
+        self.positions = positions
     }
 }

@@ -95,7 +95,8 @@ public struct EntitySelection: Hashable, Sendable {
     package init(_ query: ListQuery, as result: ListResult = .states, after: [UInt8] = [], limit: UInt32) {
         self.init(
             after: after, prefix: Array((query[.prefix] ?? "").utf8), condition: query[.condition] ?? "", limit: limit)
-        (select, self.result) = (query[.select] ?? "", result)
+        select = query[.select] ?? ""
+        self.result = result
     }
 
     /// All of its SQLite expressions and members' names.

@@ -13,9 +13,10 @@ package struct ErrorCode: Sendable {
     package var meaning: String
 
     private init(_ names: String, _ status: Int?, _ exits: [Int32], _ meaning: String) {
-        (self.names, self.status, self.exits, self.meaning) = (
-            names.split(separator: " ").map(String.init), status, exits, meaning
-        )
+        self.names = names.split(separator: " ").map(String.init)
+        self.status = status
+        self.exits = exits
+        self.meaning = meaning
     }
 
     /// What a request failed with; nil for what no request fails with, and for what only a newer node knows.

@@ -18,8 +18,10 @@ package struct Problem: Codable, Hashable, Sendable {
     package init(
         _ type: ProblemType, nodes: [NodeID], subject: String = "", since: WallTime? = nil, _ message: String
     ) {
-        (name, advice) = (type.rawValue, type.advice)
-        (self.nodes, self.subject) = (nodes, subject)
+        name = type.rawValue
+        advice = type.advice
+        self.nodes = nodes
+        self.subject = subject
         // It may quote an application's error of any length.
         self.message = String(decoding: message.utf8.prefix(600), as: UTF8.self)
         self.since = since.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }

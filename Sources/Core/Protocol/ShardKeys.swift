@@ -10,7 +10,9 @@ package struct ShardKeys: Codable, Hashable, Sendable {
     package var max: Int
 
     package init(window: Span, count: Int, max: Int) {
-        (rememberSeconds, self.count, self.max) = (window.milliseconds / 1_000, count, max)
+        rememberSeconds = window.milliseconds / 1_000
+        self.count = count
+        self.max = max
     }
 }
 
@@ -30,6 +32,7 @@ package struct KeyWindowChange: Hashable, Sendable {
                 .malformed,
                 "keys cannot be remembered for \(seconds) s: 1 second to 3650 days are possible. Nothing was changed")
         }
-        (self.seconds, self.keepsLonger) = (seconds, keepsLonger)
+        self.seconds = seconds
+        self.keepsLonger = keepsLonger
     }
 }

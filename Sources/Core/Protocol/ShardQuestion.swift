@@ -82,6 +82,9 @@ package struct ErasureRequest: Hashable, Sendable {
     package var expectedRevision: UInt64?
 
     package init(entity: [UInt8], traces: [UInt8], key: [UInt8]? = nil, expectedRevision: UInt64? = nil) {
-        (self.entity, self.traces, self.key, self.expectedRevision) = (entity, traces, key, expectedRevision)
+        self.entity = entity
+        self.traces = traces
+        self.key = key
+        self.expectedRevision = expectedRevision
     }
 }

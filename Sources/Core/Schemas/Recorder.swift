@@ -18,7 +18,9 @@ final class Recorder: Decoder {
     let userInfo: [CodingUserInfoKey: Any] = [:]
 
     init(_ derivation: Derivation, text: String, chosenCase: Int = 0) {
-        (self.derivation, self.text, self.chosenCase) = (derivation, text, chosenCase)
+        self.derivation = derivation
+        self.text = text
+        self.chosenCase = chosenCase
     }
 
     var schema: JSONValue {

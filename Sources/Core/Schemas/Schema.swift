@@ -25,7 +25,8 @@ public struct EntitySchema: Sendable {
     public init<E: Entity>(_: E.Type) {
         state = Schema.of(E.self)
         event = Schema.of(E.Event.self)
-        (commands, queries) = ([], [])
+        commands = []
+        queries = []
         for listed in E.commands.offered { commands.append(Self.command(listed.type, of: E.self, named: listed.name)) }
         for listed in E.queries.listed { queries.append(Self.query(listed.type, of: E.self, named: listed.name)) }
     }

@@ -108,7 +108,8 @@ public struct ShardMachine: Sendable {
             settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.channelEpoch },
             forgottenOpened: restored.forgottenOpened)
         var unbounded = settings
-        (unbounded.memory.sessionsMax, unbounded.memory.sessionBytesMax) = (.max, .max)
+        unbounded.memory.sessionsMax = .max
+        unbounded.memory.sessionBytesMax = .max
         channels = SessionTable(
             settings: unbounded, restored: restored.sessions.filter { $0.opened == SessionRequest.channelEpoch },
             forgottenOpened: .min)
@@ -167,8 +168,10 @@ public struct ShardMachine: Sendable {
     /// leader.
     public mutating func lostLeadership() {
         clock.lostLeadership()
-        (agedFor, proposedKeyWindow) = (nil, nil)
-        (schedule, isWorking) = (nil, false)
+        agedFor = nil
+        proposedKeyWindow = nil
+        schedule = nil
+        isWorking = false
         pepper = nil
         notes = []
         completing = []

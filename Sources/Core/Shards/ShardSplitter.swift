@@ -150,7 +150,8 @@ package struct ShardSplitter {
         guard !record.entity.isEmpty else { return divide(notes: record, of: shard, &split) }
         var isEdited = false
         if case .session(let old)? = record.request, let request = moved(old) {
-            (record.request, isEdited) = (.session(request), true)
+            record.request = .session(request)
+            isEdited = true
         }
         guard let home = home(of: record.entity, shard.kind) else {
             if isEdited { split.common = record.encoded() }
@@ -160,7 +161,8 @@ package struct ShardSplitter {
         if home != shard.number, case let kept = actions.map({ $0.keepingKey(of: shard) }), kept != actions,
             let json = try? Action.json(of: kept)
         {
-            (record.details!.actions, isEdited) = (json, true)
+            record.details!.actions = json
+            isEdited = true
         }
         split.special = [(home, isEdited ? record.encoded() : payload)]
         // Later entries name work items by their numbers, so the other shards must skip these.
@@ -250,7 +252,8 @@ package struct ShardSplitter {
         let replies = Dictionary(grouping: row.replies) { channel.message($0.number)?.sender ?? channel.shard.number }
         return channel.senders.union([channel.shard.number]).sorted().map { sender in
             var moved = row
-            (moved.client, moved.replies) = (channel.client(of: sender), replies[sender] ?? [])
+            moved.client = channel.client(of: sender)
+            moved.replies = replies[sender] ?? []
             return moved
         }
     }

@@ -126,7 +126,8 @@ package struct Archive: Sendable {
         var (piece, name) = (piece, draft)
         try piece.apply(erasures.filters(for: name.history))
         let bytes = piece.encoded(for: id)
-        (name.erasures, name.hash) = (erasures.count, Checksum.xxh64(bytes))
+        name.erasures = erasures.count
+        name.hash = Checksum.xxh64(bytes)
         try await store.put(name.text, bytes: bytes)
     }
 

@@ -18,7 +18,9 @@ public struct ArchiveSettings: Hashable, Sendable {
 
     /// Settings with these values.
     public init(reach: Duration? = nil, prunes: Bool = false, eraseWithin: Duration = .seconds(86_400)) {
-        (self.reach, self.prunes, self.eraseWithin) = (reach, prunes, eraseWithin)
+        self.reach = reach
+        self.prunes = prunes
+        self.eraseWithin = eraseWithin
     }
 
     package func check() throws(OperationFailure) {

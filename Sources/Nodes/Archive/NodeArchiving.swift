@@ -45,7 +45,9 @@ private actor NodeArchiver {
     private var connected: (client: Cluster, archiver: Archiver)?
 
     init(node: Node, location: StoreLocation, settings: ArchiveSettings) {
-        (self.node, self.location, self.settings) = (node, location, settings)
+        self.node = node
+        self.location = location
+        self.settings = settings
     }
 
     func run(_ lease: ArchiveLease) async throws {

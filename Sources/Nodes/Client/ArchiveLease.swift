@@ -34,7 +34,10 @@ package final class ArchiveLease: Sendable {
         _ log: Logger
     ) {
         self.backoff = backoff
-        (number, self.archiver, self.cluster, logger) = (record.lease, archiver, cluster, log)
+        number = record.lease
+        self.archiver = archiver
+        self.cluster = cluster
+        logger = log
         state = Mutex(State(archive: record.archive))
     }
 
@@ -91,7 +94,8 @@ package final class ArchiveLease: Sendable {
     private func renew() async throws(Failure) -> Bool {
         let progress = state.withLock { state in
             var progress = ArchiveProgress(lease: number, positions: state.positions.take(), error: state.error)
-            (progress.problems, progress.restorable) = (state.problems, state.restorable?.milliseconds)
+            progress.problems = state.problems
+            progress.restorable = state.restorable?.milliseconds
             return progress
         }
         return holds(try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), .seconds(1)).record)

@@ -50,7 +50,8 @@ extension ClusterAccess {
                     await perform($0, timeout: max(remaining, .milliseconds(250)))
                 }
                 guard let item = open.first else { return }
-                (reason, isParked) = (item.status(in: shard), item.parked != nil)
+                reason = item.status(in: shard)
+                isParked = item.parked != nil
             } catch {
                 reason = "its shard does not report the progress of the rest (\(error.code))"
             }

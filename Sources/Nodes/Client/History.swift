@@ -101,7 +101,8 @@ extension EntityHistory {
     fileprivate func continued(after page: EventPage) -> EntityHistory? {
         guard !page.isLast, let last = page.events.last else { return nil }
         var next = self
-        (next.after, next.from) = (last.revision, last.index)
+        next.after = last.revision
+        next.from = last.index
         return next
     }
 }

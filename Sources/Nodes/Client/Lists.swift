@@ -170,7 +170,8 @@ struct PagedSequence<Element: Sendable, Cursor: Sendable>: AsyncSequence, AsyncI
         while rest.isEmpty, let start = cursor.take() {
             try Task.checkCancellation()
             let (page, next) = try await fetch(start)
-            (rest, cursor) = (page[...], next)
+            rest = page[...]
+            cursor = next
         }
         return rest.popFirst()
     }

@@ -11,7 +11,11 @@ package struct PastState {
     private let timeout: Duration
 
     package init(of kind: String, _ entity: [UInt8], at time: Moment, _ channel: any ClusterAccess, timeout: Duration) {
-        (self.channel, self.kind, self.entity, self.time, self.timeout) = (channel, kind, entity, time, timeout)
+        self.channel = channel
+        self.kind = kind
+        self.entity = entity
+        self.time = time
+        self.timeout = timeout
     }
 
     /// Gets the current state if it was the same then. Otherwise passes the events up to that time to `apply`, which
@@ -38,7 +42,8 @@ package struct PastState {
                     return (revision, nil)
                 }
                 try apply(event)
-                (revision, from) = (event.revision, event.index)
+                revision = event.revision
+                from = event.index
             }
         }
         return (revision, nil)

@@ -82,7 +82,8 @@ public final class EntityRoutes: Sendable {
                 length = bytes.count
                 body = .bytes(request.method == .head ? [] : bytes)
             } else {
-                (length, body) = (nil, answer.body)
+                length = nil
+                body = answer.body
             }
         }
 

@@ -44,7 +44,11 @@ package struct Metric: Sendable {
         _ name: String, _ type: Exposition.Kind, _ labels: [String], _ meaning: String, concern: String = "",
         samples: @escaping @Sendable (Scrape) -> [Sample]?
     ) {
-        (self.name, self.type, self.labels, self.meaning, self.concern) = (name, type, labels, meaning, concern)
+        self.name = name
+        self.type = type
+        self.labels = labels
+        self.meaning = meaning
+        self.concern = concern
         self.samples = samples
     }
 

@@ -27,7 +27,9 @@ public struct HTTPRoute: Sendable {
     ///   - path: any segment but the first may be a parameter: `/concerts/{id}`. A fixed segment wins over a parameter.
     ///   - access: by default `.read` for `GET`, and `.write` for the others.
     public init(_ method: String, _ path: String, access: Access? = nil, handler: @escaping Handler<Response>) {
-        (self.method, self.path, self.handler) = (method, path, handler)
+        self.method = method
+        self.path = path
+        self.handler = handler
         self.access = access ?? (method == "GET" ? .read : .write)
     }
 
@@ -90,8 +92,14 @@ extension HTTPRoute {
             query: [String: String], body: [UInt8], field: @escaping @Sendable (String) -> String?,
             readModels: @escaping @Sendable () throws -> [any Service]
         ) {
-            (self.cluster, self.timeout, self.caller, self.body) = (cluster, timeout, caller, body)
-            (self.parameters, queryItems, self.field, self.readModels) = (parameters, query, field, readModels)
+            self.cluster = cluster
+            self.timeout = timeout
+            self.caller = caller
+            self.body = body
+            self.parameters = parameters
+            queryItems = query
+            self.field = field
+            self.readModels = readModels
         }
 
         /// The entities of a kind.
@@ -164,7 +172,9 @@ extension HTTPRoute {
         /// An answer with these bytes.
         public init(status: Int = 200, contentType: String? = nil, headers: [String: String] = [:], body: [UInt8] = [])
         {
-            (self.status, self.headers, self.body) = (status, headers, body)
+            self.status = status
+            self.headers = headers
+            self.body = body
             if let contentType { self.headers["Content-Type"] = contentType }
         }
 
@@ -186,7 +196,9 @@ extension HTTPRoute {
 
         /// Creates an error.
         public init(status: Int, code: String, message: String) {
-            (self.status, self.code, self.message) = (status, code, message)
+            self.status = status
+            self.code = code
+            self.message = message
         }
     }
 

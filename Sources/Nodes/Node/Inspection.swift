@@ -165,7 +165,8 @@ extension KindQuestions {
         var pepper: UniqueID?
         while let first = next {
             let page: ErasurePage = try await response(shard, .erasures(from: first)).decoded()
-            (pepper, next) = (page.pepper, page.next)
+            pepper = page.pepper
+            next = page.next
             erased += page.erased
         }
         return (pepper, erased)

@@ -56,10 +56,18 @@ public final class Node: ClusterAccess, Service {
         core: NIOLoopBound<NodeLoop>, journal: Journal, watchdog: Watchdog, ready: Latch, ended: Latch,
         security: TransportSecurity?, configuration: NodeConfiguration
     ) {
-        (self.id, self.address, self.advertisedAddress) = (id, address, advertisedAddress)
-        (self.group, loop, self.core, self.journal) = (group, core.eventLoop, core, journal)
-        (self.watchdog, self.ready, self.ended) = (watchdog, ready, ended)
-        (self.security, self.configuration) = (security, configuration)
+        self.id = id
+        self.address = address
+        self.advertisedAddress = advertisedAddress
+        self.group = group
+        loop = core.eventLoop
+        self.core = core
+        self.journal = journal
+        self.watchdog = watchdog
+        self.ready = ready
+        self.ended = ended
+        self.security = security
+        self.configuration = configuration
         certificates = security.map { CertificateWatch($0, logger: configuration.logger) }
         certificates?.start(on: loop)
         loop.execute { [self] in core.value.node = self }

@@ -151,7 +151,9 @@ public enum Backups {
     ) throws(OperationFailure) {
         try requireNew(folder)
         var options = RestoreOptions(until: moment)
-        (options.shards, options.kinds, options.progress) = (shards, kinds, progress)
+        options.shards = shards
+        options.kinds = kinds
+        options.progress = progress
         options.checksStates = false
         try restore(path, to: folder, options: options)
     }

@@ -197,11 +197,13 @@ struct ClusterCopy {
     private var isThrottled = false
     /// The erased entries that were copied since the cut, until an erasure that lists them is copied.
     private var blanks: [GroupID: Set<LogIndex>] = [:]
+    /// Whether there were more than an erasure can list.
+    private var hasTooManyBlanks = false
     private var hasIdentity = false
 
     /// Whether an erasure after the cut may have overwritten entries before it. The copy would have only a part of that
     /// entity's history, so it must go on to a later cut, which includes the erasure.
-    var needsLaterCut: Bool { blanks.values.contains { !$0.isEmpty } }
+    var needsLaterCut: Bool { hasTooManyBlanks || blanks.values.contains { !$0.isEmpty } }
 
     /// How long to wait for a replica that has not reached the cut.
     private static let timeLimit = Duration.seconds(5)
@@ -270,6 +272,7 @@ struct ClusterCopy {
         }
         // Their erasures were committed before this cut.
         blanks = [:]
+        hasTooManyBlanks = false
         if !exchange(&hasIdentity, with: true) {
             var batch = WriteBatch()
             // No node has this number, so the copy cannot be used as a node's folder.
@@ -336,7 +339,8 @@ struct ClusterCopy {
             log.batch.append(group, read)
             log.batch.hardState(group, term: last.term, vote: nil)
             log.batch.commit(group, last.index)
-            (log.next, log.checksum) = (last.index.next, last.checksum)
+            log.next = last.index.next
+            log.checksum = last.checksum
             try writeIfFull(&log.batch)
         }
     }
@@ -368,7 +372,8 @@ struct ClusterCopy {
                 batch.stage(
                     group,
                     entries: RetainedEntries(previousTerm: read[0].term, previousChecksum: checksum, entries: read))
-                (next, checksum) = (read[read.count - 1].index.next, read[read.count - 1].checksum)
+                next = read[read.count - 1].index.next
+                checksum = read[read.count - 1].checksum
                 try writeIfFull(&batch)
             }
             guard checksum == start.point.checksum else {
@@ -377,7 +382,9 @@ struct ClusterCopy {
         }
         batch.startLog(group, after: start)
         try file.writeCopy(batch)
-        (log.isTrimmed, log.next, log.checksum) = (true, start.point.index.next, start.point.checksum)
+        log.isTrimmed = true
+        log.next = start.point.index.next
+        log.checksum = start.point.checksum
     }
 
     /// The first entries of a range, at least one, with their checksums verified.
@@ -402,8 +409,11 @@ struct ClusterCopy {
         var open = blanks.removeValue(forKey: group) ?? []
         for entry in entries where entry.type == .record {
             if BlankRecord(entry.payload) != nil {
-                // No erasure lists entry 0, so it stands for all that do not fit.
-                open.insert(open.count < ShardMachine.Traces.listedMax ? entry.index : .zero)
+                if open.count < ShardMachine.Traces.listedMax {
+                    open.insert(entry.index)
+                } else {
+                    hasTooManyBlanks = true
+                }
             } else if !open.isEmpty {
                 for erasure in Erasure.all(in: entry) { open.subtract(erasure.indexes) }
             }

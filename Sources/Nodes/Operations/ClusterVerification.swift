@@ -212,7 +212,8 @@ package struct ClusterVerification: Sendable {
                 next = digest.index.next
                 progress(digest.index)
             } catch {
-                (scan.damage, scan.failure) = (nil, error.message)
+                scan.damage = nil
+                scan.failure = error.message
                 return scan
             }
         }

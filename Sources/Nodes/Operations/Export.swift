@@ -204,7 +204,9 @@ extension ExportLine.Body {
         }
         recordedAt = Timestamp.iso8601(milliseconds: record.recordedAt.milliseconds)
         guard let details = record.details else { return true }
-        (age, version, salt) = (details.age.milliseconds, details.version, details.salt.description)
+        age = details.age.milliseconds
+        version = details.version
+        salt = details.salt.description
         if !details.metadata.isEmpty {
             guard let metadata = try? JSONText(details.metadata) else { return false }
             self.metadata = metadata

@@ -169,7 +169,8 @@ private struct ShardImporter {
         if body.type == "checkpoint" { return try begin(body) }
         if mayBeginLate, log.next == LogIndex(1), (2..<1 << 62).contains(body.index) {
             log.begin(at: LogIndex(body.index))
-            (isTrimmed, isBeforeCheckpoint) = (true, true)
+            isTrimmed = true
+            isBeforeCheckpoint = true
         }
         guard body.index == log.next.rawValue else {
             throw InvalidLine("entry \(body.index) of \(body.shard) comes where \(log.next) should be")
@@ -231,7 +232,8 @@ private struct ShardImporter {
             index: LogIndex(body.index), term: Term(body.term), checksum: 0, configuration: NewCluster.alone)
         let checkpoint = WholeCheckpoint(point: point, state: state)
         batch.startLog(shard.group, after: isFirst ? log.begin(after: checkpoint) : log.rebased(checkpoint))
-        (isTrimmed, isBeforeCheckpoint) = (true, false)
+        isTrimmed = true
+        isBeforeCheckpoint = false
     }
 
     mutating func finish(_ file: JournalFile) throws {

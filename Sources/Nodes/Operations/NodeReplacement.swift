@@ -273,11 +273,13 @@ private struct SetAside {
         let beside = "\(folder.path).set-aside-\(stamp)"
         do throws(JournalError) {
             try folder.move(to: beside)
-            (location, isWithin) = (beside, false)
+            location = beside
+            isWithin = false
         } catch {
             let within = "\(folder.path)/set-aside-\(stamp)"
             guard mkdir(within, 0o700) == 0 else { throw error }
-            (location, isWithin) = (within, true)
+            location = within
+            isWithin = true
             do {
                 try Self.move(Self.names(in: folder.path), from: folder.path, to: within)
             } catch {

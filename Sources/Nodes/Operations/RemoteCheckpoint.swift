@@ -25,14 +25,18 @@ package struct RemoteCheckpoint {
     }
 
     package init(of group: GroupID, on node: NodeID, in cluster: any ClusterAccess, partBytes: Int) {
-        (self.cluster, self.group, self.node, self.partBytes) = (cluster, group, node, partBytes)
+        self.cluster = cluster
+        self.group = group
+        self.node = node
+        self.partBytes = partBytes
     }
 
     package mutating func next() async throws(Failure) -> (part: WholeCheckpoint, isLast: Bool) {
         while true {
             if unread.isEmpty, page?.isLast != true {
                 let next = try await nextPage()
-                (page, unread) = (next, next.bytes[...])
+                page = next
+                unread = next.bytes[...]
             }
             guard let page else { continue }
             guard !page.isLast || unread.count > partBytes else { return (try finish(page), true) }

@@ -56,7 +56,8 @@ package struct RestorePoint {
         if let checkpoint { earliest = index <= checkpoint ? time : min(earliest ?? time, time) }
         guard time > until else {
             ahead += leftOut
-            (leftOut, leftOutTimes) = (0, nil)
+            leftOut = 0
+            leftOutTimes = nil
             return
         }
         if leftOut == 0 { firstLate = index }

@@ -83,10 +83,16 @@ struct CrashTestCommand: AsyncParsableCommand {
         var ordersExpired: Int
 
         init(_ summary: CrashTestSummary, _ book: ShopBook) {
-            (seed, faults, entriesCompared) = (summary.seed, summary.faults, summary.entriesCompared)
-            (replies, refusals, answers) = (summary.replies, summary.refusals, summary.answers)
-            (transfers, returned) = (book.transfers, book.returned)
-            (ordersPaid, ordersExpired) = (book.ordersPaid, book.ordersExpired)
+            seed = summary.seed
+            faults = summary.faults
+            entriesCompared = summary.entriesCompared
+            replies = summary.replies
+            refusals = summary.refusals
+            answers = summary.answers
+            transfers = book.transfers
+            returned = book.returned
+            ordersPaid = book.ordersPaid
+            ordersExpired = book.ordersExpired
         }
 
         var lines: [String] {

@@ -49,7 +49,8 @@ struct Message {
 
         let returned: TypeSyntax
         if let method = declaration.as(FunctionDeclSyntax.self) {
-            (function, isMethod) = (method.name.name, true)
+            function = method.name.name
+            isMethod = true
             returned = try Self.result(of: method, role)
             parameters = try Parameters(of: method)
             if let clause = method.signature.effectSpecifiers?.throwsClause {

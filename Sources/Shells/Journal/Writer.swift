@@ -271,7 +271,8 @@ final class Writer: @unchecked Sendable {
         // After a failure, the last transaction may not be durable.
         let through = file.failure == nil ? file.slicedThrough : slicedThrough
         guard file.wipe != wipe || through != slicedThrough else { return }
-        (wipe, slicedThrough) = (file.wipe, through)
+        wipe = file.wipe
+        slicedThrough = through
         lastHealth.withLock { [wipe] in ($0.wipe, $0.slicedThrough) = (wipe, through) }
     }
 

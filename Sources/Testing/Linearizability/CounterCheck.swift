@@ -222,7 +222,8 @@ private struct GapSearch {
                 furthest = max(furthest, gap)
                 path.append(.entered(gap: gap))
                 if !failed.contains(Position(gap: gap, used: used)) {
-                    (amount, rest) = (0, gaps[gap].length)
+                    amount = 0
+                    rest = gaps[gap].length
                     continue
                 }
             }

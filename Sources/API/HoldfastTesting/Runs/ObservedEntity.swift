@@ -55,7 +55,8 @@ struct ObservedEntity {
         for position in asked {
             while next < answered.count, seen[answered[next]].responded < seen[position].invoked {
                 if let range = ranges[answered[next]], range.after > floor {
-                    (floor, highest) = (range.after, answered[next])
+                    floor = range.after
+                    highest = answered[next]
                 }
                 next += 1
             }

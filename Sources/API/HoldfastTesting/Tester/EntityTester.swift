@@ -300,7 +300,8 @@ public final class EntityTester<E: Entity> {
     private func decide(_ name: String, _ payload: [UInt8], from kind: String?) throws -> ReceivedAnswer.Value {
         let command = try coding.command(name, payload)
         let before = (context.caller, context.isOwn)
-        (context.caller, context.isOwn) = (kind.map { $0 + "/" }, kind == nil)
+        context.caller = kind.map { $0 + "/" }
+        context.isOwn = kind == nil
         defer { (context.caller, context.isOwn) = before }
         return try outcome(of: command)
     }

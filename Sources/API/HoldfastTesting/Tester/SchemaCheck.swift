@@ -103,7 +103,9 @@ private struct StoredForms {
             guard let state = json["state"], let event = json["event"], let examples = json["examples"]?.array else {
                 return nil
             }
-            (self.state, self.event, self.examples) = (state, event, examples)
+            self.state = state
+            self.event = event
+            self.examples = examples
         }
 
         var json: JSONValue { ["state": state, "event": event, "examples": .array(examples)] }

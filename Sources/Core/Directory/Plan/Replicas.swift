@@ -94,7 +94,9 @@ struct ReplicaPlan {
         let hosts = nodes.filter { $0.isHost && ($0.status == .up || counts.total($0.id) > 0 || known.contains($0.id)) }
         let ready = hosts.filter { $0.acceptsReplicas || counts.total($0.id) > 0 || known.contains($0.id) }.map(\.id)
 
-        (self.nodes, self.counts, self.isRepairOnly) = (nodes, counts, isRepairOnly)
+        self.nodes = nodes
+        self.counts = counts
+        self.isRepairOnly = isRepairOnly
         (shards, replicas, changesLeft) = (directory.shards, directory.shards.map(\.replicas), settings.placementsMax)
         zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZones))
         copysets =

@@ -18,7 +18,8 @@ struct Router {
     private static let missLifetime = Span.seconds(10)
 
     mutating func follow(_ directory: DirectoryState) {
-        (kinds, lastKind) = ([:], nil)
+        kinds = [:]
+        lastKind = nil
         for kind in directory.kinds { kinds[kind.name] = kind }
         for shard in directory.shards {
             let (voters, preferred) = (shard.reported.voters, shard.preferredLeader)

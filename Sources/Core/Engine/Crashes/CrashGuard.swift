@@ -90,7 +90,9 @@ final class CrashGuard {
     private static let postponement: Span = .seconds(5)
 
     init(recorder: (any ExecutionRecorder)?, lastExecution: LastExecution?, broken: BrokenRules, now: Instant) {
-        (self.recorder, self.lastExecution, self.broken) = (recorder, lastExecution, broken)
+        self.recorder = recorder
+        self.lastExecution = lastExecution
+        self.broken = broken
         suspects.remembered = recorder?.remembered ?? []
         guard let lastExecution else { return }
         suspects.insert(lastExecution.execution, lastExecution.request, now: now)

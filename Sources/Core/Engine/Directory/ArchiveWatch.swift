@@ -34,11 +34,14 @@ struct ArchiveWatch {
 
     fileprivate mutating func heard(_ progress: ArchiveProgress, from archiver: String, now: Instant) {
         for position in progress.positions ?? [] { positions[position.group] = position }
-        (problems, restorable) = (progress.problems ?? problems, progress.restorable ?? restorable)
+        problems = progress.problems ?? problems
+        restorable = progress.restorable ?? restorable
         if let reason = progress.error {
             (failing, error) = (failing ?? now, "\(archiver): \(reason)")
         } else if progress.positions != nil {
-            (current, failing, error) = (now, nil, nil)
+            current = now
+            failing = nil
+            error = nil
         }
     }
 }
@@ -64,8 +67,10 @@ extension Engine {
         }
         guard let (index, _) = propose(.archiveChanged(new), pending, replica) else { return }
         if new.archive != old.archive {
-            (archiveWatch.positions, archiveWatch.error) = ([:], nil)
-            (archiveWatch.problems, archiveWatch.restorable) = ([], nil)
+            archiveWatch.positions = [:]
+            archiveWatch.error = nil
+            archiveWatch.problems = []
+            archiveWatch.restorable = nil
         }
         if old.archive == nil, archiveWatch.error == nil { archiveWatch.current = now }
         if new.lease != old.lease { (archiveWatch.renewed, archiveWatch.failing) = (now, nil) }
@@ -81,7 +86,8 @@ extension Engine {
         case .claimArchive(let archiver, let progress):
             // One that reports progress must first learn that it has lost its lease.
             guard progress == nil, old.archiver == nil || archiveWatch.isLeaseFree(now: now) else { break }
-            (new.archiver, new.lease) = (archiver, old.lease &+ 1)
+            new.archiver = archiver
+            new.lease = old.lease &+ 1
         case .releaseArchive(let lease):
             if lease == old.lease { archiveWatch.renewed = nil }
         case .beginArchive(let archive, let lease):

@@ -49,7 +49,8 @@ struct Reporter {
     /// - Returns: whether this coordinator needs the reports of all groups.
     mutating func begin(for coordinator: NodeID) -> Bool {
         guard target != coordinator else { return false }
-        (reported, target) = ([:], coordinator)
+        reported = [:]
+        target = coordinator
         return true
     }
 

@@ -99,13 +99,17 @@ final class PeerState {
     /// - Returns: whether this is another process than the last one.
     func connected(startCounter start: UInt64, version: UInt16) -> Bool {
         let isRestarted = startCounter != 0 && startCounter != start
-        (startCounter, self.version, isConnected) = (max(start, startCounter), version, true)
+        startCounter = max(start, startCounter)
+        self.version = version
+        isConnected = true
         if isRestarted { kinds = nil }
         return isRestarted
     }
 
     func disconnected() {
-        (isConnected, heardSince, closed) = (false, nil, [])
+        isConnected = false
+        heardSince = nil
+        closed = []
         main.removeAll()
         bulk.removeAll()
     }
@@ -113,7 +117,8 @@ final class PeerState {
     /// - Returns: whether it was suspected until now.
     func heard(now: Instant) -> Bool {
         // One of the two streams may have been replaced unnoticed. A message proves that the peer is there.
-        (lastHeard, isConnected) = (now, true)
+        lastHeard = now
+        isConnected = true
         if heardSince == nil { heardSince = now }
         defer { isSuspected = false }
         return isSuspected
@@ -122,7 +127,8 @@ final class PeerState {
     /// - Returns: whether it is suspected from now on.
     func suspect(ifSilentFor timeout: Span, now: Instant) -> Bool {
         guard isConnected, !isSuspected, let lastHeard, now - lastHeard > timeout else { return false }
-        (isSuspected, heardSince) = (true, nil)
+        isSuspected = true
+        heardSince = nil
         return true
     }
 

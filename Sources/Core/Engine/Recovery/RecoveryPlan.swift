@@ -49,7 +49,8 @@ package struct RecoveryPlan: Sendable {
                 (groups[0].isStranded || (isServing && groups.contains(where: \.isStranded)))
                 && surveys.allSatisfy { ($0.format ?? 0) >= FormatVersion.repeatedRecoveries }
             guard isRepeated else {
-                (record, isDone) = (decided, isServing)
+                record = decided
+                isDone = isServing
                 return
             }
             epoch = max(epoch, min(decided.epoch, Term.epochMax) + 1)
@@ -160,7 +161,10 @@ private struct Remains {
 
     init(group: GroupID, logs: [Survey.Log], epoch: UInt64, broken: BrokenRules) {
         let committed = logs.map(\.commit).max() ?? LogPosition(term: .zero, index: .zero)
-        (self.group, self.logs, self.epoch, self.committed) = (group, logs, epoch, committed)
+        self.group = group
+        self.logs = logs
+        self.epoch = epoch
+        self.committed = committed
         best =
             broken.contains(.keepAnyLog)
             ? logs.last

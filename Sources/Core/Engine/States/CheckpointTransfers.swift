@@ -290,7 +290,8 @@ struct CheckpointReceiver {
     /// - Returns: what is not stored yet; nil if that checkpoint is not here.
     mutating func beginInstallation(at index: LogIndex) -> ShardCheckpoint? {
         guard let state = transfer?.state, state.index == index else { return nil }
-        (transfer, installing) = (nil, index)
+        transfer = nil
+        installing = index
         return state
     }
 
@@ -471,7 +472,8 @@ extension Engine {
             return fail("group \(replica.group) took in a checkpoint at \(point.index) that is not here")
         }
         if settings.broken.contains(.forgetIDsAtSnapshot) {
-            (state.sessions, state.keys) = ([], [])
+            state.sessions = []
+            state.keys = []
             state.parsed?.restored.sessions = []
         }
         disk.batch.installSnapshot(replica.group, at: point, state)
@@ -527,6 +529,7 @@ extension RestoredShard {
         self.init(
             index: state.index, term: state.term, checksum: state.checksum, sessions: state.sessions,
             forgottenOpened: state.forgottenOpened, keysForgottenThrough: state.keysForgottenThrough, meta: state.meta)
-        (work, tombstones) = (state.work, state.tombstones)
+        work = state.work
+        tombstones = state.tombstones
     }
 }

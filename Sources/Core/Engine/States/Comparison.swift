@@ -86,7 +86,8 @@ struct Comparison {
         // States that differ after an unfinished rebuild are no reason for a quarantine.
         if round!.isRebuilding { rebuilt = [] }
         if isComplete { (through, after, rebuilt) = (round!.point, [], []) }
-        (round, lastEnd) = (nil, now)
+        round = nil
+        lastEnd = now
     }
 
     /// The next step of the round under way.
@@ -119,7 +120,8 @@ struct Comparison {
         }
         if let target = round.target {
             guard isReached(target) else {
-                (self.round!.pages, self.round!.after) = ([:], found.through!)
+                self.round!.pages = [:]
+                self.round!.after = found.through!
                 return nil
             }
             end(now: now)
@@ -128,14 +130,16 @@ struct Comparison {
         let differing = found.differing.filter { !shard.quarantines.contains($0) }
         guard !differing.isEmpty, !settings.broken.contains(.trustStates) else {
             after = found.through ?? []
-            (self.round!.pages, self.round!.after) = ([:], after)
+            self.round!.pages = [:]
+            self.round!.after = after
             // Replicas that were away are compared next time.
             if found.through == nil { end(isComplete: isWhole, now: now) }
             return equal.isEmpty ? nil : .release(equal.sorted { $0.lexicographicallyPrecedes($1) })
         }
         if let entity = differing.first(where: rebuilt.contains) {
             // The next round continues behind it, or it would hide all later entities.
-            (after, rebuilt) = (differing.last(where: rebuilt.contains)!, [])
+            after = differing.last(where: rebuilt.contains)!
+            rebuilt = []
             end(isComplete: found.through == nil && after == pages[0].states.last?.entity, now: now)
             // One is enough for an alarm. If the code is wrong, all entities may differ; the others are still served.
             return shard.quarantines.isEmpty ? .quarantine(entity) : nil

@@ -55,7 +55,8 @@ struct Rebuilds {
         guard let position = callers.firstIndex(where: { $0.origin == nil && $0.entities == entities }) else {
             return false
         }
-        (callers[position].origin, callers[position].since) = (pending.origin, pending.arrived)
+        callers[position].origin = pending.origin
+        callers[position].since = pending.arrived
         return true
     }
 
@@ -67,7 +68,8 @@ struct Rebuilds {
             guard let origin = expired.origin else { return nil }
             if expired.stage == .durable { return (origin, expired.report) }
             var caller = expired
-            (caller.origin, caller.since) = (nil, now)
+            caller.origin = nil
+            caller.since = now
             callers.append(caller)
             return (origin, nil)
         }

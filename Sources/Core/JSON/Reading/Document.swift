@@ -403,7 +403,8 @@ extension Document {
         switch error {
         case let error as JSONError: return error
         case DecodingError.typeMismatch(let type, let inner):
-            (code, context) = (.typeMismatch, inner)
+            code = .typeMismatch
+            context = inner
             // Synthesized code reports this if the case is unknown to this program, or if there are several.
             if inner.debugDescription.hasPrefix("Invalid number of keys") {
                 let object = token(at: inner.codingPath)

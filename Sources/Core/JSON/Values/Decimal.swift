@@ -32,7 +32,8 @@ struct Decimal {
             exponent += 1
         }
         guard digits.isEmpty else { return }
-        (isNegative, exponent) = (false, 0)
+        isNegative = false
+        exponent = 0
     }
 
     private static func exponent(_ text: ArraySlice<UInt8>) -> Int? {

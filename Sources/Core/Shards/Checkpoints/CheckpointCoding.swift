@@ -179,7 +179,8 @@ package struct CheckpointDecoder {
             try readHeader(from: &reader)
             section = .states(left: try reader.read())
         case .states(left: 0):
-            (state.sessions, state.sessionsRemoved) = ([], [])
+            state.sessions = []
+            state.sessionsRemoved = []
             for _ in 0..<(try reader.read(UInt32.self)) { state.sessions.append(try SessionRow(from: &reader)) }
             for _ in 0..<(try reader.read(UInt32.self)) { state.sessionsRemoved.append(try reader.read()) }
             section = .keys(left: try reader.read())

@@ -219,7 +219,8 @@ package struct ParsedShard: Sendable {
         work = try WorkTable(meta.work, rows: restored.work, pepper: meta.tombstones.pepper)
         tombstones = meta.tombstones
         self.restored = restored
-        (self.restored.work, self.restored.tombstones) = ([], [])
+        self.restored.work = []
+        self.restored.tombstones = []
         try tombstones.restore(restored.tombstones)
     }
 }

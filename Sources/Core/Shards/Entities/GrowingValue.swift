@@ -64,7 +64,8 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
         if history.eventBytes > history.eventBytesMax {
             history.eventBytesMax = 2 * history.eventBytes
             if let start = try? kind.verified(entity, kind.encode(state: entity)) {
-                (history, count) = (History(start), 0)
+                history = History(start)
+                count = 0
             }
         }
         let events = try history.append(run)
@@ -151,7 +152,10 @@ private final class History<E: Entity> {
     /// A separate history of the first runs.
     func prefix(_ count: Int) -> History {
         let copy = History(start)
-        (copy.runs, copy.newest, copy.earlier, copy.eventBytesMax) = (runs, newest, earlier, eventBytesMax)
+        copy.runs = runs
+        copy.newest = newest
+        copy.earlier = earlier
+        copy.eventBytesMax = eventBytesMax
         copy.newest = copy.state(after: count)
         copy.runs.removeLast(runs.count - count)
         copy.eventBytes = runs[count...].reduce(eventBytes) { $0 - $1.events.count }

@@ -32,7 +32,9 @@ package struct ErasureEntry: Hashable, Sendable {
     package var revision: UInt64
 
     package init(index: LogIndex, term: Term? = nil, revision: UInt64) {
-        (self.index, self.term, self.revision) = (index, term, revision)
+        self.index = index
+        self.term = term
+        self.revision = revision
     }
 }
 
@@ -189,7 +191,10 @@ struct TombstoneTable: Sendable {
         checkpoint.tombstones = changed.sorted().map(row)
         outdated = []
         var rest = TombstoneTable()
-        (rest.pepper, rest.nextKeys, rest.hasBlanks, rest.rowCount) = (pepper, nextKeys, hasBlanks, erased.count)
+        rest.pepper = pepper
+        rest.nextKeys = nextKeys
+        rest.hasBlanks = hasBlanks
+        rest.rowCount = erased.count
         rest.isChecked = true
         return rest
     }

@@ -172,7 +172,8 @@ struct CommandFingerprint {
 
     init(_ command: borrowing CommandRequest) {
         guard let request = command.request else {
-            (recorded, literal) = (0, 0)
+            recorded = 0
+            literal = 0
             return
         }
         literal = Self.hash(command, command.payload)

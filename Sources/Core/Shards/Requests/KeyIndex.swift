@@ -199,7 +199,8 @@ package struct KeyIndex: Sendable {
             pages.removeLast(max(0, pages.count - pageCount))
             for page in pages.indices { pages[page].withUnsafeMutableBufferPointer { $0.update(repeating: 0) } }
             while pages.count < pageCount { pages.append(Array(repeating: 0, count: min(wanted, Self.pageSlots))) }
-            (count, slots) = (0, wanted)
+            count = 0
+            slots = wanted
         }
     }
 }

@@ -69,7 +69,9 @@ struct KeyTable: Sendable {
     init(settings: ShardSettings, forgottenThrough: LogIndex, _ meta: ShardMeta, index: KeyIndex?) {
         self.settings = settings
         self.forgottenThrough = forgottenThrough
-        (buckets, newest, hasAge) = (Deque(meta.buckets), meta.newestKey, meta.age != nil)
+        buckets = Deque(meta.buckets)
+        newest = meta.newestKey
+        hasAge = meta.age != nil
         chosenWindow = meta.keyWindow
         count = meta.buckets.reduce(0) { $0 + $1.count }
         isIndexComplete = count == 0 || index != nil

@@ -196,7 +196,8 @@ extension ShardMachine {
                 proposal.actions[position] = .timer(order)
             case .tell where floor >= FormatVersion.flows: proposal.actions[position].flow = flow
             case .perform(var order) where floor >= FormatVersion.effectNonces:
-                (order.nonce, order.flow) = (Self.nonce(record.details!.salt), flow)
+                order.nonce = Self.nonce(record.details!.salt)
+                order.flow = flow
                 proposal.actions[position] = .perform(order)
             default: break
             }

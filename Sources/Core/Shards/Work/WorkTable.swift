@@ -21,8 +21,12 @@ package final class WorkItem: Codable, Hashable, Sendable {
     package let parked: String?
 
     init(id: UInt64, entity: String, order: Action, since: Int64, due: Int64?, parked: String? = nil) {
-        (self.id, self.entity, self.order) = (id, entity, order)
-        (self.since, self.due, self.parked) = (since, due, parked)
+        self.id = id
+        self.entity = entity
+        self.order = order
+        self.since = since
+        self.due = due
+        self.parked = parked
     }
 
     fileprivate func with(due: Int64?, parked: String?) -> WorkItem {
@@ -144,7 +148,8 @@ extension TimerKey {
 
     init?(_ item: WorkItem) {
         guard case .timer(let order) = item.order else { return nil }
-        (entity, name) = (item.entity, order.name)
+        entity = item.entity
+        name = order.name
     }
 }
 
@@ -236,7 +241,8 @@ struct WorkTable: Sendable {
             throw MalformedBytes(
                 "the checkpoint has \(rows.count) of its \(stored.rows ?? 0) messages, timers and effects")
         }
-        (next, clusterHash) = (stored.next, stored.clusterHash)
+        next = stored.next
+        clusterHash = stored.clusterHash
         // A key with equal halves would give every entity the same hash.
         self.pepper = pepper ?? UniqueID(high: 0, low: 1)
         for item in (stored.items + rows).sorted(by: { $0.id < $1.id }) { insert(item) }
@@ -253,7 +259,8 @@ struct WorkTable: Sendable {
             if let item = self[id] { checkpoint.work.append(item) } else { checkpoint.workRemoved.append(id) }
         }
         checkpoint.work += items(from: storedBelow)
-        (storedBelow, outdated) = (next, [])
+        storedBelow = next
+        outdated = []
         return StoredWork(next: next, clusterHash: clusterHash, rows: count)
     }
 

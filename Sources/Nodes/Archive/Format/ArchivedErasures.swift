@@ -93,7 +93,8 @@ struct ArchivedErasures: Sendable {
                     let key = Key(group: group, index: index, entity: erasure.entity)
                     guard !keys.contains(where: { $0.key < later && $0.value.contains(key) }) else { continue }
                     // Its list of entries is about another log.
-                    (erasure.entries, erasure.first) = ([], .max)
+                    erasure.entries = []
+                    erasure.first = .max
                     filters[group, default: ErasureFilter()].add(erasure, before: LogIndex(.max))
                 }
             }

@@ -22,7 +22,8 @@ struct ErasureSearch: Sendable {
         guard let name = try await archive.names(SearchName.self).keys.max(),
             let bytes = try await archive.store.get(name.text), Checksum.xxh64(bytes) == name.hash
         else { return }
-        (target, time) = (name.erasures, name.time)
+        target = name.erasures
+        time = name.time
         for line in String(decoding: bytes, as: UTF8.self).split(separator: "\n") {
             let words = line.split(separator: " ")
             guard let piece = words.first, let count = words.count > 1 ? UInt64(words[1]) : target else { continue }

@@ -55,7 +55,9 @@ struct Run: Sendable {
     var bytes = 0
 
     init(_ group: GroupID, name: String, after start: LogPlace) {
-        (self.group, self.name, self.start) = (group, name, start)
+        self.group = group
+        self.name = name
+        self.start = start
     }
 
     var end: LogPlace { entries.last.map { LogPlace(index: $0.index, term: $0.term, checksum: $0.checksum) } ?? start }

@@ -14,7 +14,10 @@ package struct FetchSelection: Sendable {
     package var isPartial = false
 
     package init(kind: String? = nil, entity: String? = nil, since: WallTime? = nil, until: WallTime? = nil) {
-        (self.kind, self.entity, self.since, self.until) = (kind, entity, since, until)
+        self.kind = kind
+        self.entity = entity
+        self.since = since
+        self.until = until
     }
 
     fileprivate func entries(of run: Run) -> [Entry] {
@@ -151,7 +154,8 @@ private struct Excerpt {
     private(set) var entries = 0
 
     init(_ file: JournalFile, of cluster: UniqueID, _ selection: FetchSelection) throws {
-        (self.file, self.selection) = (file, selection)
+        self.file = file
+        self.selection = selection
         try file.write(.archiveIdentity(of: cluster))
     }
 

@@ -57,7 +57,8 @@ extension Archive {
             }
             try FileManager.default.removeItem(atPath: scratch)
             if !options.isDryRun { try target.moveIntoPlace() }
-            (report.archive, report.notes) = (journal.origin, journal.notes.isEmpty ? nil : journal.notes)
+            report.archive = journal.origin
+            report.notes = journal.notes.isEmpty ? nil : journal.notes
             return report
         } catch {
             throw target.explaining(error)

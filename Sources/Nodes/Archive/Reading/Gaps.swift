@@ -91,7 +91,8 @@ struct Gaps {
             gap.through = time
             found.append(gap)
         }
-        (open, completeThrough) = ([:], time)
+        open = [:]
+        completeThrough = time
     }
 
     /// The gaps that may have selected entries.

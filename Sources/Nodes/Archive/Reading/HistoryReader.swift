@@ -40,7 +40,10 @@ struct HistoryReader {
         _ archive: Archive, _ contents: Contents, _ history: History, from snapshot: SnapshotName?,
         without erasures: ArchivedErasures
     ) {
-        (self.archive, self.contents, self.history, self.snapshot) = (archive, contents, history.id, snapshot)
+        self.archive = archive
+        self.contents = contents
+        self.history = history.id
+        self.snapshot = snapshot
         filters = erasures.filters(for: history.id)
         isExcerpt = snapshot == nil
         nextRound = snapshot.map { max($0.round, 1) } ?? history.log.first?.firstRound ?? 1
@@ -53,7 +56,9 @@ struct HistoryReader {
     mutating func skip(to time: WallTime) -> Bool {
         guard let last = unread.prefix(while: { $0.time.adding(Self.margin) < time }).last else { return false }
         // One round earlier than needed, as for a snapshot: two archivers may have written it.
-        (nextPart, nextRound, isExcerpt) = (snapshot?.parts ?? 0, last.lastRound, true)
+        nextPart = snapshot?.parts ?? 0
+        nextRound = last.lastRound
+        isExcerpt = true
         unread = unread.filter { $0.lastRound >= last.lastRound }[...]
         return true
     }
@@ -91,7 +96,8 @@ struct HistoryReader {
             return rest
         }
         if let found = piece.moment, found.follows(moment) {
-            (moment, hasRecordsAhead) = (found, lastName?.isInTime == false)
+            moment = found
+            hasRecordsAhead = lastName?.isInTime == false
         }
         return runs
     }

@@ -100,7 +100,9 @@ struct JournalDraft {
     var isWhole: Bool { logs.values.allSatisfy { $0.awaited == nil } }
 
     init(_ file: JournalFile, in folder: String, of cluster: UniqueID, until: WallTime?) throws {
-        (self.file, self.folder, self.until) = (file, folder, until)
+        self.file = file
+        self.folder = folder
+        self.until = until
         try file.write(.archiveIdentity(of: cluster))
     }
 
@@ -112,7 +114,8 @@ struct JournalDraft {
             if let part = run.checkpoint, run.isCheckpointPart {
                 batch.stage(run.group, part.state)
             } else if let checkpoint = run.checkpoint {
-                (log.awaited, log.base) = (checkpoint, checkpoint.point.index)
+                log.awaited = checkpoint
+                log.base = checkpoint.point.index
                 hasMessages = hasMessages || !checkpoint.state.sessions.isEmpty
             }
             let retained = Array(run.entries.prefix { $0.index <= log.base })
@@ -125,12 +128,14 @@ struct JournalDraft {
             }
             if let checkpoint = log.awaited, run.end.index >= log.base {
                 batch.installSnapshot(run.group, at: checkpoint.point, checkpoint.state)
-                (log.awaited, log.term) = (nil, checkpoint.point.term)
+                log.awaited = nil
+                log.term = checkpoint.point.term
             }
             let rest = Array(run.entries.dropFirst(retained.count))
             batch.append(run.group, rest)
             for entry in rest { note(entry, of: run.group, in: &log) }
-            (log.term, log.last) = (max(log.term, run.end.term), run.end.index)
+            log.term = max(log.term, run.end.term)
+            log.last = run.end.index
             batch.hardState(run.group, term: log.term, vote: nil)
             logs[run.group] = log
         }
@@ -213,7 +218,8 @@ struct JournalDraft {
         return filter.records(after: end, following: record).map { payload in
             let entry = Entry(
                 following: place.checksum, term: place.term, index: place.index.next, type: .record, payload: payload)
-            (place.index, place.checksum) = (entry.index, entry.checksum)
+            place.index = entry.index
+            place.checksum = entry.checksum
             return entry
         }
     }

@@ -19,8 +19,10 @@ public struct S3Options: Hashable, Sendable {
     public init(
         endpoint: String? = nil, region: String? = nil, isPathStyle: Bool = false, credentialsFile: String? = nil
     ) {
-        (self.endpoint, self.region) = (endpoint, region)
-        (self.isPathStyle, self.credentialsFile) = (isPathStyle, credentialsFile)
+        self.endpoint = endpoint
+        self.region = region
+        self.isPathStyle = isPathStyle
+        self.credentialsFile = credentialsFile
     }
 }
 

@@ -64,7 +64,8 @@ extension Archive {
         }
         var (search, objects) = (try await ErasureSearch(in: self), 0)
         let pieces = contents.pieces.filter { search.applied(to: $0) < known.count && !unread.contains($0.text) }
-        (search.target, search.time) = (known.count, .now)
+        search.target = known.count
+        search.time = .now
         for name in pieces {
             if try await search.search(name, in: self, for: known, known.filters(for: name.history)) { objects += 1 }
             done &+= contents.bytes(of: name)

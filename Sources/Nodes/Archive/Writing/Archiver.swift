@@ -69,7 +69,10 @@ package actor Archiver {
         of cluster: any ClusterAccess, to store: any ObjectStore, settings: ArchiveSettings, logger: Logger,
         localTime: @escaping @Sendable () -> WallTime
     ) {
-        (self.cluster, self.store, self.settings, self.logger) = (cluster, store, settings, logger)
+        self.cluster = cluster
+        self.store = store
+        self.settings = settings
+        self.logger = logger
         self.localTime = localTime
     }
 
@@ -78,7 +81,9 @@ package actor Archiver {
     package func run(lease: ArchiveLease) async throws {
         if lease.archive != nil { clusterHasArchive.store(true, ordering: .relaxed) }
         // What it knew may be outdated, as another archiver has had the lease.
-        (restorable, upkeep.hasChecked, upkeep.hasChanges) = (nil, false, true)
+        restorable = nil
+        upkeep.hasChecked = false
+        upkeep.hasChanges = true
         do {
             try await lease.begin(archive: try await open(expecting: lease.archive).id)
             try await withThrowingTaskGroup(of: Void.self) { tasks in
@@ -163,7 +168,9 @@ package actor Archiver {
     /// - Parameter expected: the archive that the cluster has; nil if it has none.
     @discardableResult
     func open(expecting expected: UniqueID? = nil) async throws -> Archive {
-        (opened, head, broken) = (nil, nil, nil)
+        opened = nil
+        head = nil
+        broken = nil
         let own = try await cluster.clusterMap().cluster
         var found = try await find(expecting: expected)
         if found == nil, expected == nil { found = try await Archive.create(in: store, for: own) }
@@ -177,7 +184,8 @@ package actor Archiver {
         if let earlier = exchange(&lastOpened, with: found.id), earlier != found.id {
             (erasures, upkeep) = (ArchivedErasures(), Upkeep())
         }
-        (opened, upkeep.isSearchCurrent) = (found, false)
+        opened = found
+        upkeep.isSearchCurrent = false
         return found
     }
 
@@ -303,7 +311,8 @@ package actor Archiver {
             }
             found = try await beginHistory(in: archive, after: contents.histories.last)
         }
-        (head, broken) = (found, nil)
+        head = found
+        broken = nil
         return found
     }
 
@@ -412,7 +421,9 @@ package actor Archiver {
         for run in piece.runs { head.ends[run.group] = run.end }
         try await markEnd(of: &head, in: archive, replacing: markers)
         try await keys.deleteUsed(in: archive)
-        (head.moment, head.erasedKeys, head.isResumed) = (piece.moment, keys, false)
+        head.moment = piece.moment
+        head.erasedKeys = keys
+        head.isResumed = false
         self.head = head
     }
 

@@ -16,7 +16,8 @@ struct ClusterTime {
 
     init(_ status: ClusterStatus, local: WallTime) {
         guard let time = status.time else {
-            (now, doubt) = (local, "the coordinator runs release 0.4, which does not tell its time")
+            now = local
+            doubt = "the coordinator runs release 0.4, which does not tell its time"
             return
         }
         now = WallTime(milliseconds: time)

@@ -101,7 +101,9 @@ extension Archiver {
             all.add(part)
         }
         try await archive.delete(altered)
-        (erasures, upkeep.erasuresDamage, upkeep.hasChanges) = (all, nil, true)
+        erasures = all
+        upkeep.erasuresDamage = nil
+        upkeep.hasChanges = true
         upkeep.noteRepair(of: damage)
     }
 
@@ -116,7 +118,8 @@ extension Archiver {
         search.replaced = []
         if !upkeep.isSearchCurrent { search.add(try await ErasureSearch(in: archive)) }
         func noteProgress() {
-            (upkeep.search, upkeep.isSearchCurrent) = (search, true)
+            upkeep.search = search
+            upkeep.isSearchCurrent = true
             upkeep.pendingSince = known.time(after: search.applied(to: contents), otherwise: upkeep.pendingSince ?? now)
         }
         noteProgress()
@@ -124,7 +127,8 @@ extension Archiver {
         try await finish(&search, in: archive, contents, for: known)
         let isTooSoon = search.time <= now.adding(.seconds(1)) && now < search.time.adding(settings.eraseWithin / 2)
         guard search.target < known.count, !isTooSoon || settings.eraseWithin <= .zero else { return }
-        (search.target, search.time) = (known.count, now)
+        search.target = known.count
+        search.time = now
         try await finish(&search, in: archive, contents, for: known)
     }
 

@@ -82,7 +82,8 @@ extension Archiver {
             read += piece.runs.map { ($0, name) }
             if let found = piece.moment, found.follows(moment) { moment = found }
             if (name.lastRound, name.through) > (merged.lastRound, merged.through) {
-                (merged.lastRound, merged.through) = (name.lastRound, name.through)
+                merged.lastRound = name.lastRound
+                merged.through = name.through
             }
             merged.time = max(merged.time, name.time)
         }

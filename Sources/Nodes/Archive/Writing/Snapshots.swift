@@ -137,7 +137,9 @@ extension Archiver {
             let place = if let known { known } else { try await logs.start(of: shard, on: node, upTo: part.point) }
             known = place
             var run = Run(shard.group, name: shard.shard, after: place)
-            (run.checkpoint, run.isCheckpointPart, run.bytes) = (part, !isLast, remote.bytesOfLastPart)
+            run.checkpoint = part
+            run.isCheckpointPart = !isLast
+            run.bytes = remote.bytesOfLastPart
             if isLast { return run }
             try await putPart(Piece(runs: [run]), of: &snapshot, to: archive)
         }

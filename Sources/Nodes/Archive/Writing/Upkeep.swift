@@ -116,7 +116,8 @@ extension Archiver {
             noteDamage(in: contents)
         }
         guard !Task.isCancelled else { return false }
-        (upkeep.failure, upkeep.failedRuns) = (upkeep.failing.first, upkeep.failing.isEmpty ? 0 : upkeep.failedRuns + 1)
+        upkeep.failure = upkeep.failing.first
+        upkeep.failedRuns = upkeep.failing.isEmpty ? 0 : upkeep.failedRuns + 1
         return upkeep.failing.isEmpty
     }
 

@@ -32,7 +32,11 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     init(
         _ name: String, _ entities: EntityCollection<E>, _ start: FeedStart, _ wanted: WantedEvents<E>, isShared: Bool
     ) {
-        (self.name, self.entities, self.start, self.wanted, self.isShared) = (name, entities, start, wanted, isShared)
+        self.name = name
+        self.entities = entities
+        self.start = start
+        self.wanted = wanted
+        self.isShared = isShared
     }
 
     /// Creates a reader, which takes over the name when it is first asked for a change.
@@ -131,7 +135,9 @@ private struct AssignedChanges<E: Entity> {
     private var failure: Failure?
 
     init(_ membership: ConsumerMembership, _ questions: KindQuestions, _ wanted: WantedEvents<E>) {
-        (self.membership, self.questions, self.wanted) = (membership, questions, wanted)
+        self.membership = membership
+        self.questions = questions
+        self.wanted = wanted
         presence = membership.presence()
     }
 
@@ -142,7 +148,10 @@ private struct AssignedChanges<E: Entity> {
                 let given = count > 0 ? batch[count - 1].position : position
                 if let start = try await retrying({ [membership] in try await membership.renew(behind: given) }) {
                     // Drops changes of shards that another reader has now.
-                    (batch, count, position, failure) = ([], 0, start, nil)
+                    batch = []
+                    count = 0
+                    position = start
+                    failure = nil
                     batches = FeedBatches(
                         questions, from: .after(start), types: wanted.stored, limit: 4_096, resting: membership.resting)
                 }
@@ -155,7 +164,8 @@ private struct AssignedChanges<E: Entity> {
             do {
                 if let read = try await batches?.next() {
                     (batch, failure) = Change<E>.read(read, wanted)
-                    (count, position) = (0, read.events.isEmpty ? read.position : read.start)
+                    count = 0
+                    position = read.events.isEmpty ? read.position : read.start
                     if !batch.isEmpty || read.hasMore { continue }
                 }
             } catch let error as FeedError where error.failure.retryAfterMilliseconds != nil {

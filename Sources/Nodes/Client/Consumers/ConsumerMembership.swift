@@ -15,7 +15,9 @@ package final class ConsumerMembership: ConsumerClaim {
     private let id: String
 
     init(table: ConsumerTable, name: String, part: ReaderShare) {
-        (self.table, self.name, id) = (table, name, part.member)
+        self.table = table
+        self.name = name
+        id = part.member
         self.part = Mutex(part)
     }
 
@@ -106,8 +108,13 @@ struct ReaderShare: Sendable {
         every interval: Duration, now: ContinuousClock.Instant = .now
     ) {
         self.interval = interval
-        (self.feed, self.reader, self.member, self.origin, self.start) = (feed, reader, member, origin, start)
-        (next, lastRenewed) = (now, now)
+        self.feed = feed
+        self.reader = reader
+        self.member = member
+        self.origin = origin
+        self.start = start
+        next = now
+        lastRenewed = now
     }
 
     var resting: Set<Int> { Set(origin.cursors.indices).subtracting(shards) }

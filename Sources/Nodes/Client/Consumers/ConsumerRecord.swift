@@ -61,18 +61,29 @@ package struct ConsumerRecord: Entity, Hashable {
         switch event {
         case .opened(let feed, let reader, let position):
             if self.feed == nil { self.position = position }
-            (self.feed, self.reader, members) = (feed, reader, nil)
+            self.feed = feed
+            self.reader = reader
+            members = nil
             lease &+= 1
         case .acknowledged(let position, let moment): (self.position, acknowledgedAt) = (position, moment)
         case .reset(let position):
-            (self.position, reader, members) = (position, nil, nil)
+            self.position = position
+            reader = nil
+            members = nil
             lease &+= 1
         case .deleted:
-            (feed, position, reader, acknowledgedAt, members) = (nil, nil, nil, nil, nil)
+            feed = nil
+            position = nil
+            reader = nil
+            acknowledgedAt = nil
+            members = nil
             lease &+= 1
         case .shared(let feed, let lease, let members, let position):
             if self.feed == nil { self.position = position }
-            (self.feed, self.lease, self.members, reader) = (feed, lease, members, nil)
+            self.feed = feed
+            self.lease = lease
+            self.members = members
+            reader = nil
         }
     }
 

@@ -132,7 +132,8 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         @usableFromInline
         nonisolated(nonsending) mutating func fill() async throws -> Bool {
             var pause = Self.shortestPause
-            (batch, count) = ([], 0)
+            batch = []
+            count = 0
             while batch.isEmpty {
                 if let failure { throw failure }
                 guard !Task.isCancelled else { return false }
@@ -176,9 +177,11 @@ package struct WantedEvents<E: Entity>: Sendable {
         let wanted = Set(names)
         let all = wanted.isEmpty ? [] : E.upcasts.stored(as: wanted)
         if all == wanted {
-            (stored, self.names) = (names, nil)
+            stored = names
+            self.names = nil
         } else {
-            (stored, self.names) = (all.count > EventSelection.typesMax ? [] : all.sorted(), wanted)
+            stored = all.count > EventSelection.typesMax ? [] : all.sorted()
+            self.names = wanted
         }
     }
 

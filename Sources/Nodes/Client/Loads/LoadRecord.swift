@@ -41,7 +41,11 @@ package struct LoadRecord: Entity, Hashable {
         package var unused: String
 
         package init(lines: Int, head: String, opening: String?, order: String, unused: String) {
-            (self.lines, self.head, self.opening, self.order, self.unused) = (lines, head, opening, order, unused)
+            self.lines = lines
+            self.head = head
+            self.opening = opening
+            self.order = order
+            self.unused = unused
         }
     }
 
@@ -55,7 +59,10 @@ package struct LoadRecord: Entity, Hashable {
         package var skipped: Int
 
         package init(content: Content, step: Int, previous: String?, skipped: Int) {
-            (self.content, self.step, self.previous, self.skipped) = (content, step, previous, skipped)
+            self.content = content
+            self.step = step
+            self.previous = previous
+            self.skipped = skipped
         }
     }
 
@@ -69,13 +76,21 @@ package struct LoadRecord: Entity, Hashable {
         switch event {
         case .begun(let plan, let position, let moment):
             (self.plan, begunAt, done, sent) = (plan, moment, plan.skipped, plan.skipped)
-            (start, beforeDoubt, afterDone) = (position, position, position)
+            start = position
+            beforeDoubt = position
+            afterDone = position
         case .advanced(let done, let sent, let refused, let position):
             if self.sent <= done { beforeDoubt = position }
-            (self.done, self.sent, self.refused, afterDone) = (done, sent, refused, position)
+            self.done = done
+            self.sent = sent
+            self.refused = refused
+            afterDone = position
         case .restarted(let position):
-            (done, refused) = (plan?.skipped ?? 0, 0)
-            (start, beforeDoubt, afterDone) = (position, position, position)
+            done = plan?.skipped ?? 0
+            refused = 0
+            start = position
+            beforeDoubt = position
+            afterDone = position
         }
     }
 
@@ -110,7 +125,11 @@ package struct LoadRecord: Entity, Hashable {
         package var position: String
 
         package init(from: Int, done: Int, sent: Int, refused: Int, position: String) {
-            (self.from, self.done, self.sent, self.refused, self.position) = (from, done, sent, refused, position)
+            self.from = from
+            self.done = done
+            self.sent = sent
+            self.refused = refused
+            self.position = position
         }
 
         package func decide(_ record: LoadRecord) -> Decision<Event, LoadRecord> {

@@ -19,7 +19,8 @@ package final class ZoneDatabase: Sendable {
 
     /// - Parameter rereadAfter: how soon a changed file takes effect.
     package init(folder: String, rereadAfter: Duration = .seconds(60)) {
-        (self.folder, self.rereadAfter) = (folder, rereadAfter)
+        self.folder = folder
+        self.rereadAfter = rereadAfter
     }
 
     /// How many seconds the zone's clocks are ahead of UTC at a time in seconds since 1970; nil if there is no such

@@ -121,7 +121,9 @@ package struct AccessLimits: Codable, Hashable, Sendable {
     package var prefixes: [String]?
 
     package init(kinds: [String]? = nil, commands: [String]? = nil, prefixes: [String]? = nil) {
-        (self.kinds, self.commands, self.prefixes) = (kinds, commands, prefixes)
+        self.kinds = kinds
+        self.commands = commands
+        self.prefixes = prefixes
     }
 
     /// Throws for unknown members: ignoring a misspelt limit would allow everything.

@@ -165,7 +165,8 @@ final class OpenConnections: Sendable {
         let waiter: CheckedContinuation<Void, Never>? = state.withLock { state in
             state.channels[channel] = nil
             guard state.channels.isEmpty, let waiter = state.waiter else { return nil }
-            (state.waiter, state.isOver) = (nil, true)
+            state.waiter = nil
+            state.isOver = true
             return waiter
         }
         waiter?.resume()

@@ -102,7 +102,8 @@ struct RequestParser {
             }
             // Empty lines before a request are ignored (§2.2).
             guard !line.isEmpty else { continue }
-            (bytesLeft, fieldsLeft) = (bytesMax, fieldsMax)
+            bytesLeft = bytesMax
+            fieldsLeft = fieldsMax
             head = try RequestHead(line: line, targetBytesMax: bytesMax)
             state = .fields
         }

@@ -174,7 +174,8 @@ private func answer(_ state: QueryResult, to request: APIRequest) throws(Gateway
     var answer = Answer(encoded: state.json(naming: "state"), revision: state.revision)
     if let known = request.fields[.ifNoneMatch], isListed(tag, in: known, orWeakly: true) {
         answer.fields[.contentType] = nil
-        (answer.status, answer.body) = (.notModified, .bytes([]))
+        answer.status = .notModified
+        answer.body = .bytes([])
     }
     return answer
 }

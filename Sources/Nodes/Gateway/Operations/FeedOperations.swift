@@ -176,7 +176,8 @@ private struct KindEvents: StreamedEvents {
             let batch = try await questions.feed(
                 .after(position), types: types, limit: Parameter.pageSizeMax, isFresh: false
             ).limited(to: limits)
-            (position, hasMore) = (batch.position, batch.hasMore)
+            position = batch.position
+            hasMore = batch.hasMore
             return (text(of: batch), batch.hasMore)
         } catch {
             return [.positionGone, .positionOfAnotherHistory].contains(error.failure.code) ? nil : ([], false)

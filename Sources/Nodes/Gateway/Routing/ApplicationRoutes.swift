@@ -186,7 +186,8 @@ private final class HandlerCluster: ClusterAccess {
     let mayHaveChanged = Atomic(false)
 
     init(_ request: APIRequest) {
-        (backend, caller) = (request.backend, request.caller?.name)
+        backend = request.backend
+        caller = request.caller?.name
         traceparent = request.fields.traceparent
     }
 

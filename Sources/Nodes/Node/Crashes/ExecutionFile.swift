@@ -54,7 +54,8 @@ final class ExecutionFile: ExecutionRecorder {
     }
 
     private init(_ page: UnsafeMutableRawPointer, _ file: Int32) {
-        (self.page, self.file) = (page, file)
+        self.page = page
+        self.file = file
         holdfast_register_page(page, file)
     }
 

@@ -76,7 +76,12 @@ final class Watchdog: Sendable {
             let (step, current) = recorder.withLock { $0.map { ($0.step, $0.count) } } ?? (0, 0)
             let processor = processorTime
             guard beat == seen, passed < Self.lateNanoseconds else {
-                (seen, count, started, used, idle, isLogged) = (beat, current, processor, processor, 0, false)
+                seen = beat
+                count = current
+                started = processor
+                used = processor
+                idle = 0
+                isLogged = false
                 stillness.store(0, ordering: .relaxed)
                 continue
             }

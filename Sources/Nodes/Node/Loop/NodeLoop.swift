@@ -65,7 +65,9 @@ final class NodeLoop {
         loop: any EventLoop, engine: Engine, journal: Journal, logger: Logger, watchdog: Watchdog, ready: Latch,
         ended: Latch
     ) {
-        (self.watchdog, self.ready, self.ended) = (watchdog, ready, ended)
+        self.watchdog = watchdog
+        self.ready = ready
+        self.ended = ended
         self.loop = loop
         self.engine = engine
         self.journal = journal

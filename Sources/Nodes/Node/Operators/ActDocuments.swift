@@ -15,7 +15,10 @@ package struct ActDocument: Encodable, Sendable {
 
     package init(_ act: OperatorAct) {
         time = Timestamp.iso8601(milliseconds: act.time)
-        (caller, source, action, subject) = (act.caller, act.source, act.action, act.subject)
+        caller = act.caller
+        source = act.source
+        action = act.action
+        subject = act.subject
     }
 }
 
@@ -65,13 +68,19 @@ package struct WorkDocument: Encodable, Sendable {
     package init(_ shard: ShardID, _ work: ShardWork) {
         id = "\(shard)-\(work.number)"
         kind = shard.kind
-        (entity, type, name, command) = (work.entity, work.type, work.name, work.command)
+        entity = work.entity
+        type = work.type
+        name = work.name
+        command = work.command
         if let kind = work.toKind, let entity = work.toEntity { to = Receiver(kind: kind, id: entity) }
         payload = JSONText(checked: Array(work.payload.utf8))
         since = Timestamp.iso8601(milliseconds: work.since)
         due = work.due.map { Timestamp.iso8601(milliseconds: $0) }
-        (everyMilliseconds, cron, zone) = (work.every, work.cron, work.zone)
-        (attempts, problem) = (work.attempts, work.problem)
+        everyMilliseconds = work.every
+        cron = work.cron
+        zone = work.zone
+        attempts = work.attempts
+        problem = work.problem
         parked = work.parked
     }
 

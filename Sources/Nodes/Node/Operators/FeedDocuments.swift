@@ -68,8 +68,10 @@ package struct ConsumerDocument: Encodable, Sendable {
     @ExplicitNull package var reader: String?
 
     package init(_ consumer: ListedConsumer) {
-        (name, kind) = (consumer.name, consumer.feed)
-        (behind, reader) = (consumer.behind, consumer.reader)
+        name = consumer.name
+        kind = consumer.feed
+        behind = consumer.behind
+        reader = consumer.reader
         position = consumer.position.map { "\($0)" }
         acknowledgedAt = consumer.acknowledgedAt.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }
     }
@@ -118,8 +120,12 @@ package struct ReadModelDocument: Encodable, Sendable {
 
     /// - Parameter obstacle: why a feed cannot be read from the model's position.
     private init(_ model: ReadModelStanding, behind: UInt64, _ obstacle: Failure.Code?) {
-        (name, path, version) = (model.name, model.path, model.version)
-        (isRebuilding, stopped, problem) = (model.isRebuilding, model.stops, model.problem)
+        name = model.name
+        path = model.path
+        version = model.version
+        isRebuilding = model.isRebuilding
+        stopped = model.stops
+        problem = model.problem
         self.behind = obstacle == .positionOfAnotherHistory ? nil : behind
         state = Self.state(of: model, obstacle)
     }

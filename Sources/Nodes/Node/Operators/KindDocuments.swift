@@ -66,7 +66,9 @@ extension KindDocument.ShardVersion {
         quarantined = []
         switch answer {
         case .success(let code):
-            (version, owner, keys) = (code.version, code.owner, code.keys)
+            version = code.version
+            owner = code.owner
+            keys = code.keys
             quarantined = code.quarantined.map { KindDocument.Quarantined(id: $0.entity, reason: $0.reason) }
             if code.running != code.version { problem = "its owner runs version \(code.running)" }
         case .failure(let failure): problem = failure.message
@@ -88,7 +90,8 @@ package struct KindSettingsDocument: Codable, Sendable {
     package var rememberKeysSeconds: Int64
 
     package init(kind: String, rememberKeysSeconds: Int64) {
-        (self.kind, self.rememberKeysSeconds) = (kind, rememberKeysSeconds)
+        self.kind = kind
+        self.rememberKeysSeconds = rememberKeysSeconds
     }
 }
 

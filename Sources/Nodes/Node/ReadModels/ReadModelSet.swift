@@ -102,8 +102,12 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
         _ storage: Storage, name: String, version: Int, sources: [RowSource<Storage.Store.Database>],
         cluster: any ClusterAccess, logger: Logger
     ) {
-        (self.storage, self.name, self.version, self.sources) = (storage, name, version, sources)
-        (self.cluster, self.logger) = (cluster, logger)
+        self.storage = storage
+        self.name = name
+        self.version = version
+        self.sources = sources
+        self.cluster = cluster
+        self.logger = logger
     }
 
     /// How often to check whether another process has ended, deleted the rows, or requested a rebuild.

@@ -35,7 +35,8 @@ struct RowFollower<Store: RowStore>: Sendable {
             } catch {
                 try Task.checkCancellation()
                 if ContinuousClock.now - begun > Self.retries.upperBound {
-                    (logged, pause) = ("", Self.retries.lowerBound)
+                    logged = ""
+                    pause = Self.retries.lowerBound
                 }
                 let problem = WriteProblem(error, at: store.location)
                 if let error = problem.lasting { report(Monitor.Progress(error: error)) }
@@ -158,7 +159,8 @@ package struct RowSource<Database>: Sendable {
         apply: @escaping @Sendable (Change<E>, Database) throws -> Void
     ) {
         let coder = JSONCoder<E.Event>()
-        (kind, version) = (E.kind, E.version)
+        kind = E.kind
+        version = E.version
         hasErasures = erased != nil
         self.apply = { item, shards, database in
             if item.event.entity.isEmpty {
@@ -196,7 +198,9 @@ public struct ErasedID: Sendable {
         guard let notice = try JSON.decode([String: ErasureNotice].self, from: event.event)[FeedEvent.erased] else {
             throw JSONError(.typeMismatch, "an event without an entity must be an erasure")
         }
-        (self.notice, shard, self.shards) = (notice, item.shard, shards)
+        self.notice = notice
+        shard = item.shard
+        self.shards = shards
     }
 
     /// Whether the erased entity had this id.

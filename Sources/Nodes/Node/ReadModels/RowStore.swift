@@ -43,7 +43,9 @@ package struct StoreLocation: Sendable {
     package var removal: String
 
     package init(key: String, name: String, removal: String) {
-        (self.key, self.name, self.removal) = (key, name, removal)
+        self.key = key
+        self.name = name
+        self.removal = removal
     }
 }
 

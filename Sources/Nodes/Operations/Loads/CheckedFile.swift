@@ -141,7 +141,9 @@ private struct Survey {
 
     mutating func begin(part number: Int) {
         guard number != part else { return }
-        (part, total, amounts) = (number, total ?? lastTotal, (0, 0))
+        part = number
+        total = total ?? lastTotal
+        amounts = (0, 0)
     }
 
     private var lastTotal: LoadLine? {

@@ -72,7 +72,9 @@ struct LoadReader {
 
     /// Reads up to the first command.
     init(_ lines: TextLines, target: LoadTarget, keepsSource: Bool) throws {
-        (self.lines, self.target, self.keepsSource) = (lines, target, keepsSource)
+        self.lines = lines
+        self.target = target
+        self.keepsSource = keepsSource
         var titles: [(number: Int, line: [UInt8])] = []
         while titles.count < Self.titleLinesMax, let line = try self.lines.next() {
             guard let first = line.trimmed.first else { continue }

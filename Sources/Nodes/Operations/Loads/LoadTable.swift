@@ -14,7 +14,8 @@ struct LoadTable: Sendable {
 
     /// The first load registers the records' kind.
     init(_ cluster: Cluster, kind: String, timeout: Duration) async throws {
-        (self.cluster, self.timeout) = (cluster, timeout)
+        self.cluster = cluster
+        self.timeout = timeout
         records = EntityCollection(channel: cluster, timeout: timeout)
         shards = try await cluster.questions(about: kind, timeout: timeout)
         if try await cluster.clusterMap(timeout: timeout).kinds.contains(where: { $0.name == LoadRecord.kind }) {

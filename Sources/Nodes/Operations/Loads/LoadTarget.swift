@@ -35,7 +35,8 @@ struct LoadTarget: Sendable {
 
     /// - Parameter titles: the values of `--column`.
     init(kind: String, command: String, titles: [String], kinds: [any Entity.Type]) throws(OperationFailure) {
-        (self.kind, self.command) = (kind, command)
+        self.kind = kind
+        self.command = command
         if let type = kinds.first(where: { $0.kind == kind }) { try learn(type) }
         // A member keeps its name.
         let taken = Set(columns.map { NearestName.folded($0.name) })
@@ -87,7 +88,8 @@ struct LoadTarget: Sendable {
         }
         if let position = columns.firstIndex(where: { NearestName.folded($0.name) == NearestName.folded(parts[0]) }) {
             // A typing error in the header must not drop the keys or a limit.
-            (columns[position].title, columns[position].isRequired) = (parts[1], true)
+            columns[position].title = parts[1]
+            columns[position].isRequired = true
         } else if !knowsMembers {
             columns.append(Column(role: .member(.any), name: parts[0], title: parts[1], isRequired: true))
         } else {

@@ -24,7 +24,9 @@ final class RefusedLines {
 
     /// Opens the file and keeps what earlier runs wrote about the source's first `done` lines, also while it was shorter.
     init(path: String, of source: CheckedFile, keeping done: Int) throws {
-        (self.path, csv, markPrefix) = (path, source.table?.csv, source.content.head + "-")
+        self.path = path
+        csv = source.table?.csv
+        markPrefix = source.content.head + "-"
         file = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o666)
         guard file >= 0 else { throw failure() }
         let header = source.table.map {

@@ -181,8 +181,10 @@ struct JournalRestore: AsyncParsableCommand {
     func run() async throws {
         var options = RestoreOptions(until: until.map(Moment.init))
         (options.shards, options.kinds) = (try shardCounts(), Program.current.allKinds)
-        (options.erasuresFile, options.cluster) = (erasures, cluster)
-        (options.isPartial, options.isDryRun) = (partial, dryRun)
+        options.erasuresFile = erasures
+        options.cluster = cluster
+        options.isPartial = partial
+        options.isDryRun = dryRun
         let isQuiet = output.json
         // The bars of all steps share one line.
         let line = ProgressBar("", isQuiet: isQuiet)

@@ -137,7 +137,9 @@ private final class BenchCaller: @unchecked Sendable {
     private static let noArguments = Array("{}".utf8)
 
     init(_ load: BenchLoad, _ tally: BenchTally, until end: Instant) {
-        (self.load, self.tally, self.end) = (load, tally, end)
+        self.load = load
+        self.tally = tally
+        self.end = end
     }
 
     func run() async {

@@ -83,11 +83,17 @@ private struct KindFindings: Encodable {
     }
 
     init(_ review: KindReview) {
-        (kind, version, newest, entities) = (review.kind, review.version, review.newest, review.entities)
-        (remade, differing, undeclared, stranded, misled) = (
-            review.rebuilt, review.differing, review.undeclared, review.stranded, review.misled
-        )
-        (hasForm, formChange) = (review.hasForm, review.formChange)
+        kind = review.kind
+        version = review.version
+        newest = review.newest
+        entities = review.entities
+        remade = review.rebuilt
+        differing = review.differing
+        undeclared = review.undeclared
+        stranded = review.stranded
+        misled = review.misled
+        hasForm = review.hasForm
+        formChange = review.formChange
         unreadable = review.unreadable.map {
             Event(type: $0.name, count: $0.count, entity: $0.entity, revision: $0.revision, reason: $0.reason)
         }

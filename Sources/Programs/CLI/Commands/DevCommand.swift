@@ -308,7 +308,8 @@ private struct SourcePackage: Sendable {
         let start = URL(fileURLWithPath: executable).deletingLastPathComponent()
         let found = Paths.nearest(from: start) { FileManager.default.fileExists(atPath: $0 + "/Package.swift") }
         guard let found else { return nil }
-        (folder, self.executable) = (found, executable)
+        folder = found
+        self.executable = executable
     }
 
     /// The program's file after the last build.

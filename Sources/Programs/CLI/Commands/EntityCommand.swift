@@ -164,7 +164,8 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
             var query = filter.query
-            (query[.select], query[.order]) = (select, orderBy)
+            query[.select] = select
+            query[.order] = orderBy
             var cursor = after
             var left = limit ?? .max
             while true {

@@ -108,7 +108,9 @@ final class LineSink {
     init(path: String?) throws(CommandFailure) {
         self.path = path
         guard let path else {
-            (target, draft, file) = (nil, "", STDOUT_FILENO)
+            target = nil
+            draft = ""
+            file = STDOUT_FILENO
             return
         }
         if FileKind.isStream(path) {

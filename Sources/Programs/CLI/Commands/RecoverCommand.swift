@@ -80,7 +80,8 @@ struct ClusterRecover: AsyncParsableCommand {
         ]
 
         init(_ plan: RecoveryPlan) {
-            (lost, recovered) = (plan.record.lineage, plan.isDone)
+            lost = plan.record.lineage
+            recovered = plan.isDone
             shards = plan.record.takeovers.map {
                 Shard(
                     shard: plan.kinds.name(of: $0.group), node: $0.node, committed: $0.committed, kept: $0.kept,

@@ -35,7 +35,8 @@ struct ConsumerReader {
         } else if lease == nil {
             let opened = try await cluster.consumers(timeout: timeout).open(name, feed: kind, from: start)
             progress.begin(opened, at: opened.position)
-            (lease, position) = (opened, opened.position)
+            lease = opened
+            position = opened.position
         }
         if batches == nil {
             // Existing readers still have all shards until their next requests.
@@ -64,7 +65,8 @@ struct ConsumerReader {
         // So that the shard's next reader does not process these events again.
         try await progress.acknowledge()
         guard let moved = try await membership.renew(behind: position) else { return false }
-        (position, batches) = (moved, nil)
+        position = moved
+        batches = nil
         return true
     }
 }

@@ -111,7 +111,8 @@ extension OutputOptions {
     func show(_ events: [EntityEvent], kind: String, id: String, types: [String] = []) {
         for var event in events.flatMap(EventDocument.documents) {
             guard types.isEmpty || event.type.map(types.contains) ?? false else { continue }
-            (event.kind, event.entity) = (kind, id)
+            event.kind = kind
+            event.entity = id
             show(event)
         }
     }

@@ -156,7 +156,8 @@ struct NodeSettings {
     func gatewayConfiguration(beside node: NodeConfiguration) -> GatewayConfiguration? {
         guard http != nil else { return nil }
         var configuration = parts.gateway
-        (configuration.logger, configuration.tracer) = (node.logger, node.tracer)
+        configuration.logger = node.logger
+        configuration.tracer = node.tracer
         configuration.readModels = Program.current.readModels
         configuration.routes = Program.current.routes
         return configuration
@@ -193,14 +194,17 @@ struct ResolvedSettings {
             let source: String
             var location: String?
             if let option = options[setting.key] {
-                (value, source) = (option, "--" + setting.option)
+                value = option
+                source = "--" + setting.option
             } else if let text = environment.nonEmpty(setting.variable) {
                 guard let read = setting.type.value(of: text) else {
                     throw .usage("\(setting.variable) must be \(setting.type)")
                 }
-                (value, source) = (read, setting.variable)
+                value = read
+                source = setting.variable
             } else if let entry = entries[setting.key] {
-                (value, source) = (entry, file ?? "")
+                value = entry
+                source = file ?? ""
                 location = "`\(setting.key)` in the configuration file \(source)"
             } else {
                 continue

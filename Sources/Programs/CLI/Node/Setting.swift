@@ -48,7 +48,11 @@ struct Setting: Sendable {
         defaultText: String? = nil, _ about: String,
         apply: @escaping @Sendable (inout NodeParts, Value) -> Void = { _, _ in }
     ) {
-        (self.key, self.type, self.valueName, self.about, self.defaultText) = (key, type, valueName, about, defaultText)
+        self.key = key
+        self.type = type
+        self.valueName = valueName
+        self.about = about
+        self.defaultText = defaultText
         text = { $0[keyPath: field].map(Self.text) }
         store = { $0[keyPath: field] = $1 as? Value }
         self.apply = { settings, parts in

@@ -110,7 +110,9 @@ final class LogOutput: @unchecked Sendable {
                     Date(), .warning, "log lines were lost: nobody read them in time", ["lines": "\(lost)"])
                 bytes += (warning + "\n").utf8
             }
-            (waiting, lost, isWriting) = ([], 0, true)
+            waiting = []
+            lost = 0
+            isWriting = true
             condition.unlock()
             // Errors are ignored: a node must run without its log.
             _ = writeAll(bytes, to: file)

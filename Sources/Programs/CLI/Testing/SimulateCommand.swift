@@ -179,7 +179,9 @@ extension SimulateCommand {
         init(_ check: ExhaustiveCheck, _ seconds: Double) {
             passed = check.violation == nil
             isComplete = check.isComplete
-            (states, steps, levels) = (check.states, check.steps, check.levels)
+            states = check.states
+            steps = check.steps
+            levels = check.levels
             violation = check.violation
             self.seconds = seconds
         }

@@ -13,7 +13,8 @@ extension JournalFile {
     package var wipe: WipeState {
         var state = WipeState()
         state.isPending = walHasErasedData || discardsHaveErasedData || hasScrubs
-        (state.isBlocked, state.count) = (isWipeBlocked && walHasErasedData, wipeCount)
+        state.isBlocked = isWipeBlocked && walHasErasedData
+        state.count = wipeCount
         return state
     }
 
@@ -72,7 +73,8 @@ extension JournalFile {
     private func noteErasedData() throws(JournalError) {
         walHasErasedData = true
         guard try connection.integer("SELECT count(*) FROM discards") != 0 else { return }
-        (discardsHaveErasedData, hasDiscards) = (true, true)
+        discardsHaveErasedData = true
+        hasDiscards = true
     }
 
     // MARK: Erasures of release 0.4.0

@@ -271,7 +271,8 @@ extension JournalFile {
             guard parts.last == group.base else {
                 throw .failed(path, "\(group.name): the entries before checkpoint \(point.index) do not lead to it")
             }
-            (group.first, group.beforeFirst) = (parts.first, parts.beforeFirst)
+            group.first = parts.first
+            group.beforeFirst = parts.beforeFirst
         }
         group.commit = point.index
         touch(group)

@@ -147,7 +147,11 @@ final class SlicedCheckpoint {
     var names: NameSearch
 
     init(_ number: UInt64, of group: StoredGroup, _ replica: Int64, _ point: SnapshotPoint, _ state: ShardCheckpoint) {
-        (self.number, self.group, self.replica, self.point, self.state) = (number, group, replica, point, state)
+        self.number = number
+        self.group = group
+        self.replica = replica
+        self.point = point
+        self.state = state
         unstaged = StateRows.order(of: state.entities)[...]
         names = NameSearch(state.scrubs)
     }

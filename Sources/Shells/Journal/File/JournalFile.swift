@@ -231,7 +231,8 @@ public final class JournalFile {
         if isFlushing {
             // Until this commit, readers did not find these positions in `segments`.
             index.removeAll()
-            (rowsSinceFlush, bytesSinceFlush) = (0, 0)
+            rowsSinceFlush = 0
+            bytesSinceFlush = 0
             unlisted.removeAll()
             hasDiscards = true
         }

@@ -89,7 +89,8 @@ enum Distances {
             var back = text.count - 1
             while front < back {
                 text.swapAt(front, back)
-                (front, back) = (front + 1, back - 1)
+                front = front + 1
+                back = back - 1
             }
         }
         text.append(UInt8(ascii: "]"))
@@ -112,14 +113,16 @@ enum Distances {
         for offset in 1..<text.count {
             let byte = text[offset]
             if byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9"), digits < 18, digits == 0 || distance > 0 {
-                (distance, digits) = (distance * 10 + Int64(byte - UInt8(ascii: "0")), digits + 1)
+                distance = distance * 10 + Int64(byte - UInt8(ascii: "0"))
+                digits = digits + 1
                 continue
             }
             guard byte == UInt8(ascii: ",") || offset == text.count - 1, digits > 0,
                 base - distance > (positions.last ?? 0)
             else { return nil }
             positions.append(base - distance)
-            (distance, digits) = (0, 0)
+            distance = 0
+            digits = 0
         }
         return positions
     }

@@ -26,7 +26,8 @@ final class EntityIndexer {
     private static let rowsPerInsert = 64
 
     init(_ connection: Connection, _ options: JournalOptions) throws(JournalError) {
-        (self.connection, self.options) = (connection, options)
+        self.connection = connection
+        self.options = options
         lastRun = try connection.integer("SELECT max(last_position) FROM index_runs") ?? 0
         doneThrough = try EntityIndex(connection)?.listedThrough() ?? 0
         isAbandoned = lastRun > doneThrough
@@ -65,7 +66,8 @@ final class EntityIndexer {
         let before = try connection.integer("SELECT max(last_position) FROM index_runs WHERE is_complete")
         try connection.execute("UPDATE index_runs SET is_complete = 1 WHERE last_position = \(lastRun)")
         if let before { try deleteIfEmpty(before) }
-        (run, doneThrough) = (nil, lastRun)
+        run = nil
+        doneThrough = lastRun
     }
 
     private func beginRun(through flushed: Int64) throws(JournalError) {
@@ -73,7 +75,8 @@ final class EntityIndexer {
         let first = try connection.integer("SELECT min(position) FROM journal WHERE position > \(doneThrough)")
         doneThrough = min(flushed, first.map { $0 - 1 } ?? flushed)
         guard isDue(through: flushed) else { return }
-        (lastRun, readThrough) = (doneThrough + options.rowsPerIndexRun, doneThrough)
+        lastRun = doneThrough + options.rowsPerIndexRun
+        readThrough = doneThrough
         try connection.execute("INSERT INTO index_runs VALUES (\(lastRun), 0)")
         run = SortedRun(doneThrough + 1...lastRun)
     }
@@ -159,7 +162,8 @@ final class EntityIndexer {
             """
             DELETE FROM entity_positions WHERE run = \(lastRun); DELETE FROM index_runs WHERE last_position = \(lastRun)
             """)
-        (lastRun, isAbandoned) = (doneThrough, false)
+        lastRun = doneThrough
+        isAbandoned = false
     }
 
     // MARK: Removing rows

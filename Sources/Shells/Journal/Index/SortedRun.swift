@@ -103,7 +103,8 @@ struct SortedRun {
             }
             guard precedes(rows[pieces[child].lowerBound], rows[moved.lowerBound], names) else { break }
             pieces[gap] = pieces[child]
-            (gap, child) = (child, 2 * child + 1)
+            gap = child
+            child = 2 * child + 1
         }
         pieces[gap] = moved
     }

@@ -178,7 +178,8 @@ extension JournalReader {
         func pass(ifOver limit: Int) {
             guard bytes > limit else { return }
             do { if failure == nil { try body(part) } } catch { failure = error }
-            (part, bytes) = (checkpoint.state.emptyPart, 0)
+            part = checkpoint.state.emptyPart
+            bytes = 0
         }
         let isFound = try reading { () throws(JournalError) -> Bool in
             guard let replica = try group(id)?.replica, try checkpointRow(replica).point.index == part.index else {

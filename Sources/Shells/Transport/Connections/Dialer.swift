@@ -88,7 +88,8 @@ final class Dialer: DialingOwner {
     private func abandon() {
         let former = state
         state = .idle
-        (held, heldBytes) = ([], 0)
+        held = []
+        heldBytes = 0
         switch former {
         case .waiting(let pause): pause.cancel()
         case .dialing(let connection), .open(let connection): connection.close()
@@ -124,7 +125,8 @@ final class Dialer: DialingOwner {
         reported = nil
         connection.role = .peer(node, isBulk: isBulk)
         for (frame, start) in held where start == connection.starts.count { _ = connection.send(frame) }
-        (held, heldBytes) = ([], 0)
+        held = []
+        heldBytes = 0
         transport.opened(self)
         connection.flush()
     }
@@ -157,7 +159,8 @@ final class Dialer: DialingOwner {
     private func failed(_ connection: Connection, _ error: TransportError) {
         guard case .dialing(let current) = state, current === connection else { return }
         isWanted = !isBulk
-        (held, heldBytes) = ([], 0)
+        held = []
+        heldBytes = 0
         wait()
         transport.failed(self, error, isNew: reported != error.code)
         reported = error.code

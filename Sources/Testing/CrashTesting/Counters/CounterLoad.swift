@@ -60,7 +60,8 @@ package struct CounterLoad: CrashLoad {
         proof.judge(calls, last: last, names: names)
         report.entitiesJudged = proof.entitiesJudged
         try proof.examine(folders: folders, calls: calls, last: last, names: names)
-        (report.entriesCompared, report.replicasCompared) = (proof.entriesCompared, proof.replicas)
+        report.entriesCompared = proof.entriesCompared
+        report.replicasCompared = proof.replicas
     }
 
     /// Writes all operations to `history.jsonl`.
@@ -166,7 +167,9 @@ private struct Caller: Sendable {
             test.fail("a read was answered with \(response)")
             return nil
         }
-        (call.to, call.value, call.ending) = (test.now, value, .answered)
+        call.to = test.now
+        call.value = value
+        call.ending = .answered
         return call
     }
 
@@ -179,9 +182,13 @@ private struct Caller: Sendable {
             return nil
         }
         var call = call
-        (call.to, call.value, call.ending) = (test.now, value, .answered)
-        (call.group, call.term) = (committed.group.rawValue, committed.term.rawValue)
-        (call.index, call.revision) = (committed.index.rawValue, committed.revision)
+        call.to = test.now
+        call.value = value
+        call.ending = .answered
+        call.group = committed.group.rawValue
+        call.term = committed.term.rawValue
+        call.index = committed.index.rawValue
+        call.revision = committed.revision
         return call
     }
 

@@ -41,7 +41,8 @@ struct Proof {
         }
         let comparison = ReplicaComparison(nodes)
         findings.add(comparison.findings)
-        (entriesCompared, replicas) = (comparison.entriesCompared, comparison.replicas)
+        entriesCompared = comparison.entriesCompared
+        replicas = comparison.replicas
     }
 
 }
@@ -78,7 +79,8 @@ private struct SentIncrements: Sendable {
         if case .key(let key)? = request, let parsed = names.parse(key: key) {
             (caller, number) = (parsed.caller, UInt64(parsed.number))
         } else if case .session(let session)? = request, let found = callerOfClient[session.client] {
-            (caller, number) = (found, session.number)
+            caller = found
+            number = session.number
         } else {
             return nil
         }
@@ -100,7 +102,8 @@ private struct JournalCheck {
     private var committedEvents: Int64 = 0
 
     init(node: String, sent: SentIncrements) {
-        (self.node, self.sent) = (node, sent)
+        self.node = node
+        self.sent = sent
         counts = sent.increments.map { Array(repeating: 0, count: $0.count) }
         sums = Array(repeating: nil, count: sent.entities)
         revisions = Array(repeating: 0, count: sent.entities)

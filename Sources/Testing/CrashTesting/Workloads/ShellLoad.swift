@@ -41,7 +41,8 @@ package struct ShellLoad: CrashLoad {
             }
         }
         test.fail(journals.findings)
-        (report.entriesCompared, report.replicasCompared) = (journals.entriesCompared, journals.replicas)
+        report.entriesCompared = journals.entriesCompared
+        report.replicasCompared = journals.replicas
         report.workload?.receiptsTrimmed = record.receipts.count - journals.receiptsChecked
         report.workload?.commands = max(journals.commands, record.receipts.count)
         if workload.settings.check != nil { test.progress("running the check") }
@@ -77,7 +78,8 @@ struct WorkloadProof {
         }
         let comparison = ReplicaComparison(nodes)
         findings.add(comparison.findings)
-        (entriesCompared, replicas) = (comparison.entriesCompared, comparison.replicas)
+        entriesCompared = comparison.entriesCompared
+        replicas = comparison.replicas
         commands = counts.values.reduce(0, +)
         hasBlankEntries = nodes.contains(where: \.hasBlankEntries)
         let byShard = Dictionary(grouping: receipts, by: \.shard)

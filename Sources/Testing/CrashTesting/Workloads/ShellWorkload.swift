@@ -31,7 +31,9 @@ actor ShellWorkload {
     private static let stopPatience = Duration.seconds(5)
 
     init(_ settings: WorkloadSettings, fleet: Fleet, folder: String) {
-        (self.settings, self.fleet, self.folder) = (settings, fleet, folder)
+        self.settings = settings
+        self.fleet = fleet
+        self.folder = folder
     }
 
     /// Whether it has ended by itself.

@@ -23,7 +23,9 @@ final class Poison {
     var unaware: [Int] = []
 
     init(number: Int, entity: [UInt8], isCommand: Bool) {
-        (self.number, self.entity, self.isCommand) = (number, entity, isCommand)
+        self.number = number
+        self.entity = entity
+        self.isCommand = isCommand
     }
 
     /// The upper bits of tokens: above those of callers, below those of readers and the operator.

@@ -43,7 +43,8 @@ extension Simulation {
     private func lose(_ host: SimulatedHost) {
         if host.isRunning { tally.note(.crash) }
         crash(host, isNoticed: chance(3, of: 4), because: "its machine is lost")
-        (host.isGone, host.isLost) = (true, true)
+        host.isGone = true
+        host.isLost = true
         operatorTasks.open.removeAll { $0.goal == .join(host: host.number) }
     }
 

@@ -9,7 +9,8 @@ extension Scenario {
         settings.plan.zonePatience = .seconds(1)
         settings.copyBytesPerSecondMax = generator.pick([32 << 10, 64 << 20])
         if generator.chance(1, of: 2) {
-            (settings.plan.loadWindow, settings.plan.loadGainMin) = (.milliseconds(300), 1)
+            settings.plan.loadWindow = .milliseconds(300)
+            settings.plan.loadGainMin = 1
         }
     }
 }

@@ -230,7 +230,8 @@ extension Simulation {
             let seen = candidate.seen[slot]
             guard seen.role == .leader else { continue }
             if seen.term == watch.newestTerm(of: group) {
-                (operation.ownerLast, operation.ownerCommit) = (seen.lastIndex, seen.commit)
+                operation.ownerLast = seen.lastIndex
+                operation.ownerCommit = seen.commit
             } else if candidate === host, operation.action == .read {
                 tally.note(hazard: .staleLeader)
             }

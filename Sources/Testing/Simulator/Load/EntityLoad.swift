@@ -23,7 +23,10 @@ public struct EntityLoad: Sendable {
         var query: Draw
 
         package init(runtime: KindRuntime, ids: [String] = [], command: Draw?, query: @escaping Draw) {
-            (self.runtime, self.ids, self.command, self.query) = (runtime, ids, command, query)
+            self.runtime = runtime
+            self.ids = ids
+            self.command = command
+            self.query = query
         }
     }
 

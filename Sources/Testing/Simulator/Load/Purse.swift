@@ -64,7 +64,8 @@ struct Purse<Code: PurseCode>: Entity {
 
     static func upgrade(_ state: JSONObject, from version: UInt32) -> JSONObject? {
         var state = state
-        (state["rung"], state["bells"]) = (state["bells"], nil)
+        state["rung"] = state["bells"]
+        state["bells"] = nil
         return state
     }
 

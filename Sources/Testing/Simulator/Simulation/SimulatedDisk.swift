@@ -212,7 +212,8 @@ struct SimulatedDisk {
                 sessions: tables.sessions.sortedValues,
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
-            (shard.work, shard.tombstones) = (Array(tables.work.values), tables.tombstones.sortedValues)
+            shard.work = Array(tables.work.values)
+            shard.tombstones = tables.tombstones.sortedValues
             var keys = KeyIndex(tables.checkpoint(at: group.base.index))
             // As after an upgrade, so that new keys wait for the disk, too.
             if group.base.index.rawValue % 2 == 1 { keys.unlistedThrough = group.base.index }
@@ -247,7 +248,9 @@ struct SimulatedDisk {
             guard groups[descriptor.group] == nil else { return "group \(descriptor.group) is there already" }
             var group = Group(descriptor)
             if let tombstone = tombstones.removeValue(forKey: descriptor.group) {
-                (group.term, group.vote, group.promised) = (tombstone.term, tombstone.vote, tombstone.promised)
+                group.term = tombstone.term
+                group.vote = tombstone.vote
+                group.promised = tombstone.promised
             }
             groups[descriptor.group] = group
         case .retireGroup(let id):
@@ -284,7 +287,8 @@ extension SimulatedDisk.Group {
         if newTerm == term, let vote, newVote != vote {
             return "votes for \(newVote?.description ?? "nobody") in term \(term), after it voted for \(vote)"
         }
-        (term, vote) = (newTerm, newVote)
+        term = newTerm
+        vote = newVote
         return nil
     }
 
@@ -336,12 +340,15 @@ extension SimulatedDisk.Group {
         defer { (staged, stagedEntries) = (nil, nil) }
         guard point.index > base.index, point.index >= commit else { return nil }
         entries = []
-        (before, base, commit) = (SimulatedDisk.Position(point), point, point.index)
+        before = SimulatedDisk.Position(point)
+        base = point
+        commit = point.index
         tables = staged ?? SimulatedDisk.Tables()
         tables.apply(state)
         guard let retained = stagedEntries, let first = retained.entries.first else { return nil }
         before.index = first.index.previous
-        (before.term, before.checksum) = (retained.previousTerm, retained.previousChecksum)
+        before.term = retained.previousTerm
+        before.checksum = retained.previousChecksum
         if let problem = append(retained.entries) { return problem }
         return last.checksum == point.checksum ? nil : "has entries that do not lead to checkpoint \(point.index)"
     }
@@ -389,7 +396,8 @@ extension SimulatedDisk.Tables {
             index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
         checkpoint.entities = sortedStates.map { EntityRow(entity: $0.key, stored: $0.value) }
-        (checkpoint.work, checkpoint.tombstones) = (work.sortedValues, tombstones.sortedValues)
+        checkpoint.work = work.sortedValues
+        checkpoint.tombstones = tombstones.sortedValues
         checkpoint.sessions = sessions.sortedValues
         checkpoint.keys = keys.values.sorted { ($0.reply.index, $0.reply.term) < ($1.reply.index, $1.reply.term) }
         return checkpoint

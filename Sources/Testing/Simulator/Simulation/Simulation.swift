@@ -116,7 +116,8 @@ public final class Simulation {
         scenario.settings.breakRules(broken)
         if scenario.load == .purses, seed.isMultiple(of: 4) {
             // Limits that callers reach.
-            (scenario.settings.shard.workMax, scenario.settings.shard.timersMax) = (2, 1)
+            scenario.settings.shard.workMax = 2
+            scenario.settings.shard.timersMax = 1
         }
         if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
         cluster = UniqueID(using: &scenario.generator)
