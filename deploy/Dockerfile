@@ -11,11 +11,11 @@ COPY --from=build /release /
 
 FROM debian:bookworm-slim
 # Like /tmp, /data is open to every user, so that the container runs with any --user.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates sqlite3 tzdata && rm -rf /var/lib/apt/lists/* && \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libmimalloc2.0 sqlite3 tzdata && rm -rf /var/lib/apt/lists/* && \
     install -d -o 7400 -g 0 -m 1777 /data
 COPY --from=release /usr /usr/local
-# glibc caches 7 freed blocks of each size per thread, but a node frees hundreds at once.
-ENV GLIBC_TUNABLES=glibc.malloc.tcache_count=2000
+# A node allocates on one thread and frees on another, which mimalloc does faster than glibc.
+ENV LD_PRELOAD=libmimalloc.so.2
 USER 7400:7400
 VOLUME /data
 EXPOSE 7400 7480

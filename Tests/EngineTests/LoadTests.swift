@@ -25,7 +25,7 @@ import Testing
         settings.checkpointInterval = .milliseconds(100)
         let node = try LoneNode(settings: settings)
         let replica = try #require(node.engine.replica(GroupID(1)))
-        for number in 0..<100 { _ = node.ask(increment("e\(number)", key: "k")) }
+        for number in 0..<200 { _ = node.ask(increment("e\(number)", key: "k")) }
         #expect(replica.shard!.entityMemoryBytes > 20_000)
         try node.pass(.seconds(3)) { replica.shard!.entityMemoryBytes <= 10_000 }
         #expect(replica.shard!.entityMemoryBytes > 9_000)

@@ -50,25 +50,6 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
         #expect(withoutCode == [false, false, false, false, true, true])
     }
 
-    @Test mutating func `a checkpoint of many states waits for more entries, while the node has room`() {
-        let limit = Checkpoints.Default.entries
-        checkpoints.noteChanges(now: at(0))
-        let costly = Checkpoints.Changes(entries: 4 * limit - 1, entities: 2 * limit, hasRoom: true)
-        #expect(!isDue(costly))
-        #expect(isDue(costly, at: 60))
-        #expect(isDue(.init(entries: 4 * limit, entities: 2 * limit, hasRoom: true)))
-        #expect(isDue(.init(entries: limit, entities: limit, hasRoom: false)))
-        #expect(isDue(.init(entries: limit, entities: 100, hasRoom: true)))
-
-        for setting in [\EngineSettings.checkpointEntries, \.checkpointEntities] {
-            var chosen = EngineSettings()
-            chosen[keyPath: setting] = limit
-            #expect(checkpoints.isDue(costly, phase: .running, now: at(0), chosen))
-        }
-        checkpoints.noteList()
-        #expect(isDue(costly))
-    }
-
     @Test mutating func `a node that stops takes one final checkpoint, after its handover`() {
         checkpoints.noteChanges(now: at(0))
         #expect(!isDue(nil, at: 100, phase: .handingOver))

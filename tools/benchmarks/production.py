@@ -9,7 +9,7 @@ from pathlib import Path
 
 from processes import costs_of, output_of, timed
 from report import Run
-from systems import Holdfast
+from systems import DEPLOYED, Holdfast
 
 CONNECTIONS = 64
 
@@ -33,12 +33,14 @@ class Secured(Holdfast):
 
 def tls(run: Run) -> None:
     """Three nodes, HTTP with keys: with TLS and tokens against without."""
-    with Secured(run, 3, has_http=True) as secured, Holdfast(run, 3, has_http=True) as plain:
+    secured, plain = (system(run, 3, has_http=True, environment=DEPLOYED) for system in (Secured, Holdfast))
+    with secured, plain:
         clusters = {"with TLS and tokens": secured, "without": plain}
         for cluster in clusters.values():
-            cluster.post(CONNECTIONS, 1, has_keys=True)
+            cluster.post(CONNECTIONS, 3, has_keys=True)
         for name in run.alternating(*clusters):
-            clusters[name].measure_http(name, connections=CONNECTIONS, has_keys=True)
+            # Long, as wrk connects anew for each measurement, and its handshakes take half a second.
+            clusters[name].measure_http(name, 4 * run.seconds, connections=CONNECTIONS, has_keys=True)
         for cluster in clusters.values():
             cluster.check_counters()
     run.ratio("3 nodes, HTTP with keys: with TLS and tokens against without", *clusters)
@@ -62,14 +64,24 @@ def writes(run: Run) -> None:
     with Holdfast(run, 1, has_http=True) as node:
         for name in run.alternating(*cases):
             os.sync()
-            node.measure_http(name, has_keys=True, **cases[name])
+            node.measure_http(name, 2 * run.seconds, has_keys=True, **cases[name])
     for name in cases:
         written = [sample.used["written"] / sample.operations for sample in run.samples[name]]
         run.figure(f"bytes that the device writes for an increment, {name}", written)
 
 
 class Cold(Holdfast):
-    """With memory for few entities."""
+    """A stopped node with a copy of a journal, and memory for few of its entities."""
+
+    def __init__(self, run: Run, program: str, original: Path) -> None:
+        super().__init__(run, 1, program=program)
+        self.original = original
+
+    def start(self) -> None:
+        shutil.copytree(self.original, self.folder / "0")
+        super().start()
+        self.stop()
+        os.sync()
 
     def node_options(self) -> list[object]:
         return ["--entity-memory-bytes", 1 << 20]
@@ -107,11 +119,10 @@ def cold(run: Run) -> None:
         node.start_node()
         node.command("counter", "get", *[f"bench-{number}" for number in range(100)])
 
-    with contextlib.ExitStack() as stack:
-        nodes = {name: stack.enter_context(Cold(run, 1, program=program)) for name, program in _programs(run).items()}
-        for node in nodes.values():
-            node.touch(count, callers=1024)
-            node.stop()
+    with Holdfast(run, 1, program=run.options.other or "holdfast") as filled, contextlib.ExitStack() as stack:
+        filled.touch(count, callers=1024)
+        filled.stop()
+        nodes = {name: stack.enter_context(Cold(run, program, filled.data)) for name, program in _programs(run).items()}
         for name in run.alternating(*nodes):
             node = nodes[name]
             node.start_node()

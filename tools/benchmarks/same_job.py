@@ -8,7 +8,7 @@ from functools import partial
 
 from processes import costs_of, output_of
 from report import Run
-from systems import HERE, KEYS, Holdfast, Postgres, Redis, Sample
+from systems import DEPLOYED, HERE, KEYS, Holdfast, Postgres, Redis, Sample
 
 CONNECTIONS = 64
 
@@ -39,8 +39,12 @@ class KeyedPostgres(Postgres):
         return Sample(int(count) * self.counters, rate * self.counters)
 
 
+def _node(run: Run) -> Holdfast:
+    return Holdfast(run, 1, has_http=True, environment=DEPLOYED)
+
+
 def _beside_redis(run: Run) -> None:
-    with Holdfast(run, 1, has_http=True) as node, Redis(run, "redis-server") as store:
+    with _node(run) as node, Redis(run, "redis-server") as store:
         script = output_of("redis-cli", "-p", store.port, "SCRIPT", "LOAD", (HERE / "keyed-increment.lua").read_text())
         call = ("EVALSHA", script.strip(), 0, "__rand_int__", "__rand_int____rand_int__")
         ours, theirs, bare = "HTTP with keys, beside Redis", f"{store.name}, a script", f"{store.name}, INCR"
@@ -59,7 +63,7 @@ def _beside_redis(run: Run) -> None:
 
 def _beside_postgres(run: Run, counters: int) -> None:
     label = f"{counters:,} counter{'s' * (counters > 1)}"
-    with Holdfast(run, 1, has_http=True) as node, KeyedPostgres(run, counters) as postgres:
+    with _node(run) as node, KeyedPostgres(run, counters) as postgres:
         ours = f"HTTP with keys, {label}"
         theirs = {f"{postgres.name}, {label}, {count} connections": count for count in (16, CONNECTIONS)}
         node.post(CONNECTIONS, 1, has_keys=True, keys=counters)
@@ -110,7 +114,7 @@ def sums(run: Run) -> None:
         if answer.get("sum") != count and len(answer.get("entities", [])) != 10:
             raise RuntimeError(f"{path} gives {answer}")
 
-    with Holdfast(run, 1, has_http=True) as node, KeyedPostgres(run, count) as postgres:
+    with _node(run) as node, KeyedPostgres(run, count) as postgres:
         node.touch(count, callers=1024)
         # A stop writes all states into the file.
         node.stop()

@@ -1,6 +1,7 @@
 """The parts of tools/measure that compare Holdfast with other systems, protocols and builds."""
 
 import concurrent.futures
+import contextlib
 import json
 import os
 import re
@@ -9,7 +10,7 @@ import subprocess
 import time
 
 from processes import output_of, timed, wait_until
-from systems import HERE, KEYS, VALKEY, Etcd, Holdfast, Postgres, Redis, Sample, order, percentiles
+from systems import DEPLOYED, HERE, KEYS, VALKEY, Etcd, Holdfast, Postgres, Redis, Sample, order, percentiles
 
 
 def peers(run):
@@ -180,10 +181,18 @@ def side_by_side(run, clusters, works):
 
 
 def allocator(run):
-    """The allocator's setting in deploy/, which the other parts do not set."""
-    settings = {"tcache_count=2000": "glibc.malloc.tcache_count=2000", "the default": ""}
-    clusters = {name: Holdfast(run, 3, environment={"GLIBC_TUNABLES": value}) for name, value in settings.items()}
-    side_by_side(run, clusters, {"increments": 0})
+    """Increments over HTTP with keys on one node: mimalloc, as in deploy/, against glibc with and without its setting."""
+    environments = {"mimalloc": DEPLOYED, "glibc": {}, "glibc with tcache_count": {"GLIBC_TUNABLES": "glibc.malloc.tcache_count=2000"}}
+    with contextlib.ExitStack() as stack:
+        nodes = {
+            name: stack.enter_context(Holdfast(run, 1, has_http=True, environment=environment))
+            for name, environment in environments.items()}
+        for node in nodes.values():
+            node.post(64, 1, has_keys=True)
+        for name in run.alternating(*nodes):
+            nodes[name].measure_http(name, connections=64, has_keys=True)
+    for name in list(nodes)[1:]:
+        run.ratio(f"HTTP with keys, mimalloc against {name}: processor time", "mimalloc", name, "cpu")
 
 
 def against(run):

@@ -21,6 +21,8 @@ KEYS = 1000
 HERE = pathlib.Path(__file__).parent
 ETCD_LOAD = HERE.parents[1] / ".build/bench/load"
 VALKEY = HERE.parents[1] / ".build/bench/valkey/bin/valkey-server"
+# The environment of a node in deploy/.
+DEPLOYED = {"LD_PRELOAD": "libmimalloc.so.2"}
 DEPOSIT = ("account", "deposit", '{"cents":1}')
 
 
@@ -267,8 +269,8 @@ class Holdfast(System):
         self.unknown += (sample.errors + connections) * max(1, batch)
         return sample
 
-    def measure_http(self, name: str, **work: Any) -> Sample:
-        return self.run.measure(name, self, lambda: self.post(seconds=self.run.seconds, **work))
+    def measure_http(self, name: str, seconds: int = 0, **work: Any) -> Sample:
+        return self.run.measure(name, self, lambda: self.post(seconds=seconds or self.run.seconds, **work))
 
     def check_counters(self) -> None:
         """Fails if an increment was lost, took effect twice, or only repeated the answer to an earlier key."""

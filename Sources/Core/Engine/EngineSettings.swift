@@ -72,14 +72,11 @@ public struct EngineSettings: Sendable {
     public var fullReportInterval: Span = .seconds(2)
     /// How often the coordinator plans.
     public var planInterval: Span = .milliseconds(200)
-    /// A shard writes a checkpoint after this many entries. Unless this or `checkpointEntities` is set, a shard whose
-    /// entries change many different entities may wait for up to four times as many.
-    public var checkpointEntries = Checkpoints.Default.entries { didSet { checkpointGrowth = 1 } }
+    /// A shard writes a checkpoint after this many entries.
+    public var checkpointEntries = Checkpoints.Default.entries
     /// A shard writes a checkpoint after this many changed entities. The more they are, the more of them share a page
     /// of the journal.
-    public var checkpointEntities = Checkpoints.Default.entities { didSet { checkpointGrowth = 1 } }
-    /// The most by which those two limits are multiplied; see `Checkpoints.isDue`.
-    package var checkpointGrowth = 4
+    public var checkpointEntities = Checkpoints.Default.entities
     /// A shard writes a checkpoint after this many bytes of changed state.
     public var checkpointBytes = Checkpoints.Default.bytes
     /// A shard writes a checkpoint this long after its first change.

@@ -32,6 +32,12 @@ package struct Ranking: Sendable {
     /// False for an entity that cannot be among the first any more.
     package func admits(_ key: JSONValue, id: String) -> Bool { cutoff.map { precedes((key, id), $0) } ?? true }
 
+    /// The same for an entity whose id comes after all that were added, so that it loses a tie. True if in doubt.
+    package func admitsAsLastID(_ key: Int64) -> Bool {
+        guard case .integer(let last) = cutoff?.key else { return true }
+        return isDescending ? key > last : key < last
+    }
+
     package mutating func add(_ item: Item) {
         guard admits(item.key, id: item.entity.id) else { return }
         items.append(item)

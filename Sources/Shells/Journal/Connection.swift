@@ -322,8 +322,10 @@ final class Statement {
 
     /// A text or BLOB in SQLite's memory, valid until the next step, reset or conversion.
     func borrowed(_ column: Int32) -> UnsafeRawBufferPointer {
-        let start = sqlite3_column_blob(handle, column)
-        return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_column_bytes(handle, column)))
+        // Finds the column once. That needs no lock, as one thread at a time uses a connection.
+        let value = sqlite3_column_value(handle, column)
+        let start = sqlite3_value_blob(value)
+        return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(value)))
     }
 
     var sql: String { String(cString: sqlite3_sql(handle)) }

@@ -147,7 +147,6 @@ struct Scenario {
         settings.checkpointInterval = .seconds(3)
         settings.shard.cleanEntitiesMax = generator.pick([1, 2, 1_024])
         // Room for a few entities in each shard.
-        if settings.checkpointEntries == 100 { settings.checkpointGrowth = 2 }
         if settings.checkpointEntries == 20 { settings.entityMemoryBytes = 2_048 }
         settings.shard.cachedKeysMax = generator.pick([1, 4_096])
         settings.shard.memory.sessionsMax = generator.pick([1, 2, 3, 10_000])

@@ -95,7 +95,6 @@ extension Engine {
             guard let changed = shard.changedEntities(where: selection.takes) else {
                 return respond(to: origin, .failed(.notLeader))
             }
-            replica.checkpoints.noteList()
             read(.list(selection, changed: changed, quarantined: shard.quarantines), of: replica, for: origin)
         case .traces(let entity): read(.traces(of: entity), of: replica, for: origin)
         case .work, .status, .erasureProgress, .erasures:

@@ -26,8 +26,6 @@ struct Checkpoints {
         var isAwaited = false
         /// This program does not run the kind.
         var isAbsent = false
-        /// The node's shards together have few enough entries to replay that this one may exceed its limits.
-        var hasRoom = false
     }
 
     enum NodePhase { case running, handingOver, stopping }
@@ -52,8 +50,6 @@ struct Checkpoints {
     /// Whether the one for the shutdown was begun.
     private var hasFinal = false
     private var hasMissedComparison = false
-    /// Whether the shard was listed since the last one began. Each page of a list copies all changed states.
-    private var isListed = false
     /// When the last one began, if it had many erasures.
     private var manyErasuresAt: Instant?
     /// The newest one that is durable here, and those that the other members reported.
@@ -73,18 +69,9 @@ struct Checkpoints {
         if changes.hasErasures || changes.bytes >= settings.checkpointBytes { return true }
         // Without the kind's code, the states will be rebuilt from events. A checkpoint only frees memory.
         guard !changes.isAbsent else { return false }
-        if isLate || changes.isAwaited { return true }
-        // A checkpoint with a state for nearly each entry doubles a command's cost, so it waits for more entries.
-        let isCostly = changes.entities * Self.entriesPerState > changes.entries
-        let growth = isCostly && changes.hasRoom && !isListed ? settings.checkpointGrowth : 1
-        return changes.entries / growth >= settings.checkpointEntries
-            || changes.entities / growth >= settings.checkpointEntities
+        return isLate || changes.isAwaited || changes.entries >= settings.checkpointEntries
+            || changes.entities >= settings.checkpointEntities
     }
-
-    private static let entriesPerState = 8
-    /// While all shards of a node have more entries after their checkpoints than this many times the limit of one, none
-    /// exceeds its limit. That bounds the time and memory of a start.
-    fileprivate static let limitsPerNode = 16
 
     /// Each checkpoint with erasures costs a pass over the shard's hashes, and a wipe of the WAL. So during a stream of
     /// them the next one waits for up to a second, unless it would get too large.
@@ -102,12 +89,10 @@ struct Checkpoints {
     mutating func noteChanges(now: Instant) { if dirtySince == nil { dirtySince = now } }
     mutating func restartInterval(now: Instant) { dirtySince = now }
     mutating func noteDue(now: Instant) { if dueSince == nil { dueSince = now } }
-    mutating func noteList() { isListed = true }
     mutating func begin(isFinal: Bool) {
         dirtySince = nil
         dueSince = nil
         hasMissedComparison = false
-        isListed = false
         hasFinal = isFinal
     }
     mutating func beginForComparison() { (dirtySince, dueSince) = (nil, nil) }
@@ -147,11 +132,9 @@ extension Engine {
     func beginCheckpoints() {
         guard !skipsFinalCheckpoints else { return }
         let phase: Checkpoints.NodePhase = !isStopping ? .running : isHandingOver ? .handingOver : .stopping
-        let unsaved = activeReplicas.reduce(0) { $0 + ($1.isShard ? $1.shard!.dirtyEntries : 0) }
-        let hasRoom = unsaved / Checkpoints.limitsPerNode < settings.checkpointEntries
         var waiting = activeReplicas.filter {
             $0.checkpoints.isDirty && !$0.isInstalling && mayWriteStates(of: $0)
-                && $0.checkpoints.isDue(changes(in: $0, hasRoom: hasRoom), phase: phase, now: now, settings)
+                && $0.checkpoints.isDue(changes(in: $0), phase: phase, now: now, settings)
         }
         for replica in waiting {
             keepActive(replica)
@@ -169,7 +152,7 @@ extension Engine {
         }
     }
 
-    private func changes(in replica: Replica, hasRoom: Bool) -> Checkpoints.Changes? {
+    private func changes(in replica: Replica) -> Checkpoints.Changes? {
         guard replica.isShard else { return nil }
         let isAwaited =
             replica.migration.awaitsCheckpoint || replica.rebuilds.awaitsCheckpoint
@@ -180,7 +163,7 @@ extension Engine {
         return Checkpoints.Changes(
             entries: replica.shard!.dirtyEntries, entities: replica.shard!.dirtyEntities,
             bytes: replica.shard!.dirtyBytes, hasErasures: hasErasures, isAwaited: isAwaited,
-            isAbsent: replica.isAbsent, hasRoom: hasRoom)
+            isAbsent: replica.isAbsent)
     }
 
     /// States that the serving code cannot read are no loss while their events are kept. Where events are trimmed, only

@@ -161,8 +161,7 @@ extension Setting {
         Setting(
             "checkpoint-entries", \.checkpointEntries, .number(1...1 << 30), "entries",
             sets: \.node.engine.checkpointEntries,
-            "Write a shard's checkpoint after this many entries; a restart replays only later ones. Unless it is set, a shard with many changed entities may wait for four times as many."
-        ),
+            "Write a shard's checkpoint after this many entries; a restart replays only later ones."),
         Setting(
             "entity-memory-bytes", \.entityMemoryBytes, .number(1 << 20...1 << 40), "bytes",
             defaultText: "1/8 of the memory, up to 1 GiB",

@@ -118,8 +118,7 @@ struct EntityWalk {
         switch result {
         case .list, .revisions: return false
         case .ranking(let expression):
-            guard let key = expression.plainMember?.integer(in: row.state),
-                ranking?.admits(.integer(key), id: String(decoding: row.entity, as: UTF8.self)) == false
+            guard let key = expression.plainMember?.integer(in: row.state), ranking?.admitsAsLastID(key) == false
             else { return false }
         case .aggregate(let sum, let min, let max):
             let term = sum?.plainMember?.integer(in: row.state)

@@ -40,11 +40,13 @@ extension JournalReader {
                 }
                 return nil
             }
+            let checksumStart = StateRows.checksumStart(of: replica)
             var storedID = try next()
             var position = 0
             while storedID != nil || position < changed.count {
                 let order = Self.compare(storedID, position < changed.count ? changed[position].entity : nil)
-                if order < 0, mayBorrow, let id = storedID, let borrowed = StateRows.borrowed(row, entity: id, replica),
+                if order < 0, mayBorrow, let id = storedID,
+                    let borrowed = StateRows.borrowed(row, entity: id, checksumStart),
                     walk.takeInPlace(borrowed, stale)
                 {
                     if walk.isFull || (walk.isCheckDue && !isWanted()) {

@@ -82,25 +82,31 @@ enum StateRows {
     }
 
     /// The same row without a copy; nil if it is quarantined or damaged, which `entity` reports.
-    static func borrowed(_ row: Statement, entity: UnsafeRawBufferPointer, _ replica: Int64) -> Borrowed? {
+    static func borrowed(_ row: Statement, entity: UnsafeRawBufferPointer, _ start: RowChecksum) -> Borrowed? {
         guard row.isNull(3) else { return nil }
         let version = row.isNull(5) ? nil : UInt32(truncatingIfNeeded: row.integer(5))
         let found = Borrowed(entity: entity, revision: row.unsigned(1), state: row.borrowed(2), version: version)
-        return row.unsigned(4) == checksum(replica, found, unapplied: nil) ? found : nil
+        return row.unsigned(4) == checksum(start, found, unapplied: nil) ? found : nil
     }
 
     private static func checksum(_ replica: Int64, _ entity: [UInt8], _ state: StoredState) -> UInt64 {
         entity.withUnsafeBytes { entity in
             state.state.withUnsafeBytes { json in
                 let row = Borrowed(entity: entity, revision: state.revision, state: json, version: state.version)
-                return checksum(replica, row, unapplied: state.unapplied)
+                return checksum(checksumStart(of: replica), row, unapplied: state.unapplied)
             }
         }
     }
 
-    private static func checksum(_ replica: Int64, _ row: Borrowed, unapplied: [UInt8]?) -> UInt64 {
+    /// What the checksums of all of a replica's states begin with.
+    static func checksumStart(of replica: Int64) -> RowChecksum {
         var sum = RowChecksum("entities")
         sum.mix(replica)
+        return sum
+    }
+
+    private static func checksum(_ start: RowChecksum, _ row: Borrowed, unapplied: [UInt8]?) -> UInt64 {
+        var sum = start
         sum.mix(row.entity)
         sum.mix(row.revision)
         sum.mix(row.state)
