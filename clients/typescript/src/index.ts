@@ -836,9 +836,10 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
     checkOptions(options, [..._filters, "sum", "min", "max", "groupBy"]);
     const choices = { ...filters(options), sum: options.sum, min: options.min, max: options.max, "group-by": options.groupBy };
     const aggregated = await scan(`/v1/aggregates/${name}${search(choices)}`, "count");
-    for (const { sum, key } of [aggregated, ...(aggregated.groups ?? [])]) {
+    for (const { sum, key, min, max } of [aggregated, ...(aggregated.groups ?? [])]) {
       if (!Number.isSafeInteger(sum ?? 0)) throw new RangeError(`the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`);
-      if (Number.isInteger(key) && !Number.isSafeInteger(key)) throw new RangeError(`a group's key is about ${key}, and JavaScript rounds integers beyond 2^53: group by CAST(… AS TEXT)`);
+      const rounded = [key, min, max].find((value) => Number.isInteger(value) && !Number.isSafeInteger(value));
+      if (rounded !== undefined) throw new RangeError(`a value is about ${rounded}, and JavaScript rounds integers beyond 2^53`);
     }
     return aggregated;
   }
