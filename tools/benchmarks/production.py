@@ -39,7 +39,7 @@ def tls(run: Run) -> None:
         for cluster in clusters.values():
             cluster.post(CONNECTIONS, 3, has_keys=True)
         for name in run.alternating(*clusters):
-            # Long, as wrk connects anew for each measurement, and its handshakes take half a second.
+            # Long, as wrk connects again for each measurement, and its handshakes take half a second.
             clusters[name].measure_http(name, 4 * run.seconds, connections=CONNECTIONS, has_keys=True)
         for cluster in clusters.values():
             cluster.check_counters()
@@ -149,7 +149,8 @@ def restore(run: Run) -> None:
     restores, ratios = [], []
     for _ in run.rounds:
         verified = costs_of(node.program, "journal", "verify", "--from", backup)["processor s"]
-        restores.append(costs_of(node.program, "journal", "restore", "--from", backup, "--data", restored)["processor s"])
+        costs = costs_of(node.program, "journal", "restore", "--from", backup, "--data", restored)
+        restores.append(costs["processor s"])
         ratios.append(restores[-1] / verified)
         shutil.rmtree(restored)
     run.figure("a restore: processor µs for an event", [1e6 * seconds / events for seconds in restores])

@@ -34,7 +34,8 @@ class KeyedPostgres(Postgres):
 
     def sums(self) -> Sample:
         """In counters a second."""
-        text = output_of(self.bin / "pgbench", "-n", "-f", HERE / "postgres/sum.sql", "-T", self.run.seconds, self.address)
+        script = HERE / "postgres/sum.sql"
+        text = output_of(self.bin / "pgbench", "-n", "-f", script, "-T", self.run.seconds, self.address)
         count, rate = (float(re.findall(pattern, text)[0]) for pattern in (r"processed: (\d+)", r"tps = ([\d.]+)"))
         return Sample(int(count) * self.counters, rate * self.counters)
 
