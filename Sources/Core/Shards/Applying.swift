@@ -57,7 +57,7 @@ extension ShardMachine {
         let id = record.proposal.entity
         let position = record.proposal.position
         if let value = record.proposal.value {
-            entities.markChanged(position)
+            entities.markChanged(position, id: id)
             entities.slots[position].base = .value(value, revision: record.proposal.revision)
             entities.slots[position].revision = record.proposal.revision
         }
@@ -99,7 +99,7 @@ extension ShardMachine {
         }
         if record.events != RecordedOutcome.noEvents {
             let position = position ?? addSlot(of: record.entity, at: revision)
-            entities.markChanged(position)
+            entities.markChanged(position, id: record.entity)
             if entities.slots[position].readsEvents { beforeEvents(record.entity) }
             try entities.slots[position].append(EventRun(record.events, of: record.details?.version ?? 1))
             revision = entities.slots[position].revision

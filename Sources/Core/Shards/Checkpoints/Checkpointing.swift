@@ -42,7 +42,7 @@ extension ShardMachine {
         var missing = 0
         var captured: [CheckpointUnderWay.Captured] = []
         captured.reserveCapacity(dirtyEntities)
-        let changed = entities.takeChanged()
+        let (changed, ids) = entities.takeChanged()
         for (step, position) in changed.enumerated() {
             entities.prefetch(at: step, of: changed.count) { changed[$0] }
             let content = content(of: position)
@@ -56,7 +56,7 @@ extension ShardMachine {
         dirtyEntries = 0
         dirtyBytes = 0
         checkpoint = CheckpointUnderWay(
-            checkpoint: result, entities: captured, missing: missing, hasMigratedStates: hasMigratedStates)
+            checkpoint: result, entities: captured, ids: ids, missing: missing, hasMigratedStates: hasMigratedStates)
         hasMigratedStates = false
         return applied
     }
@@ -85,11 +85,11 @@ extension ShardMachine {
         result.entities.reserveCapacity(underWay.entities.count)
         for step in underWay.entities.indices {
             entities.prefetch(at: step, of: underWay.entities.count) { underWay.entities[$0].position }
-            // The rows take the states over, so that the journal's thread releases them, and not the node's loop.
+            // The rows take the states and ids over, so that the journal's thread releases them, and not the node's loop.
             guard let content = exchange(&underWay.entities[step].content, with: .nothing) else { continue }
             if case .nothing = content { continue }
-            let position = underWay.entities[step].position
-            result.entities.append(row(of: position, id: entities.slots[position].id, content))
+            let id = exchange(&underWay.ids[step], with: [])
+            result.entities.append(row(of: underWay.entities[step].position, id: id, content))
         }
         // The search for an erased entity's id may take long, however small the checkpoint is.
         let knowsErasedIDs = result.scrubs.allSatisfy { $0.entity != nil }
@@ -98,6 +98,7 @@ extension ShardMachine {
             if bytes <= settings.smallCheckpointBytes { result.allowsSlices = false }
         }
         underWay.isMade = true
+        underWay.ids = []
         // From here on only the indexes are needed, and the erasures for `staleStates`.
         underWay.checkpoint = ShardCheckpoint(
             index: result.index, term: result.term, checksum: result.checksum,
@@ -128,6 +129,8 @@ extension ShardMachine {
 struct CheckpointUnderWay: Sendable {
     var checkpoint: ShardCheckpoint
     var entities: [Captured]
+    /// Of `entities`, until the checkpoint is made.
+    var ids: [[UInt8]]
     /// How many of `entities` have no content yet.
     var missing: Int
     /// The first of `entities` whose load has not been requested.

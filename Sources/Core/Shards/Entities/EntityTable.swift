@@ -22,6 +22,8 @@ struct EntityTable: Sendable {
     private var pepper: UniqueID?
     /// Indexes of slots that changed since the last checkpoint began, each once.
     private(set) var changed: [Int] = []
+    /// Their ids, as the commands brought them. Allocating them all for a checkpoint would stall the node's loop.
+    private var changedIDs: [[UInt8]] = []
     /// Whether all entities are in memory: the shard began empty, and nothing was evicted.
     private(set) var isComplete: Bool
     /// The estimated memory of all slots. A changed one counts as it was before, until its checkpoint is written.
@@ -162,10 +164,11 @@ struct EntityTable: Sendable {
     }
 
     /// The slot has committed changes that the checkpoint lacks.
-    mutating func markChanged(_ position: Int) {
+    mutating func markChanged(_ position: Int, id: [UInt8]? = nil) {
         guard !slots[position].isChanged else { return }
         slots[position].isChanged = true
         changed.append(position)
+        changedIDs.append(id ?? slots[position].id)
         unlist(position)
     }
 
@@ -192,12 +195,12 @@ struct EntityTable: Sendable {
     @inline(never) @_optimize(none)
     private static func use(_ value: Int) {}
 
-    /// Returns the changed slots for a new checkpoint, and clears the list.
-    mutating func takeChanged() -> [Int] {
+    /// Returns the changed slots and their ids for a new checkpoint, and clears the list.
+    mutating func takeChanged() -> (positions: [Int], ids: [[UInt8]]) {
         let taken = changed
         changed.removeAll(keepingCapacity: true)
         for position in taken { slots[position].isChanged = false }
-        return taken
+        return (taken, exchange(&changedIDs, with: []))
     }
 }
 
