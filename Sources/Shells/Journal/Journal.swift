@@ -6,12 +6,15 @@ public import HoldfastShards
 public import Logging
 import Synchronization
 
-/// A node's journal: one SQLite file and its threads. One writes; one copies the WAL; one reads for followers, and
-/// eight for commands, as each waits for the disk page by page; one does long reads such as feeds, digests and checkpoints; one searches for an entity's entries, so that no
-/// feed waits for that; two to four evaluate lists, whose conditions are written by clients.
+/// A node's journal: one SQLite file and its threads.
 ///
-/// Calls return at once. Answers arrive through the `hop` given to `open`, in the order of the calls of each kind
-/// for one group.
+/// - One writes, and one copies the WAL.
+/// - Eight load states for commands, as each waits for the disk page by page. One reads entries for followers.
+/// - One does long reads such as feeds, digests and checkpoints. Another searches for an entity's entries, so that no
+///   feed waits for that.
+/// - Two to four evaluate lists, whose conditions are written by clients.
+///
+/// Calls return at once. Answers arrive through the `hop` given to `open`; for one group and one kind of call, in order.
 /// After an error of write, flush or commit the journal writes nothing more, answers every batch with that error, and
 /// sets `health.failure`: the process must end, and the next start recovers.
 public final class Journal: Sendable {
