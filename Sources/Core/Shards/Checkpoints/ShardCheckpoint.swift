@@ -205,6 +205,19 @@ public struct RestoredShard: Hashable, Sendable {
     public static let newborn = RestoredShard(
         index: .zero, term: .zero, checksum: 0, sessions: [], forgottenOpened: .min, keysForgottenThrough: .zero,
         meta: [])
+
+    /// Leaves out `keyIndex`, which follows from the checkpoint's rows.
+    public static func == (left: RestoredShard, right: RestoredShard) -> Bool {
+        left.index == right.index && left.term == right.term && left.checksum == right.checksum
+            && left.sessions == right.sessions && left.forgottenOpened == right.forgottenOpened
+            && left.keysForgottenThrough == right.keysForgottenThrough && left.meta == right.meta
+            && left.work == right.work && left.tombstones == right.tombstones
+    }
+
+    public func hash(into hasher: inout Hasher) {
+        hasher.combine(index)
+        hasher.combine(checksum)
+    }
 }
 
 /// The slow part of restoring a shard with many timers or erased entities, which can be done beside the node's loop.

@@ -207,9 +207,7 @@ package struct KeyIndex: Sendable {
 
 /// Hands a `KeyIndex` to the one machine that is restored with it. A second reference would double its memory at the
 /// machine's first changes.
-///
-/// It follows from a checkpoint's rows, so all are equal.
-package struct RestoredKeyIndex: Hashable, Sendable {
+package struct RestoredKeyIndex: Sendable {
     /// Filled on one thread, and then emptied on the node's loop.
     private final class Box: @unchecked Sendable {
         var index: KeyIndex?
@@ -223,7 +221,4 @@ package struct RestoredKeyIndex: Hashable, Sendable {
 
     /// Nil if there is none, and after the first call.
     package func take() -> KeyIndex? { box?.index.take() }
-
-    package static func == (left: RestoredKeyIndex, right: RestoredKeyIndex) -> Bool { true }
-    package func hash(into hasher: inout Hasher) {}
 }

@@ -88,7 +88,9 @@ extension Archive {
             }
             notes.append("The list of erasures is damaged. Erase again what was erased in the cluster's last seconds.")
         }
-        var (damage, earliest): (Damage?, WallTime?)
+        // Of the sources that fail: the damage that leaves most intact, and the earliest moment that one has.
+        var damage: Damage?
+        var earliest: WallTime?
         for history in histories {
             for snapshot in snapshots(of: history, in: contents, at: until) {
                 let source = Source(contents: contents, history: history, snapshot: snapshot, erasures: known)
@@ -100,9 +102,7 @@ extension Archive {
                     journal.notes = notes + self.notes(on: history, in: contents, at: until) + journal.notes
                     return journal
                 } catch let found as Damage {
-                    if damage == nil || (found.intactThrough ?? .zero) > (damage?.intactThrough ?? .zero) {
-                        damage = found
-                    }
+                    if found.leavesMore(than: damage) { damage = found }
                     try FileManager.default.removeItem(atPath: folder)
                     // Older snapshots need the same log.
                     if found.isInLog { break }
@@ -112,8 +112,10 @@ extension Archive {
                 }
             }
         }
-        guard let damage, refusal == nil else {
-            throw refusal ?? earliest.map(tooEarly) ?? damaged(histories.first?.missingStart ?? "it has no history")
+        if let refusal { throw refusal }
+        guard let damage else {
+            if let earliest { throw tooEarly(earliest) }
+            throw damaged(histories.first?.missingStart ?? "it has no history")
         }
         let advice = damage.intactThrough.map { "It is intact up to --until \($0.text)." }
         throw OperationFailure.corrupt(
@@ -146,6 +148,11 @@ extension Archive {
         var problem: String
         var isInLog: Bool
         var intactThrough: WallTime?
+
+        func leavesMore(than other: Damage?) -> Bool {
+            guard let other else { return true }
+            return (intactThrough ?? .zero) > (other.intactThrough ?? .zero)
+        }
     }
 
     /// A source does not have the moment, although the names of its objects say so.

@@ -26,6 +26,11 @@ package actor Archiver {
         var erasedKeys = PendingKeys()
         /// When the store last showed that it has `marker`; nil before the first round.
         var confirmedAt: ContinuousClock.Instant?
+
+        func isCheckDue(at now: ContinuousClock.Instant) -> Bool {
+            guard let confirmedAt else { return true }
+            return now - confirmedAt >= Archiver.idleCheckInterval
+        }
     }
 
     let cluster: any ClusterAccess
@@ -48,6 +53,8 @@ package actor Archiver {
     /// A restore has every command that was answered before this time; nil if that is not known.
     var restorable: WallTime?
     private var isInRound = false
+    /// Callers of `round` that wait for the running one to end, in the order of their arrival.
+    private var waitingRounds: [CheckedContinuation<Void, Never>] = []
     private nonisolated let hasArchived = Atomic(false)
     private nonisolated let clusterHasArchive = Atomic(false)
 
@@ -135,10 +142,11 @@ package actor Archiver {
 
     /// Whether an error of `run` points to wrong settings. Once a round has succeeded, none does.
     package nonisolated func isPermanent(_ error: any Error) -> Bool {
-        var codes = ["other-cluster", "other-archive", "newer-version", "not-found"]
-        // Otherwise keys have worked before, and may only have expired or not be there yet.
-        if !clusterHasArchive.load(ordering: .relaxed) { codes += ["store-denied", "usage"] }
-        return !hasArchived.load(ordering: .relaxed) && codes.contains(OperationFailure.describing(error).code)
+        guard !hasArchived.load(ordering: .relaxed) else { return false }
+        let failure = OperationFailure.describing(error)
+        // If the cluster has an archive, credentials have worked before, and may only have expired or not be there yet.
+        if failure.isAboutCredentials { return !clusterHasArchive.load(ordering: .relaxed) }
+        return failure.isAboutAddress
     }
 
     /// Reports wrong settings at once, also if this archiver must wait for another. It writes nothing.
@@ -218,11 +226,11 @@ package actor Archiver {
     /// - Returns: the last archived entry of each group, and why some are not up to date, if so.
     @discardableResult
     func round() async throws -> (ends: [GroupID: LogPlace], problem: String?) {
-        // A snapshot ends with a round of its own.
-        while isInRound { try await Task.sleep(for: .milliseconds(10)) }
-        isInRound = true
-        defer { isInRound = false }
-        var (attemptsLeft, wasOvertaken) = (3, false)
+        await beginRound()
+        defer { endRound() }
+        try Task.checkCancellation()
+        var attemptsLeft = 3
+        var wasOvertaken = false
         while true {
             do {
                 if let damaged = broken?.history, let head, damaged < head.history { broken = nil }
@@ -251,6 +259,16 @@ package actor Archiver {
                 }
             }
         }
+    }
+
+    /// One round runs at a time. Two can meet, because a snapshot ends with a round of its own.
+    private func beginRound() async {
+        if isInRound { await withCheckedContinuation { waitingRounds.append($0) } }
+        isInRound = true
+    }
+
+    private func endRound() {
+        if waitingRounds.isEmpty { isInRound = false } else { waitingRounds.removeFirst().resume() }
     }
 
     /// Another archiver has written since this one did, or the store has lost objects.
@@ -300,7 +318,7 @@ package actor Archiver {
         }
         let found: Head
         // Another archiver may have begun a new history already.
-        if let history = contents.histories.last, broken.map({ ($0.history ?? .max) < history.id }) ?? true {
+        if let history = contents.histories.last, !isBroken(history) {
             do { found = try await resume(history, in: archive, contents) } catch  where error.isDamage {
                 upkeep.noteRepair(of: archive.problem(in: error))
                 throw BrokenHistory(reason: archive.problem(in: error), history: history.id)
@@ -314,6 +332,12 @@ package actor Archiver {
         head = found
         broken = nil
         return found
+    }
+
+    private func isBroken(_ history: History) -> Bool {
+        guard let broken else { return false }
+        guard let newestBroken = broken.history else { return true }
+        return history.id <= newestBroken
     }
 
     /// - Throws: `corrupt` if the history's newest moment could not be restored.
@@ -387,7 +411,7 @@ package actor Archiver {
             let markers = try await markers(in: archive, endingWith: head)
             head.through = time
             try await markEnd(of: &head, in: archive, replacing: markers)
-        } else if let marker = head.marker, head.confirmedAt.map({ began - $0 >= Self.idleCheckInterval }) ?? true {
+        } else if let marker = head.marker, head.isCheckDue(at: began) {
             guard try await store.get(marker.text) != nil else { throw Overtaken() }
         } else {
             return (nil, problem)
@@ -435,6 +459,16 @@ package actor Archiver {
     }
 }
 
+extension OperationFailure {
+    /// The store has refused the credentials, or the settings name none.
+    fileprivate var isAboutCredentials: Bool { code == "store-denied" || code == "usage" }
+
+    /// The store's address names nothing, or an archive that this archiver must not continue.
+    fileprivate var isAboutAddress: Bool {
+        ["not-found", "other-cluster", "other-archive", "newer-version"].contains(code)
+    }
+}
+
 /// The entries of a round that are not stored yet.
 private struct RoundBatch {
     private var runs: [GroupID: Run] = [:]
@@ -473,7 +507,9 @@ private struct RoundBatch {
         for run in runs.values where run.group != .directory {
             latest = run.entries.lazy.compactMap(\.recordedAt).reduce(latest, max)
         }
-        defer { (runs, bytes) = (runs.mapValues { Run($0.group, name: $0.name, after: $0.end) }, 0) }
-        return Piece(runs: runs.values.sorted { $0.group < $1.group }, moment: moment)
+        let piece = Piece(runs: runs.values.sorted { $0.group < $1.group }, moment: moment)
+        runs = runs.mapValues { Run($0.group, name: $0.name, after: $0.end) }
+        bytes = 0
+        return piece
     }
 }

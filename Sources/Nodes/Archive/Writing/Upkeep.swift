@@ -41,6 +41,8 @@ struct Upkeep {
 
     /// Repaired damage stays a problem for this long, so that an alert fires and somebody looks for the cause.
     private static let repairShown = Duration.seconds(3_600)
+    /// Objects that nobody has touched are read again at most this often.
+    private static let rereadInterval = Duration.seconds(30 * 86_400)
 
     mutating func noteRepair(of damage: String) { repaired = (damage, .now) }
 
@@ -68,18 +70,30 @@ struct Upkeep {
     /// pays under a tenth of its storage for them.
     func pause(shortest: Duration, eraseWithin: Duration) -> Duration {
         let longest = Duration.seconds(1_200)
-        let pause =
-            hasChanges || failedRuns > 0
-            ? min(shortest * max(1, objects / 200), longest) : max(longest, .seconds(120) * (objects / 1_000 + 9))
-        return pendingSince == nil ? pause : min(pause, max(shortest, eraseWithin / 8))
+        let whileBusy = min(shortest * max(1, objects / 200), longest)
+        let whileIdle = max(longest, .seconds(120) * (objects / 1_000 + 9))
+        let isBusy = hasChanges || failedRuns > 0
+        let pause = isBusy ? whileBusy : whileIdle
+        guard pendingSince != nil else { return pause }
+        // An erasure gets several runs before it is overdue.
+        return min(pause, max(shortest, eraseWithin / 8))
+    }
+
+    /// The object that is read next although nobody has touched it; nil if all were read within `rereadInterval`.
+    /// - Parameter names: of all objects, sorted.
+    mutating func nextInTurn(of names: [String]) -> String? {
+        if let current = turn, current.name >= (names.last ?? ""), .now - current.since >= Self.rereadInterval {
+            turn = nil
+        }
+        let lastRead = turn?.name ?? ""
+        guard let next = names.first(where: { $0 > lastRead }) else { return nil }
+        turn = (next, turn?.since ?? .now)
+        return next
     }
 }
 
 /// The archiver's work on what is stored. Each step stores a replacement before it deletes anything, except for pruning.
 extension Archiver {
-    /// Objects that nobody has touched are read again at most this often.
-    private static let rereadInterval = Duration.seconds(30 * 86_400)
-
     func runUpkeep(_ lease: ArchiveLease) async throws {
         let shortest = max(.seconds(1), min(.seconds(30), settings.eraseWithin / 4))
         var last = ContinuousClock.now
@@ -165,13 +179,7 @@ extension Archiver {
             upkeep.marked = Set(try await archive.names(AlteredName.self).keys)
             if !upkeep.marked.isEmpty { wanted += all.filter { upkeep.marked.contains(AlteredName(piece: $0)) } }
         }
-        if let turn = upkeep.turn, turn.name >= (all.last ?? ""), .now - turn.since >= Self.rereadInterval {
-            upkeep.turn = nil
-        }
-        if let next = all.first(where: { $0 > (upkeep.turn?.name ?? "") }) {
-            upkeep.turn = (next, upkeep.turn?.since ?? .now)
-            if !wanted.contains(next) { wanted.append(next) }
-        }
+        if let next = upkeep.nextInTurn(of: all), !wanted.contains(next) { wanted.append(next) }
         for name in wanted where !merged.contains(name) {
             try Task.checkCancellation()
             let damage = try await archive.damage(of: name)
@@ -202,15 +210,15 @@ extension Archiver {
             let altered = contents.pieces.filter { $0.history == history.id }.compactMap { upkeep.damaged[$0.text] }
             let missing = sound.problems(of: history)
             // Another object may have the same content.
-            return missing.isEmpty ? [] : altered.isEmpty ? missing : altered
+            guard !missing.isEmpty else { return [] }
+            return altered.isEmpty ? missing : altered
         }
         let wholeCopy = histories.last { $0.first?.from == .zero && $0.moments != nil && damage(of: $0).isEmpty }
         upkeep.unrepaired = histories.filter { $0.id >= (wholeCopy?.id ?? 0) }.flatMap(damage)
         if upkeep.erasuresDamage != nil { restorable = .zero }
-        guard let newest = histories.last, newest.id >= (head?.history ?? 0), let found = damage(of: newest).first
-        else {
-            return
-        }
+        guard let newest = histories.last, let found = damage(of: newest).first else { return }
+        // A round may have begun a newer history since the listing.
+        if let head, head.history > newest.id { return }
         broken = broken ?? BrokenHistory(reason: found, history: newest.id)
         restorable = sound.restorable.last?.upperBound ?? .zero
         upkeep.noteRepair(of: found)

@@ -112,15 +112,18 @@ struct Loader {
             refusedFile = try RefusedLines(path: path, of: file, keeping: record.done)
         }
         func end(after done: Int) -> Int { min(done + plan.step, plan.content.lines) }
-        while record.isUnfinished, !isStopping() || record.sent > record.done {
+        while record.isUnfinished, !isStopping() || record.hasStepUnderWay {
             progress(record.done)
-            let isAllowed = record.sent > record.done
-            let done = isAllowed ? end(after: record.done) : record.done
             do {
-                let refused = isAllowed ? try await send(record.done..<done, of: id, record) : 0
+                var done = record.done
+                var refused = 0
+                if record.hasStepUnderWay {
+                    done = end(after: record.done)
+                    refused = try await send(record.done..<done, of: id, record)
+                }
                 let isLast = isStopping()
-                record = try await table.advance(
-                    id, record, done: done, sent: isLast ? done : end(after: done), refused: refused)
+                let allowed = isLast ? done : end(after: done)
+                record = try await table.advance(id, record, done: done, sent: allowed, refused: refused)
                 if isLast { break }
             } catch {
                 throw stopped(by: error, record)
@@ -143,7 +146,8 @@ struct Loader {
         if repeatedKeys.first == nil { repeatedKeys.first = outcome.repeatedKeys.min { $0.index < $1.index }?.line }
         if let failure = outcome.failure { throw failure }
         guard outcome.doubtful.isEmpty || options.skipsDoubtful else {
-            let (first, last) = (outcome.doubtful.map(\.line.number).min() ?? 0, items.last?.line.number ?? 0)
+            let first = outcome.doubtful.map(\.line.number).min() ?? 0
+            let last = items.last?.line.number ?? 0
             throw OperationFailure(
                 .refused, "in-doubt",
                 "lines \(first) to \(last) of \(file.name) may have been sent before, and the cluster has forgotten "
@@ -176,4 +180,9 @@ struct Loader {
             + "count twice. The cause: \(failure.message)"
         return failure
     }
+}
+
+extension LoadRecord {
+    /// Whether it allows lines that it does not count as done yet.
+    fileprivate var hasStepUnderWay: Bool { sent > done }
 }
