@@ -109,7 +109,10 @@ final class SchemaReader: Sendable {
     private let address: String
     private let connection = Mutex<PostgreSQLConnection?>(nil)
 
-    init(schema: String, address: String) { (self.schema, self.address) = (schema, address) }
+    init(schema: String, address: String) {
+        self.schema = schema
+        self.address = address
+    }
 
     func read<Value: Sendable>(
         _ body: @escaping @Sendable (PostgreSQLDatabase) throws -> Value

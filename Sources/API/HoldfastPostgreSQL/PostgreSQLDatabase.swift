@@ -36,7 +36,8 @@ public final class PostgreSQLDatabase {
     /// - Throws: `PostgreSQLError` if the connection fails.
     init(_ library: LibPQ, _ parameters: [(String, String)]) throws {
         self.library = library
-        let (keys, values) = (parameters.map(\.0), parameters.map(\.1))
+        let keys = parameters.map(\.0)
+        let values = parameters.map(\.1)
         handle = Self.withTexts(keys) { keys in
             // 1: the database name may be a complete address.
             Self.withTexts(values) { values in library.connectdbParams(keys, values, 1) }

@@ -7,7 +7,8 @@ struct XMLText {
 
     /// The content of each element of this name. Such elements must not be nested.
     func elements(_ name: String) -> [XMLText] {
-        var (found, rest) = ([XMLText](), text)
+        var found = [XMLText]()
+        var rest = text
         while let start = rest.range(of: "<\(name)>", options: .literal),
             let end = rest[start.upperBound...].range(of: "</\(name)>", options: .literal)
         {

@@ -82,7 +82,8 @@ enum CredentialSource: Sendable {
 
     /// A profile's `key = value` lines, with the keys in upper case as those of the variables.
     private static func values(of profile: String, in text: String) -> [String: String] {
-        var (values, isWanted) = ([String: String](), false)
+        var values = [String: String]()
+        var isWanted = false
         for line in text.split(whereSeparator: \.isNewline) {
             let parts = line.split(separator: "=", maxSplits: 1).map { $0.trimmingCharacters(in: .whitespaces) }
             if let first = parts.first, first.hasPrefix("[") {

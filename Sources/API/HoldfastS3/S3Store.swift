@@ -59,7 +59,8 @@ struct S3Store: ObjectStore {
     func list(_ prefix: String, after: String?, limit: Int) async throws(OperationFailure) -> [StoredObject] {
         var query = ["list-type": "2", "prefix": root + prefix]
         query["start-after"] = after.map { root + $0 }
-        var (objects, tokens) = ([StoredObject](), Set<String>())
+        var objects = [StoredObject]()
+        var tokens = Set<String>()
         while objects.count < limit {
             query["max-keys"] = String(min(limit - objects.count, pageLength))
             let page = try await client.retrying(to: "list \(address)") {

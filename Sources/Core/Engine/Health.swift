@@ -123,7 +123,8 @@ extension Engine {
             health.loading += replica.callers.parkedCount
             health.ownerless += replica.callers.queue.count
             if replica.isShard {
-                let (count, known) = (replica.shard!.keyCount, health.keys[replica.kind] ?? (0, 0))
+                let count = replica.shard!.keyCount
+                let known = health.keys[replica.kind] ?? (0, 0)
                 health.keys[replica.kind] = (
                     known.count + count, max(known.ratio, Double(count) / Double(max(1, keysMax)))
                 )
@@ -137,7 +138,8 @@ extension Engine {
             for peer in replica.raft.progress {
                 let behind = UInt64(max(0, replica.raft.lastIndex - peer.matching))
                 var known = lag[peer.node] ?? EngineHealth.PeerLag(node: peer.node, total: 0, largest: 0)
-                (known.total, known.largest) = (known.total &+ behind, max(known.largest, behind))
+                known.total = known.total &+ behind
+                known.largest = max(known.largest, behind)
                 lag[peer.node] = known
             }
         }

@@ -79,7 +79,8 @@ extension Engine {
     /// Compares the counts of requests and unsaved changes with what is there; nil if they agree. Walks over
     /// everything: for tests and the simulator.
     package var accountProblem: String? {
-        var (count, bytes) = (0, 0)
+        var count = 0
+        var bytes = 0
         func add(_ origin: Origin) {
             guard origin.isCounted else { return }
             count += 1

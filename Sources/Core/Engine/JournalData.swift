@@ -117,7 +117,8 @@ public struct RetainedEntries: Hashable, Sendable {
 
     /// Whether terms and checksums continue from the entry before the first.
     var isChained: Bool {
-        var (term, checksum) = (previousTerm, previousChecksum)
+        var term = previousTerm
+        var checksum = previousChecksum
         for entry in entries {
             guard entry.term >= term, entry.follows(checksum) else { return false }
             term = entry.term

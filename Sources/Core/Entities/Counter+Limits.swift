@@ -113,7 +113,8 @@ extension Counter {
 
     /// One event, or up to three if the difference is not a 64-bit integer.
     private func events(leadingTo target: Int64) -> [Event] {
-        var (events, current) = ([Event](), balance)
+        var events = [Event]()
+        var current = balance
         repeat {
             let (difference, isOverflow) = target.subtractingReportingOverflow(current)
             let step = isOverflow ? (target > current ? .max : .min) : difference

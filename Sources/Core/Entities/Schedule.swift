@@ -65,14 +65,16 @@ private struct ZoneClocks {
     /// When local time first reaches `wall`.
     private func first(showing wall: Int64) -> Int64 {
         // The offsets before and after a change of the clocks, if there is one: no zone is a day off UTC.
-        let (old, new) = (offset(wall - 86_400), offset(wall + 86_400))
+        let old = offset(wall - 86_400)
+        let new = offset(wall + 86_400)
         for offset in [old, new] where self.offset(wall - offset) == offset { return wall - offset }
         return change(between: wall - max(old, new), wall - min(old, new))
     }
 
     /// The time of a clock change, in a span with exactly one.
     private func change(between start: Int64, _ end: Int64) -> Int64 {
-        var (before, after) = (start, end)
+        var before = start
+        var after = end
         while after - before > 1 {
             let middle = before + (after - before) / 2
             if offset(middle) == offset(start) { before = middle } else { after = middle }
@@ -152,7 +154,8 @@ struct CronExpression: Hashable, Sendable {
         let date = CalendarTime.date(daysSince1970: day)
         guard months.has(date.month) else { return false }
         // 1970 began on a Thursday.
-        let (isDate, isWeekday) = (days.has(date.day), weekdays.has(CalendarTime.floored(day + 4, by: 7).remainder))
+        let isDate = days.has(date.day)
+        let isWeekday = weekdays.has(CalendarTime.floored(day + 4, by: 7).remainder)
         return isEitherDayEnough ? isDate || isWeekday : isDate && isWeekday
     }
 }

@@ -76,7 +76,8 @@ struct HoldTable: Equatable, Sendable {
 
     /// A binary search for the first end that is not before this one.
     private func position(of end: End) -> Int {
-        var (low, high) = (0, count)
+        var low = 0
+        var high = count
         while low < high {
             let middle = (low + high) / 2
             if ends[middle] < end { low = middle + 1 } else { high = middle }

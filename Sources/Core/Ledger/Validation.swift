@@ -17,7 +17,8 @@ extension Ledger.Reserve {
     /// Refuses values beyond ``Ledger/Limit``, a `min` above `max`, an estimate of 0, and one that moves away from its only limit.
     public init(from decoder: any Decoder) throws {
         let values = try decoder.container(keyedBy: Member.self)
-        let (hold, by) = (try values.hold(), try values.decode(Int64.self, forKey: .by))
+        let hold = try values.hold()
+        let by = try values.decode(Int64.self, forKey: .by)
         guard by != 0 else { throw values.invalid(.by, "must not be 0, as its sign says which way the hold goes") }
         let (min, max) = try values.limits()
         // Most likely a forgotten sign, which would give credits away.
@@ -72,7 +73,8 @@ extension KeyedDecodingContainer<Member> {
     }
 
     fileprivate func limits() throws -> (min: Int64?, max: Int64?) {
-        let (min, max) = (try decodeIfPresent(Int64.self, forKey: .min), try decodeIfPresent(Int64.self, forKey: .max))
+        let min = try decodeIfPresent(Int64.self, forKey: .min)
+        let max = try decodeIfPresent(Int64.self, forKey: .max)
         if let min, let max, min > max { throw invalid(.min, "\(min) is above `max`, \(max)") }
         return (min, max)
     }

@@ -203,7 +203,8 @@ public enum Base64URL {
     public static func encode(_ bytes: [UInt8]) -> String {
         var text: [UInt8] = []
         text.reserveCapacity((bytes.count * 4 + 2) / 3)
-        var (buffer, bits) = (UInt32(0), 0)
+        var buffer = UInt32(0)
+        var bits = 0
         for byte in bytes {
             buffer = buffer << 8 | UInt32(byte)
             bits = bits + 8
@@ -220,7 +221,8 @@ public enum Base64URL {
     /// Nil if `encode` cannot have written it.
     public static func decode(_ text: String) -> [UInt8]? {
         var bytes: [UInt8] = []
-        var (buffer, bits) = (UInt32(0), 0)
+        var buffer = UInt32(0)
+        var bits = 0
         for byte in text.utf8 {
             guard let value = value(of: byte) else { return nil }
             buffer = buffer << 6 | value

@@ -76,7 +76,8 @@ extension ClusterStatus {
         let median = clocks[(clocks.count - 1) / 2].ahead
         let astray = clocks.filter { abs($0.ahead - median) > 1 }
         guard clocks.count > 2, astray.count == 1, let one = astray.first else {
-            let (nodes, seconds) = ([first.node, last.node].sorted(), Int64(last.ahead - first.ahead + 0.5))
+            let nodes = [first.node, last.node].sorted()
+            let seconds = Int64(last.ahead - first.ahead + 0.5)
             let message = "the clocks of \(Problem.list(nodes: nodes)) are \(seconds) s apart"
             return [Problem(.clocksApart, nodes: nodes, message)]
         }

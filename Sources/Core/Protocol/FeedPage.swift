@@ -171,8 +171,10 @@ extension FeedPage {
             let (entity, revision, cursor) = (
                 try reader.readShort(), try reader.read(UInt64.self), try reader.readLogCursor()
             )
-            let (recordedAt, key) = (WallTime(milliseconds: try reader.read()), try reader.readShort())
-            let (event, version) = (try reader.readLong(limit: ByteReader.fieldBytesMax), try reader.read(UInt32.self))
+            let recordedAt = WallTime(milliseconds: try reader.read())
+            let key = try reader.readShort()
+            let event = try reader.readLong(limit: ByteReader.fieldBytesMax)
+            let version = try reader.read(UInt32.self)
             let caller = try reader.readShortString()
             events.append(
                 FeedEvent(

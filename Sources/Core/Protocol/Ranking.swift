@@ -27,7 +27,10 @@ package struct Ranking: Sendable {
     /// About how much memory the items take.
     package private(set) var bytes = 0
 
-    package init(_ order: ListOrder, limit: Int) { (isDescending, self.limit) = (order.isDescending, max(limit, 1)) }
+    package init(_ order: ListOrder, limit: Int) {
+        isDescending = order.isDescending
+        self.limit = max(limit, 1)
+    }
 
     /// False for an entity that cannot be among the first any more.
     package func admits(_ key: JSONValue, id: String) -> Bool { cutoff.map { precedes((key, id), $0) } ?? true }

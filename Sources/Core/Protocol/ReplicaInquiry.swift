@@ -103,7 +103,10 @@ public struct RebuildReport: Codable, Hashable, Sendable {
     /// Entities whose state is unchanged, as some of their events are trimmed, or there are too many.
     public var kept: [String]
 
-    public init(remade: Int, kept: [String]) { (self.remade, self.kept) = (remade, kept) }
+    public init(remade: Int, kept: [String]) {
+        self.remade = remade
+        self.kept = kept
+    }
 }
 
 /// A shard's last entry when its owner paused commands for a backup.
@@ -177,7 +180,8 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func readInquiry() throws(MalformedBytes) -> ReplicaInquiry {
-        let (node, group) = (NodeID(try read()), GroupID(try read()))
+        let node = NodeID(try read())
+        let group = GroupID(try read())
         let request: ReplicaRequest =
             switch try read(UInt8.self) {
             case ReplicaTag.status: .status

@@ -222,7 +222,8 @@ extension ByteReader {
             return .command(command)
         case RequestTag.replica: return .cluster(.replica(try readInquiry()))
         case RequestTag.firstSentAfter:
-            let (index, next) = (try readIndex(), try read(UInt8.self))
+            let index = try readIndex()
+            let next = try read(UInt8.self)
             guard next != tag, case .command(var command) = try readRequest(tag: next) else {
                 throw MalformedBytes("request \(next) cannot have been sent after an entry")
             }

@@ -53,7 +53,8 @@ public struct SuspendedTimers: Codable, Hashable, Sendable {
     /// The sum for two shards.
     public static func + (left: SuspendedTimers?, right: SuspendedTimers) -> SuspendedTimers {
         guard var sum = left else { return right }
-        (sum.count, sum.oldest) = (sum.count + right.count, min(sum.oldest, right.oldest))
+        sum.count += right.count
+        sum.oldest = min(sum.oldest, right.oldest)
         return sum
     }
 }

@@ -162,7 +162,9 @@ extension ByteWriter {
 
 extension ByteReader {
     mutating func readShardQuestion() throws(MalformedBytes) -> ShardQuestion {
-        let (kind, shard, consistency) = (try readShortString(), try read(UInt32.self), try readConsistency())
+        let kind = try readShortString()
+        let shard = try read(UInt32.self)
+        let consistency = try readConsistency()
         return ShardQuestion(kind: kind, shard: shard, try readContent(), consistency: consistency)
     }
 
@@ -171,7 +173,8 @@ extension ByteReader {
         case ShardTag.entities: return .read(.entities(try readEntitySelection()))
         case ShardTag.events: return .read(.events(try readEventSelection()))
         case ShardTag.work:
-            let (after, isParkedOnly) = (try read(UInt64.self), try readBool())
+            let after = try read(UInt64.self)
+            let isParkedOnly = try readBool()
             let filter = try readBool() ? try readWorkFilter() : nil
             return .read(.work(after: after, isParkedOnly: isParkedOnly, filter: filter))
         case ShardTag.status: return .read(.status)
@@ -234,7 +237,8 @@ extension ByteReader {
     }
 
     private mutating func readKeyWindowChange() throws(MalformedBytes) -> KeyWindowChange {
-        let (seconds, keepsLonger) = (try read(Int64.self), try readBool())
+        let seconds = try read(Int64.self)
+        let keepsLonger = try readBool()
         do throws(Failure) { return try KeyWindowChange(seconds: seconds, keepsLonger: keepsLonger) } catch {
             throw MalformedBytes(error.message)
         }
@@ -315,7 +319,8 @@ extension ByteReader {
     private mutating func readContentBefore4(tag: UInt8) throws(MalformedBytes) -> ShardQuestion.Content {
         switch tag {
         case ShardTag.entitiesBefore4:
-            let (after, prefix) = (try readShort(), try readShort())
+            let after = try readShort()
+            let prefix = try readShort()
             let texts = try readShortString().utf8.split(separator: 0, maxSplits: 1, omittingEmptySubsequences: false)
                 .map { String(decoding: $0, as: UTF8.self) }
             var selection = EntitySelection(after: after, prefix: prefix, condition: texts[0], limit: try read())
@@ -323,7 +328,8 @@ extension ByteReader {
             return .read(.entities(selection))
         case ShardTag.workBefore4: return .read(.work(after: try read(), isParkedOnly: try readBool()))
         case ShardTag.filteredWorkBefore4:
-            let (filter, next) = (try readWorkFilter(), try read(UInt8.self))
+            let filter = try readWorkFilter()
+            let next = try read(UInt8.self)
             guard next == ShardTag.workBefore4 else { throw MalformedBytes("topic \(next) cannot be filtered") }
             return .read(.work(after: try read(), isParkedOnly: try readBool(), filter: filter))
         case ShardTag.eraseBefore4:

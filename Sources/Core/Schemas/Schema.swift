@@ -114,7 +114,8 @@ struct Derivation {
             }
             guard recorder.caseCount > 0 else { return ([value], recorder.schema) }
             // One case after the other: each has its own members.
-            var (values, cases) = ([value], [recorder.schema])
+            var values = [value]
+            var cases = [recorder.schema]
             for number in 1..<max(recorder.caseCount, 1) {
                 let recorder = Recorder(inner, text: text, chosenCase: number)
                 guard let value = try? type.init(from: recorder), !recorder.hasFailed else { return (values, [:]) }

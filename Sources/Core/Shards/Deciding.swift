@@ -159,7 +159,10 @@ extension ShardMachine {
         var context = Context(
             entity: command.entity, revision: revision, now: Moment(clock.time), caller: command.caller,
             request: command.request, salt: salt, span: command.traceparent)
-        if let id = command.work { (context.isOwn, context.answer) = (true, schedule?.answers[id]) }
+        if let id = command.work {
+            context.isOwn = true
+            context.answer = schedule?.answers[id]
+        }
         return context
     }
 

@@ -278,5 +278,8 @@ struct ShardClock: Sendable {
     }
 
     /// This node no longer owns the shard: the next owner's entries advance the clocks.
-    mutating func lostLeadership() { (anchor, timeAnchor) = (nil, nil) }
+    mutating func lostLeadership() {
+        anchor = nil
+        timeAnchor = nil
+    }
 }

@@ -27,7 +27,8 @@ package struct ShardSplitter {
         var senders: Set<Int> = []
 
         func message(_ number: UInt64) -> Message? {
-            var (low, high) = (0, messages.count)
+            var low = 0
+            var high = messages.count
             while low < high {
                 let middle = (low + high) / 2
                 if messages[middle].number < number { low = middle + 1 } else { high = middle }
@@ -87,7 +88,9 @@ package struct ShardSplitter {
         guard entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.hasActions }) == true,
             let record = try? EntryRecord(encoded: entry.payload)
         else { return }
-        let (actions, shard, next) = (record.actions, survey.shard, survey.work.next)
+        let actions = record.actions
+        let shard = survey.shard
+        let next = survey.work.next
         for case .park(let item) in actions {
             guard let entity = survey.work[item.work]?.entity else { continue }
             parked[shard, default: [:]][item.work] = home(of: Array(entity.utf8), shard.kind)

@@ -96,7 +96,8 @@ package struct Archive: Sendable {
         var found: [Name: Int64] = [:]
         for object in try await store.list(Name.folder + "/") {
             guard let name = Name(object.name) else { continue }
-            (found[name], tags[object.name]) = (object.bytes, object.hashValue)
+            found[name] = object.bytes
+            tags[object.name] = object.hashValue
         }
         return found
     }

@@ -80,7 +80,10 @@ package final class ArchiveLease: Sendable {
 
     private func note(_ error: String?, _ positions: [ArchivePosition]?) {
         let before = state.withLock { state in
-            defer { (state.error, state.positions) = (error, positions ?? state.positions) }
+            defer {
+                state.error = error
+                state.positions = positions ?? state.positions
+            }
             return state.error
         }
         if let error, before == nil { logger.warning("cannot archive; trying again", metadata: ["error": "\(error)"]) }

@@ -110,7 +110,9 @@ public struct ClusterOverview: Encodable, Sendable {
         self.init(
             ClusterStatus(cluster: map.cluster, coordinator: map.node, members: members, shards: [], problems: problems)
         )
-        (coordinator, settled, unsettledReason) = (0, false, "no coordinator answers")
+        coordinator = 0
+        settled = false
+        unsettledReason = "no coordinator answers"
     }
 
     /// From the coordinator's answer.

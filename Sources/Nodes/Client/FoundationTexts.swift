@@ -33,7 +33,8 @@ extension Date: TextValue {
 
     package init?(jsonText: String) {
         guard let time = CalendarTime(jsonText) else { return nil }
-        var (seconds, fraction) = (time.seconds - Self.secondsFrom1970, time.fraction)
+        var seconds = time.seconds - Self.secondsFrom1970
+        var fraction = time.fraction
         while fraction.last == 0 { fraction.removeLast() }
         let isNegative = seconds < 0
         if isNegative {

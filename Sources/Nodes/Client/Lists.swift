@@ -135,7 +135,8 @@ extension EntityCollection {
     private func list<Value: Decodable & Sendable>(_ query: ListQuery, after cursor: String?, limit: Int)
         async throws(Failure) -> SelectedList<Value>
     {
-        let (type, select) = (Value.self, query[.select] ?? "")
+        let type = Value.self
+        let select = query[.select] ?? ""
         let page = try await questions().list(query, after: cursor, limit: limit)
         var items: [SelectedList<Value>.Item] = []
         for entity in page.entities {

@@ -28,7 +28,8 @@ package struct PastState {
         let now = try await current()
         if try await isUnchanged(now) { return (now.revision, now.value) }
         let origin = try await origin(before: now.revision)
-        var (revision, from) = (origin, LogIndex.zero)
+        var revision = origin
+        var from = LogIndex.zero
         // A shard's time never goes back, and the newest event is known to be later.
         while revision < now.revision {
             guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
@@ -71,7 +72,8 @@ package struct PastState {
     /// The revision of the entity's last erasure, or 0. Owners refuse to read events before it, so it is found by
     /// bisection.
     private func origin(before newest: UInt64) async throws(Failure) -> UInt64 {
-        var (low, high) = (UInt64(0), newest - 1)
+        var low = UInt64(0)
+        var high = newest - 1
         while low < high {
             // Most entities were never erased.
             let middle = low == 0 ? 0 : low + (high - low) / 2

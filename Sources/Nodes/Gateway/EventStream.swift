@@ -58,7 +58,8 @@ final class EventStream: Sendable {
             close()
         }
         let interval = Duration.seconds(request.responder.configuration.heartbeatSeconds)
-        var (events, wakes) = (events, wakes.makeAsyncIterator())
+        var events = events
+        var wakes = wakes.makeAsyncIterator()
         try await send(Array("retry: \(Self.retryMilliseconds)\n\n".utf8))
         var written = ContinuousClock.now
         while let (text, hasMore) = await events.next(), request.isStillAuthorized {

@@ -36,7 +36,10 @@ package struct Metric: Sendable {
             case histogram(bounds: [Double], counts: [UInt64], sum: Double)
         }
 
-        init(_ labels: [String], _ value: Value) { (self.labels, self.value) = (labels, value) }
+        init(_ labels: [String], _ value: Value) {
+            self.labels = labels
+            self.value = value
+        }
         init(_ labels: String..., value: some BinaryInteger) { self.init(labels, .whole(Int(clamping: value))) }
     }
 

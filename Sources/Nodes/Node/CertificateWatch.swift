@@ -64,7 +64,11 @@ package struct CertificateTerm: Hashable, Sendable {
     /// Warn this long before a certificate expires.
     private static let warningSeconds: Int64 = 14 * 86_400
 
-    package init(file: String, begin: Int64, end: Int64) { (self.file, self.begin, self.end) = (file, begin, end) }
+    package init(file: String, begin: Int64, end: Int64) {
+        self.file = file
+        self.begin = begin
+        self.end = end
+    }
 
     init(_ certificate: CertificateSummary, of file: String) {
         self.init(file: file, begin: certificate.notValidBefore, end: certificate.notValidAfter)

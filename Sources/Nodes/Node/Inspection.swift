@@ -222,7 +222,8 @@ extension ClusterAccess {
     {
         let questions = try await questions(about: kind, timeout: timeout)
         let status = try await status(timeout: timeout)
-        var (found, shards) = (RebuiltStates(), 0..<questions.shards)
+        var found = RebuiltStates()
+        var shards = 0..<questions.shards
         if let entity {
             let id = try EntityID(entity)
             let number = id.shard(of: questions.shards)

@@ -66,7 +66,8 @@ final class Monitor: Sendable {
     }
 
     private func log(_ problems: [Problem], after earlier: [Problem], to logger: Logger) {
-        let (current, known) = (Set(problems.map(\.id)), Set(earlier.map(\.id)))
+        let current = Set(problems.map(\.id))
+        let known = Set(earlier.map(\.id))
         func metadata(_ problem: Problem) -> Logger.Metadata {
             ["problem": "\(problem.name)", "error": "\(problem.message)", "since": "\(problem.since ?? "")"]
         }

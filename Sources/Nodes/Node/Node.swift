@@ -287,7 +287,8 @@ extension Node {
 
     /// The node's current figures; nil if it has stopped.
     public func measurements() async -> NodeMeasurements? {
-        let (health, readers) = (journal.health, monitor.lags.withLock { $0 })
+        let health = journal.health
+        let readers = monitor.lags.withLock { $0 }
         return try? await onLoop { core in
             NodeMeasurements(
                 node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,

@@ -71,7 +71,8 @@ package struct BackupSource {
         var lastIndexes: [GroupID: LogIndex] = [:]
         for shard in try reader.shards() { lastIndexes[shard.group] = shard.lastIndex }
         for shard in manifest.shards {
-            let (group, index) = (GroupID(shard.group), LogIndex(shard.index))
+            let group = GroupID(shard.group)
+            let index = LogIndex(shard.index)
             guard lastIndexes[group] == index else {
                 throw damaged(
                     "\(shard.shard) ends at entry \(lastIndexes[group] ?? .zero), but the manifest says "

@@ -198,7 +198,8 @@ public enum Backups {
         if !options.isPartial { try restoration.requireAllShards() }
         if options.isDryRun { return restoration.summary }
         options.onPlan(restoration.summary)
-        let (total, copying) = (try reader.rowCountMax(), options.progress(of: .copying))
+        let total = try reader.rowCountMax()
+        let copying = options.progress(of: .copying)
         try restoration.write(
             to: draft, FirstCheckpoints(kinds: kinds, progress: options.progress(of: .replaying)),
             verifying: options.progress(of: .verifying), progress: { copying($0, total) })

@@ -224,7 +224,8 @@ package struct ClusterVerification: Sendable {
     private func firstDifference(
         _ group: GroupID, _ left: NodeID, _ right: NodeID, from: LogIndex, through: LogIndex
     ) async throws -> LogIndex {
-        var (low, high) = (from, through)
+        var low = from
+        var high = through
         while low < high {
             let middle = low + Int((high.rawValue - low.rawValue) / 2)
             let one = try await cluster.digest(of: group, on: left, from: middle, through: middle, timeout: limit)

@@ -25,7 +25,8 @@ package enum Exporter {
     private static func writeLines(
         _ reader: JournalReader, _ progress: OperationProgress, _ line: ([UInt8]) throws -> Void
     ) throws -> Int {
-        var (lines, digest) = (0, UInt64(0))
+        var lines = 0
+        var digest = UInt64(0)
         func write(_ value: some Encodable) throws {
             let bytes = try JSON.encode(value) + [UInt8(ascii: "\n")]
             digest = Checksum.xxh64(bytes, seed: digest)

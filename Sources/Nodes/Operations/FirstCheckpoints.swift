@@ -35,7 +35,8 @@ package struct FirstCheckpoints {
         let total = replicas.reduce(Int64(0)) { $0 + Int64($1.lastIndex.rawValue) }
         guard total >= entriesMin else { return [] }
         let kinds = try reader.applicable(kinds)
-        var (done, absent) = (Int64(0), Set<String>())
+        var done = Int64(0)
+        var absent = Set<String>()
         for replica in replicas {
             defer { done += Int64(replica.lastIndex.rawValue) }
             guard replica.group != .directory, let kind = ShardID(replica.shard)?.kind else { continue }

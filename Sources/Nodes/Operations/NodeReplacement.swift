@@ -305,7 +305,8 @@ private struct SetAside {
         }
         let found = stamps(after: "\(folder).set-aside-") + stamps(after: "\(folder)/set-aside-")
         guard let newest = found.max(by: { $0.stamp < $1.stamp }) else { return nil }
-        (location, isWithin) = (newest.path, newest.path.hasPrefix(folder + "/"))
+        location = newest.path
+        isWithin = newest.path.hasPrefix(folder + "/")
     }
 
     /// Moves the files that an interruption has left behind their journal.

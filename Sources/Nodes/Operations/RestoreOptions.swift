@@ -86,7 +86,10 @@ public struct RestoreReport: Encodable, Sendable {
         /// The last archived entry that is restored, by shard. Later erasures follow it.
         public let ends: [String: UInt64]
 
-        package init(asOf: String, ends: [String: UInt64]) { (self.asOf, self.ends) = (asOf, ends) }
+        package init(asOf: String, ends: [String: UInt64]) {
+            self.asOf = asOf
+            self.ends = ends
+        }
     }
 
     /// A kind that gets more shards.

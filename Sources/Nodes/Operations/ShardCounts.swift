@@ -22,7 +22,8 @@ extension DirectoryState {
             try result[position].multiplyShards(to: count)
         }
         // The directory is a group, too.
-        let (total, most) = (result.reduce(0) { $0 + $1.shards }, Limits.groupsPerNodeMax - 1)
+        let total = result.reduce(0) { $0 + $1.shards }
+        let most = Limits.groupsPerNodeMax - 1
         guard total <= most || counts.isEmpty else {
             throw .usage(
                 "all kinds together would have \(total) shards. A restored cluster starts as one node, which can have "

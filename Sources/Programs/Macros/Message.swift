@@ -159,7 +159,8 @@ struct Message {
             "let members = try decoder.container(keyedBy: CodingKeys.self)",
         ]
         for member in parameters.members {
-            let (key, type) = (member.key.asName, member.type ?? "")
+            let key = member.key.asName
+            let type = member.type ?? ""
             if let fallback = member.fallback {
                 lines.append("self.\(key) = try members.decodeIfPresent(\(type).self, forKey: .\(key)) ?? \(fallback)")
             } else if let wrapped = member.wrapped {

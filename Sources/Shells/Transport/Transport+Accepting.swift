@@ -207,7 +207,11 @@ struct LogLimiter {
 
     /// Whether a line about this source may be written now.
     mutating func admits(_ source: String, at now: Instant) -> Bool {
-        if now - begun >= Self.window { (begun, lines, total) = (now, [:], 0) }
+        if now - begun >= Self.window {
+            begun = now
+            lines = [:]
+            total = 0
+        }
         let count = lines[source] ?? 0
         guard count < Self.linesOfSourceMax, total < Self.linesMax else {
             omitted += 1

@@ -212,7 +212,10 @@ struct Rivals {
             return .undecided
         }
         if now - heard >= Self.patience { return .successor }
-        if heard > rival.heard { (rival.heard, rival.proofs) = (heard, rival.proofs + 1) }
+        if heard > rival.heard {
+            rival.heard = heard
+            rival.proofs += 1
+        }
         seen[process] = rival
         return rival.proofs >= Self.proofsMin && heard - rival.since >= Self.patience ? .copy : .undecided
     }

@@ -106,7 +106,8 @@ struct JournalScan {
             guard row.integer(1) >= min(trimmedBefore[group.replica] ?? 0, group.first) else { return }
             // Comes first, as reading a column may convert its type.
             let digest = (1...20).reduce(UInt64(0)) { row.digest($1, $0) }
-            let (index, expected) = (row.integer(1), group.first + Int64(result.logs[group.group]!.digests.count))
+            let index = row.integer(1)
+            let expected = group.first + Int64(result.logs[group.group]!.digests.count)
             guard index == expected else {
                 return result.findings.add("\(node): \(group.shard) has entry \(index) where \(expected) should be")
             }

@@ -62,7 +62,8 @@ public struct CounterCheck: Sendable {
         }
         line.sort { left, right in
             // An increment by zero changes nothing, so it is treated like a read.
-            let (leftReads, rightReads) = (left.start == left.end ? 1 : 0, right.start == right.end ? 1 : 0)
+            let leftReads = left.start == left.end ? 1 : 0
+            let rightReads = right.start == right.end ? 1 : 0
             return (left.end, leftReads, left.operation.invoked) < (right.end, rightReads, right.operation.invoked)
         }
         for (before, after) in zip(line, line.dropFirst()) where after.start < before.end {

@@ -154,7 +154,8 @@ private final class CrashCallers: Sendable {
         var seen = Seen(repeating: [], count: loads.count)
         for kind in loads.indices {
             for entity in stride(from: number, to: present(kind).upperBound, by: test.settings.callers) {
-                let (name, id) = (loads[kind].kind, loads[kind].id(entity))
+                let name = loads[kind].kind
+                let id = loads[kind].id(entity)
                 if let answer = await ask(name, id, .wholeState, as: number) {
                     seen[kind].append(answer)
                 } else {

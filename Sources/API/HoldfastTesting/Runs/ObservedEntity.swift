@@ -51,7 +51,9 @@ struct ObservedEntity {
             seen[$0].responded < seen[$1].responded
         }
         var floors = Array(repeating: UInt64(0), count: seen.count)
-        var (next, floor, highest) = (0, UInt64(0), 0)
+        var next = 0
+        var floor = UInt64(0)
+        var highest = 0
         for position in asked {
             while next < answered.count, seen[answered[next]].responded < seen[position].invoked {
                 if let range = ranges[answered[next]], range.after > floor {

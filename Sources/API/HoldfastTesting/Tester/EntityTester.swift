@@ -111,7 +111,8 @@ public final class EntityTester<E: Entity> {
     public func send<C: Command<E>>(_ command: C) throws -> C.Reply {
         newestEvents = []
         let arrived = try coding.transported(command)
-        let (name, isMessage) = (E.commands.name(of: C.self) ?? "", context.caller?.last == "/")
+        let name = E.commands.name(of: C.self) ?? ""
+        let isMessage = context.caller?.last == "/"
         if let denial = C.denial(named: name, isOwn: context.isOwn, isMessage: isMessage) {
             throw EntityFlaw(.sender, denial.message + ". Use `fire` or `deliver`, or set `context.isOwn`")
         }
@@ -287,7 +288,7 @@ public final class EntityTester<E: Entity> {
     }
 
     private func follow(_ answer: WorkAnswer, after delay: Duration) throws {
-        context.now = context.now + delay
+        context.now += delay
         context.answer = answer
         defer { context.answer = nil }
         guard let followUp = answer.followUp,

@@ -19,7 +19,10 @@ public struct SentMessage: Hashable, Sendable {
 
     init(_ message: EntityMessage, from senderKind: String, number: Int) {
         self.senderKind = senderKind
-        (kind, id, command, payload) = (message.kind, message.id, message.command, text(message.payload.bytes))
+        kind = message.kind
+        id = message.id
+        command = message.command
+        payload = text(message.payload.bytes)
         order = .tell(message)
         self.number = number
     }
@@ -46,7 +49,8 @@ public struct RequestedEffect: Hashable, Sendable {
     let order: Action
 
     init(_ order: EffectOrder, number: Int) {
-        (name, payload) = (order.effect, text(order.payload.bytes))
+        name = order.effect
+        payload = text(order.payload.bytes)
         self.order = .perform(order)
         self.number = number
     }

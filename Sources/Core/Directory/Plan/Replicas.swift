@@ -97,7 +97,9 @@ struct ReplicaPlan {
         self.nodes = nodes
         self.counts = counts
         self.isRepairOnly = isRepairOnly
-        (shards, replicas, changesLeft) = (directory.shards, directory.shards.map(\.replicas), settings.placementsMax)
+        shards = directory.shards
+        replicas = directory.shards.map(\.replicas)
+        changesLeft = settings.placementsMax
         zones = ZoneMap(directory.members, isIgnored: settings.broken.contains(.ignoreZones))
         copysets =
             isRepairOnly || directory.formatFloor < FormatVersion.copysets
@@ -169,8 +171,11 @@ struct ReplicaPlan {
     /// Orders triples of nodes by their highest count, then the middle one, then the lowest; by kind, then by total.
     private func weight(_ triple: [NodeID], _ kind: Kind, adding extra: Int = 0) -> (Int, Int) {
         func packed(_ count: (NodeID) -> Int) -> Int {
-            let (a, b, c) = (count(triple[0]) + extra, count(triple[1]) + extra, count(triple[2]) + extra)
-            let (high, low) = (max(max(a, b), c), min(min(a, b), c))
+            let a = count(triple[0]) + extra
+            let b = count(triple[1]) + extra
+            let c = count(triple[2]) + extra
+            let high = max(max(a, b), c)
+            let low = min(min(a, b), c)
             return high << 40 + (a + b + c - high - low) << 20 + low
         }
         return (packed { counts[$0, kind.number].kind }, packed(counts.total))

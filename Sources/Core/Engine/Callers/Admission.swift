@@ -44,7 +44,10 @@ struct Admission {
     }
 
     fileprivate mutating func wait(_ pending: consuming OpenRequest, now: Instant) {
-        if backlog.isEmpty { (begun, measuredSince) = (0, now) }
+        if backlog.isEmpty {
+            begun = 0
+            measuredSince = now
+        }
         backlog.append((pending, now))
     }
 

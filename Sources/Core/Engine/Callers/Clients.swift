@@ -20,11 +20,13 @@ struct Clients {
     private var positions: [ClientID: Int] = [:]
 
     mutating func connected(_ client: ClientID, name: String?, version: UInt16) {
-        (names[client], versions[client]) = (name, version)
+        names[client] = name
+        versions[client] = version
     }
 
     mutating func disconnected(_ client: ClientID) {
-        (names[client], versions[client]) = (nil, nil)
+        names[client] = nil
+        versions[client] = nil
         if let position = positions[client] { waiting[position].answers = ClientAnswers() }
     }
 

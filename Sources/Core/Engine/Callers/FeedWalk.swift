@@ -131,7 +131,8 @@ extension UnsafeRawBufferPointer {
     /// Without white space around a JSON value.
     fileprivate var withoutSpace: UnsafeRawBufferPointer {
         func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x0A || byte == 0x0D || byte == 0x09 }
-        var (start, end) = (0, count)
+        var start = 0
+        var end = count
         while start < end, isSpace(self[start]) { start += 1 }
         while end > start, isSpace(self[end - 1]) { end -= 1 }
         return UnsafeRawBufferPointer(rebasing: self[start..<end])

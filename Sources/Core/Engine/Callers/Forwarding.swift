@@ -92,7 +92,10 @@ struct ForwardLoad: Equatable {
     var count = 0
     var bytes = 0
 
-    mutating func add(_ count: Int, bytes: Int) { (self.count, self.bytes) = (self.count + count, self.bytes + bytes) }
+    mutating func add(_ count: Int, bytes: Int) {
+        self.count += count
+        self.bytes += bytes
+    }
 }
 
 struct Forwarded {

@@ -147,7 +147,8 @@ extension EntryPage {
 
     public init(encoded bytes: [UInt8]) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
-        let (first, count) = (try reader.read(UInt64.self), try reader.read(UInt32.self))
+        let first = try reader.read(UInt64.self)
+        let count = try reader.read(UInt32.self)
         guard first < UInt64(Int64.max) - UInt64(count) else { throw MalformedBytes("index \(first) is out of range") }
         var entries: [Entry] = []
         for offset in 0..<Int(count) { entries.append(try reader.readEntry(at: LogIndex(first) + offset)) }

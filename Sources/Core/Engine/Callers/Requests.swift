@@ -247,7 +247,8 @@ extension Engine {
     }
 
     func park(_ pending: OpenRequest, _ load: LoadRequest, _ replica: Replica) {
-        var (pending, load) = (pending, load)
+        var pending = pending
+        var load = load
         if pending.wasParked {
             // A part was missing and has been loaded, but another was evicted meanwhile: now load everything at once.
             load.wantsState = true

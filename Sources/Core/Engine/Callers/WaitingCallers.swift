@@ -39,7 +39,8 @@ struct WaitingCallers {
     ///
     /// - Complexity: O(log n), as a slow shard has thousands of callers that retry.
     mutating func attach(_ pending: borrowing OpenRequest, to index: LogIndex, _ term: Term) {
-        var (position, end) = (0, entries.count)
+        var position = 0
+        var end = entries.count
         while position < end {
             let middle = (position + end) / 2
             if entries[middle].index <= index { position = middle + 1 } else { end = middle }
@@ -91,7 +92,10 @@ struct WaitingCallers {
     }
 
     mutating func takeAnswers() -> [UnconfirmedAnswer] {
-        defer { (rounds, confirmed) = ([], []) }
+        defer {
+            rounds = []
+            confirmed = []
+        }
         return rounds.flatMap(\.answers) + confirmed
     }
 
@@ -169,7 +173,10 @@ struct WaitingCallers {
     }
 
     mutating func takeQueue() -> [OpenRequest] {
-        defer { (queue, queueBytes) = ([], 0) }
+        defer {
+            queue = []
+            queueBytes = 0
+        }
         return queue
     }
 

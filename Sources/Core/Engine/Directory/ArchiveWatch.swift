@@ -37,7 +37,8 @@ struct ArchiveWatch {
         problems = progress.problems ?? problems
         restorable = progress.restorable ?? restorable
         if let reason = progress.error {
-            (failing, error) = (failing ?? now, "\(archiver): \(reason)")
+            failing = failing ?? now
+            error = "\(archiver): \(reason)"
         } else if progress.positions != nil {
             current = now
             failing = nil
@@ -73,7 +74,10 @@ extension Engine {
             archiveWatch.restorable = nil
         }
         if old.archive == nil, archiveWatch.error == nil { archiveWatch.current = now }
-        if new.lease != old.lease { (archiveWatch.renewed, archiveWatch.failing) = (now, nil) }
+        if new.lease != old.lease {
+            archiveWatch.renewed = now
+            archiveWatch.failing = nil
+        }
         respondOnceCommitted(response, at: index, for: pending, in: replica)
     }
 
@@ -93,7 +97,10 @@ extension Engine {
         case .beginArchive(let archive, let lease):
             if lease == old.lease, old.archiver != nil, old.archive == nil { new.archive = archive }
         case .stopArchive(let archive):
-            if archive == old.archive, !archiveWatch.isRunning(now: now) { (new.archive, new.archiver) = (nil, nil) }
+            if archive == old.archive, !archiveWatch.isRunning(now: now) {
+                new.archive = nil
+                new.archiver = nil
+            }
         case .archivePositions: break
         }
         return new
@@ -112,7 +119,8 @@ extension Engine {
             let archiver = record.archiver
         else { return [] }
         watchArchive(replica)
-        let (isRunning, delay) = (archiveWatch.isRunning(now: now), now - archiveWatch.current)
+        let isRunning = archiveWatch.isRunning(now: now)
+        let delay = now - archiveWatch.current
         // An archiver that ended before it began an archive has left nothing to wait for.
         guard record.archive != nil || isRunning, delay > ArchiveRequest.delayMax else { return archiveWatch.problems }
         let reason = isRunning ? archiveWatch.error ?? "\(archiver.name) is still copying" : "no archiver runs"

@@ -262,7 +262,8 @@ extension Engine {
     func clusterMap() -> ClusterMap { clusterMap(of: directoryReplica?.directory?.newest) }
 
     private func clusterMap(of state: DirectoryState?) -> ClusterMap {
-        let (replica, directory) = (directoryReplica, state ?? DirectoryState())
+        let replica = directoryReplica
+        let directory = state ?? DirectoryState()
         let owners = directory.shards.map { record -> UInt32 in
             if let replica = self.replica(record.group),
                 replica.raft.leader != nil || replica.raft.configuration.voters.contains(node)

@@ -27,7 +27,10 @@ struct Membership {
         zones.updateValue(zone, forKey: peer) != .some(zone)
     }
 
-    mutating func restored(through index: LogIndex) { (isRestored, restoredThrough) = (true, index) }
+    mutating func restored(through index: LogIndex) {
+        isRestored = true
+        restoredThrough = index
+    }
 }
 
 /// What this node reports to the directory until the directory has it.
@@ -61,7 +64,8 @@ extension Engine {
         let start = DirectoryCommand.started(
             node: node, file: identity.file, startCounter: identity.starts.count, process: identity.starts.process,
             address: address)
-        (membership.start, membership.announcement) = (start, Announcement(command: start))
+        membership.start = start
+        membership.announcement = Announcement(command: start)
     }
 
     private func announceStartIfLost(in directory: DirectoryState) {

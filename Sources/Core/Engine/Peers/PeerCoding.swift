@@ -239,8 +239,10 @@ extension ByteReader {
     }
 
     private mutating func readRetainedPage() throws(MalformedBytes) -> RetainedPage {
-        let (index, digest) = (try readIndex(), try read(UInt64.self))
-        let (first, from) = (try readIndex(), try readIndex())
+        let index = try readIndex()
+        let digest = try read(UInt64.self)
+        let first = try readIndex()
+        let from = try readIndex()
         var retained = RetainedEntries(previousTerm: try readTerm(), previousChecksum: try read(), entries: [])
         let count = Int(try read(UInt32.self))
         guard count > 0, first > .zero, first <= from, from + count <= index.next else {
@@ -287,8 +289,10 @@ extension ByteReader {
     }
 
     private mutating func readOrder() throws(MalformedBytes) -> GroupOrder {
-        let (group, leader) = (GroupID(try read()), NodeID(try read()))
-        let (term, index) = (try readTerm(), try readIndex())
+        let group = GroupID(try read())
+        let leader = NodeID(try read())
+        let term = try readTerm()
+        let index = try readIndex()
         let action: GroupOrder.Action
         switch try read(UInt8.self) {
         case OrderTag.addLearner: action = .addLearner(node: NodeID(try read()))

@@ -105,7 +105,9 @@ extension ByteReader {
     mutating func readMessage() throws(MalformedBytes) -> Message {
         switch try read(UInt8.self) {
         case RaftTag.voteRequest:
-            let (term, lastIndex, lastTerm) = (try readTerm(), try readIndex(), try readTerm())
+            let term = try readTerm()
+            let lastIndex = try readIndex()
+            let lastTerm = try readTerm()
             let flags: UInt8 = try read()
             return .voteRequest(
                 VoteRequest(
@@ -117,10 +119,12 @@ extension ByteReader {
             return .voteResponse(VoteResponse(term: term, isGranted: flags & 1 != 0, isPreVote: flags & 2 != 0))
         case RaftTag.append: return .append(try readAppend())
         case RaftTag.appendMatching:
-            let (term, round) = (try readTerm(), try read(UInt64.self))
+            let term = try readTerm()
+            let round = try read(UInt64.self)
             return .appendResponse(AppendResponse(term: term, result: .matching(try readIndex()), round: round))
         case RaftTag.appendDiverging:
-            let (term, round) = (try readTerm(), try read(UInt64.self))
+            let term = try readTerm()
+            let round = try read(UInt64.self)
             let result = AppendResponse.Result.diverging(
                 probe: try readIndex(), probeTerm: try readTerm(), previousIndex: try readIndex())
             return .appendResponse(AppendResponse(term: term, result: result, round: round))
@@ -138,8 +142,12 @@ extension ByteReader {
     }
 
     private mutating func readAppend() throws(MalformedBytes) -> AppendRequest {
-        let (term, previousIndex, previousTerm) = (try readTerm(), try readIndex(), try readTerm())
-        let (commit, round, count) = (try readIndex(), try read(UInt64.self), try read(UInt32.self))
+        let term = try readTerm()
+        let previousIndex = try readIndex()
+        let previousTerm = try readTerm()
+        let commit = try readIndex()
+        let round = try read(UInt64.self)
+        let count = try read(UInt32.self)
         guard count <= Self.entriesMax else { throw MalformedBytes("\(count) entries in one message") }
         guard previousIndex.rawValue < UInt64(Int64.max) - UInt64(count) else {
             throw MalformedBytes("index \(previousIndex) is out of range")
@@ -170,7 +178,8 @@ extension ByteReader {
     }
 
     mutating func readConfiguration() throws(MalformedBytes) -> Configuration {
-        let (voterCount, learnerCount) = (Int(try read(UInt16.self)), Int(try read(UInt16.self)))
+        let voterCount = Int(try read(UInt16.self))
+        let learnerCount = Int(try read(UInt16.self))
         var members: [NodeID] = []
         for _ in 0..<voterCount + learnerCount { members.append(NodeID(try read())) }
         guard Set(members).count == members.count else { throw MalformedBytes("a node is in a configuration twice") }

@@ -95,15 +95,26 @@ struct Checkpoints {
         hasMissedComparison = false
         hasFinal = isFinal
     }
-    mutating func beginForComparison() { (dirtySince, dueSince) = (nil, nil) }
+    mutating func beginForComparison() {
+        dirtySince = nil
+        dueSince = nil
+    }
     /// The next checkpoint is due at once, so that the next comparison need not wait for it.
     mutating func missComparison() { hasMissedComparison = true }
     mutating func load(for point: SnapshotPoint) { stage = .loading(point) }
     mutating func write(_ index: LogIndex) { stage = .writing(index) }
-    mutating func noteDurable(_ index: LogIndex) { (stage, written) = (.idle, index) }
+    mutating func noteDurable(_ index: LogIndex) {
+        stage = .idle
+        written = index
+    }
 
     /// A leader's checkpoint replaces the state, and the checkpoint under way.
-    mutating func abandon() { (stage, dirtySince, dueSince, replacements) = (.idle, nil, nil, replacements + 1) }
+    mutating func abandon() {
+        stage = .idle
+        dirtySince = nil
+        dueSince = nil
+        replacements += 1
+    }
 
     mutating func note(_ index: LogIndex, writtenOn peer: NodeID) { reported[peer] = index }
 

@@ -85,7 +85,11 @@ struct Comparison {
         guard round!.target == nil else { return round = nil }
         // States that differ after an unfinished rebuild are no reason for a quarantine.
         if round!.isRebuilding { rebuilt = [] }
-        if isComplete { (through, after, rebuilt) = (round!.point, [], []) }
+        if isComplete {
+            through = round!.point
+            after = []
+            rebuilt = []
+        }
         round = nil
         lastEnd = now
     }
@@ -165,7 +169,10 @@ struct Comparison {
         }
         guard case .document = response else { return end(now: now) }
         // Compare again at once, to see whether the rebuild helped.
-        if round!.asked.isEmpty { (round, lastEnd) = (nil, now + settings.comparisonInterval * -1) }
+        if round!.asked.isEmpty {
+            round = nil
+            lastEnd = now + settings.comparisonInterval * -1
+        }
     }
 }
 

@@ -13,7 +13,8 @@ extension Engine {
             return reject(pending, RequestFailure(.notCommitted, .needsFinalize(KeyWindowChange.feature)))
         }
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        let (done, chosen) = (Response.document(Array("{}".utf8)), replica.shard!.chosenKeyWindow)
+        let done = Response.document(Array("{}".utf8))
+        let chosen = replica.shard!.chosenKeyWindow
         var window = Span.seconds(change.seconds)
         if change.keepsLonger { window = max(window, chosen ?? window, settings.shard.keyWindow ?? window) }
         if let own = settings.shard.keyWindow, window < own {

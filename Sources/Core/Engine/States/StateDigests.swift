@@ -159,7 +159,8 @@ struct StateDigest: Equatable {
             if offset < bytes.count, bytes[offset] == UInt8(ascii: ",") { offset += 1 }
         }
         offset += 1
-        (unordered, ordered) = (Self.mixed(unordered, first), Self.mixed(ordered, first))
+        unordered = Self.mixed(unordered, first)
+        ordered = Self.mixed(ordered, first)
     }
 
     private static func scalar(in bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt64 {

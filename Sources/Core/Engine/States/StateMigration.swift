@@ -42,7 +42,10 @@ struct StateMigration {
     }
 
     mutating func abandon() { pass = nil }
-    mutating func finish(codeID: UInt32) { (pass, self.codeID) = (nil, codeID) }
+    mutating func finish(codeID: UInt32) {
+        pass = nil
+        self.codeID = codeID
+    }
 
     /// The id after which to list states now; nil until the last page is migrated, and at the end.
     mutating func nextPage() -> [UInt8]? {

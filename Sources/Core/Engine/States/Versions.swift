@@ -137,7 +137,8 @@ extension Engine {
     /// hands the shard over.
     func activate(_ version: UInt32, isDryRun: Bool, _ pending: OpenRequest, _ replica: Replica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        let (shard, served) = (replica.name, self.version(activatedIn: replica))
+        let shard = replica.name
+        let served = self.version(activatedIn: replica)
         guard version >= served else {
             return reject(pending, .versionGoesBack(shard, to: version, from: served))
         }

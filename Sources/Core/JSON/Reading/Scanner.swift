@@ -313,7 +313,8 @@ extension Scanner {
     private mutating func bitsOfLastKey() -> UInt64 {
         let key = tokens[tokens.count - 1]
         guard key.kind == .string else { return .max }
-        let (first, length) = (Int(key.offset), Int(key.length))
+        let first = Int(key.offset)
+        let length = Int(key.length)
         // For an empty key, both bytes are its closing quote.
         return 1 &<< UInt64(truncatingIfNeeded: Int(bytes[first]) &+ 3 &* Int(bytes[first + length / 2]) &+ 7 &* length)
     }

@@ -57,7 +57,8 @@ extension JSONText {
     }
 
     private var depth: Int {
-        var (depth, deepest) = (0, 0)
+        var depth = 0
+        var deepest = 0
         var position = 0
         while position < bytes.count {
             switch bytes[position] {
@@ -103,7 +104,8 @@ extension [UInt8] {
             return
         }
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
-            var (rest, first) = (magnitude, digits.count)
+            var rest = magnitude
+            var first = digits.count
             while rest > 0 {
                 first -= 1
                 digits[first] = ASCII.zero &+ UInt8(truncatingIfNeeded: rest % 10)

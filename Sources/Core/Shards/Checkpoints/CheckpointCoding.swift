@@ -197,7 +197,8 @@ package struct CheckpointDecoder {
                 throw MalformedBytes("the checkpoint's keys are not in the order of the log")
             }
             state.keys.append(key)
-            (lastKey, section) = (key.reply.index, .keys(left: left - 1))
+            lastKey = key.reply.index
+            section = .keys(left: left - 1)
         }
         return true
     }

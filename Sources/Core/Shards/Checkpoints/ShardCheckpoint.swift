@@ -42,7 +42,10 @@ public struct ShardCheckpoint: Sendable {
     /// A checkpoint that the shard has just made encodes it at each call: use it once, on the journal's thread.
     public var meta: [UInt8] {
         get { rest?.json() ?? storedMeta }
-        set { (rest, storedMeta) = (nil, newValue) }
+        set {
+            rest = nil
+            storedMeta = newValue
+        }
     }
     var rest: ShardMeta?
     private var storedMeta: [UInt8]

@@ -240,7 +240,11 @@ private final class Named<Body: Sendable>: Sendable {
     private let next: Named?
     let body: Body
 
-    init(_ name: String, _ body: Body, before next: Named?) { (self.name, self.body, self.next) = (name, body, next) }
+    init(_ name: String, _ body: Body, before next: Named?) {
+        self.name = name
+        self.body = body
+        self.next = next
+    }
 
     func find(_ wanted: String) -> Named? { name == wanted ? self : next?.find(wanted) }
 }
@@ -291,8 +295,10 @@ final class TypedKind<E: Entity>: Sendable {
     }
 
     private static func decide<C: Command<E>>(_: C.Type, named name: String) -> Decide {
-        let (commands, events) = (JSONCoder<C>(), JSONCoder<E.Event>())
-        let (replies, refusals) = (JSONCoder<C.Reply>(), JSONCoder<C.Refusal>())
+        let commands = JSONCoder<C>()
+        let events = JSONCoder<E.Event>()
+        let replies = JSONCoder<C.Reply>()
+        let refusals = JSONCoder<C.Refusal>()
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
             let command = try read(commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers)
             let decision: Decision<E.Event, C.Reply>
@@ -306,7 +312,8 @@ final class TypedKind<E: Entity>: Sendable {
                 throw Failure(
                     problem.code, "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
             }
-            let (reply, count) = (try write(decision.reply, replies, as: "the reply of \(name)"), decision.events.count)
+            let reply = try write(decision.reply, replies, as: "the reply of \(name)")
+            let count = decision.events.count
             guard count > 0 else { return .unchanged(CommandResult(json: reply), decision.actions) }
             return .changed(
                 events: try encode(decision.events, by: events, of: name), count: count, reply: reply, decision.actions)
@@ -314,7 +321,8 @@ final class TypedKind<E: Entity>: Sendable {
     }
 
     private static func answer<Q: Query<E>>(_: Q.Type, named name: String) -> Answer {
-        let (queries, replies) = (JSONCoder<Q>(), JSONCoder<Q.Reply>())
+        let queries = JSONCoder<Q>()
+        let replies = JSONCoder<Q.Reply>()
         return { (payload: [UInt8], entity: E) throws(Failure) in
             let query = try ask(queries, named: name, from: payload)
             return try write(query.answer(entity), replies, as: "the reply of \(name)")

@@ -30,7 +30,10 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
     /// The size of its JSON, once a command was refused at the limit.
     private var bytesAtLimit: Int?
 
-    private init(_ history: History<E>) { (self.history, count) = (history, history.runs.count) }
+    private init(_ history: History<E>) {
+        self.history = history
+        count = history.runs.count
+    }
     convenience init(_ start: TypedValue<E>) { self.init(History(start)) }
 
     var bytes: Int { history.start.bytes + history.eventBytes }

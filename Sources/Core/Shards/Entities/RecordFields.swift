@@ -43,7 +43,8 @@ package enum EventArray {
 
     /// Looks at eight bytes at a time; the last word overlaps the one before.
     private static func hasComma(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        let (comma, last) = (UInt8(ascii: ","), bytes.count - 8)
+        let comma = UInt8(ascii: ",")
+        let last = bytes.count - 8
         guard last >= 0 else { return bytes.contains(comma) }
         let ones: UInt64 = 0x0101_0101_0101_0101
         for chunk in 0..<bytes.count / 8 + 1 {

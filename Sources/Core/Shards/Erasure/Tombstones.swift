@@ -239,7 +239,9 @@ extension TombstoneTable: Codable {
     init(from decoder: any Decoder) throws {
         let stored = try Stored(from: decoder)
         self.init()
-        (pepper, rowCount, nextKeys) = (stored.pepper, stored.rows, stored.nextKeys ?? KeyHashes())
+        pepper = stored.pepper
+        rowCount = stored.rows
+        nextKeys = stored.nextKeys ?? KeyHashes()
         isChecked = stored.checked ?? false
         insert(
             try (stored.graves ?? [:]).map { name, tombstone in

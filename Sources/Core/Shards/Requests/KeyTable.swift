@@ -220,7 +220,8 @@ extension KeyTable {
 extension RandomAccessCollection<KeyRow> where Index == Int {
     /// A binary search among rows in the order of the log.
     fileprivate func row(at entry: LogIndex) -> KeyRow? {
-        var (low, high) = (startIndex, endIndex)
+        var low = startIndex
+        var high = endIndex
         while low < high {
             let middle = (low + high) / 2
             if self[middle].reply.index < entry { low = middle + 1 } else { high = middle }

@@ -222,7 +222,11 @@ extension SessionTable.Session {
 }
 
 extension StoredReply {
-    mutating func blank() { (revision, fingerprint, outcome) = (0, 0, outcome.blanked) }
+    mutating func blank() {
+        revision = 0
+        fingerprint = 0
+        outcome = outcome.blanked
+    }
 }
 
 extension Deque<NumberedReply> {

@@ -65,7 +65,8 @@ extension ShardMachine {
         guard growth.values.reduce(0, +) > 0 else { return }
         let isMessage = command.request?.isFromShard ?? false
         for queue in actions.lazy.map(\.queue) where growth[queue, default: 0] > 0 {
-            let (count, limit) = (work[queue]?.count ?? 0, limit(of: queue, floor: floor))
+            let count = work[queue]?.count ?? 0
+            let limit = limit(of: queue, floor: floor)
             // Messages that cause messages get twice the room: else a queue that callers filled could wait for itself.
             guard (isMessage && queue.type == .message ? count / 2 : count) >= limit else { continue }
             let advice =

@@ -45,7 +45,10 @@ struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         fileprivate var offset: Int
 
         mutating func next() -> (key: Key, value: Value)? {
-            if page < pages.count, offset == pages[page].count { (page, offset) = (page + 1, 0) }
+            if page < pages.count, offset == pages[page].count {
+                page += 1
+                offset = 0
+            }
             guard page < pages.count else { return nil }
             offset += 1
             return pages[page][offset - 1]
@@ -90,7 +93,8 @@ struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
     /// The first number for which `isBefore` is false; `end` if there is none below it.
     @inline(__always)
     private static func search(_ end: Int, isBefore: (Int) -> Bool) -> Int {
-        var (low, high) = (0, end)
+        var low = 0
+        var high = end
         while low < high {
             let middle = (low + high) / 2
             if isBefore(middle) { low = middle + 1 } else { high = middle }

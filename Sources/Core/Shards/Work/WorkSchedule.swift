@@ -122,7 +122,8 @@ struct WorkSchedule: Sendable {
 
     /// The attempt failed: it is repeated after `pause`.
     mutating func giveBack(_ item: WorkItem, because reason: String, at now: Instant, pause: Span) {
-        let (queue, count) = (position(of: item), attempts(of: item.id).count + 1)
+        let queue = position(of: item)
+        let count = attempts(of: item.id).count + 1
         guard queues[queue].busy.remove(item.id) != nil else { return }
         attempts[item.id] = FailedAttempts(count: count, reason: reason)
         if count >= Self.attemptsReported { queues[queue].failures[item.id] = reason }

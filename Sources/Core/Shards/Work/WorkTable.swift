@@ -402,7 +402,8 @@ struct WorkTable: Sendable {
     /// - Complexity: linear in all items for a shard's first erasure, which sets the key of the hashes.
     mutating func removeAll(of erasure: Erasure) -> [WorkItem] {
         if pepper != erasure.pepper {
-            (pepper, byEntity) = (erasure.pepper, SortedMap())
+            pepper = erasure.pepper
+            byEntity = SortedMap()
             for item in items() { byEntity[entityKey(of: item)] = () }
         }
         let erased = items(of: erasure.entity, flows: 0...EntityKey.timer).sorted { $0.id < $1.id }
@@ -467,7 +468,8 @@ struct WorkTable: Sendable {
     @discardableResult
     private mutating func account(for item: WorkItem, isOpen: Bool) -> Int {
         if item.id < storedBelow { outdated.insert(item.id) }
-        let (queue, value) = (item.order.queue, isOpen ? item : nil)
+        let queue = item.order.queue
+        let value = isOpen ? item : nil
         if queue.type == .timer, item.parked == nil { timers[item.id] = value } else { outbox[item.id] = value }
         let position = queues.firstIndex { $0.queue == queue } ?? queues.count
         if position == queues.count { queues.append(QueuedItems(queue: queue)) }

@@ -104,9 +104,13 @@ struct ArchivedErasures: Sendable {
 
     /// Divides a list into objects of a few MiB, unless one erasure has more.
     static func parts(of list: [ArchivedErasure]) -> [[ArchivedErasure]] {
-        var (parts, numbers) = ([[ArchivedErasure]](), Int.max)
+        var parts = [[ArchivedErasure]]()
+        var numbers = Int.max
         for one in list {
-            if numbers > 200_000 { (parts, numbers) = (parts + [[]], 0) }
+            if numbers > 200_000 {
+                parts.append([])
+                numbers = 0
+            }
             parts[parts.count - 1].append(one)
             numbers += 12 + one.erasure.keys.count + one.erasure.entries.count
         }

@@ -33,7 +33,10 @@ struct ErasureSearch: Sendable {
 
     /// Adds what another archiver has searched.
     mutating func add(_ other: ErasureSearch) {
-        if other.target >= target { (target, time) = (other.target, other.time) }
+        if other.target >= target {
+            target = other.target
+            time = other.time
+        }
         searched.merge(other.searched, uniquingKeysWith: max)
     }
 

@@ -91,7 +91,10 @@ struct Run: Sendable {
     mutating func apply(_ filter: ErasureFilter) throws(MalformedBytes) -> Bool {
         var hasChanged = false
         for offset in entries.indices where filter.apply(to: &entries[offset]) { hasChanged = true }
-        if var changed = checkpoint, try filter.apply(to: &changed.state) { (checkpoint, hasChanged) = (changed, true) }
+        if var changed = checkpoint, try filter.apply(to: &changed.state) {
+            checkpoint = changed
+            hasChanged = true
+        }
         return hasChanged
     }
 
@@ -188,8 +191,11 @@ extension Run {
             checkpoint = WholeCheckpoint(point: point, state: state)
         }
         for _ in 0..<(try reader.read(UInt32.self)) {
-            let (term, type, index) = (Term(try reader.read()), EntryType(rawValue: try reader.read()), end.index.next)
-            let (checksum, payload) = (try reader.read(UInt64.self), try reader.readLong(limit: .max))
+            let term = Term(try reader.read())
+            let type = EntryType(rawValue: try reader.read())
+            let index = end.index.next
+            let checksum = try reader.read(UInt64.self)
+            let payload = try reader.readLong(limit: .max)
             guard let type, append(Entry(term: term, index: index, type: type, payload: payload, checksum: checksum))
             else { throw MalformedBytes("entry \(index) of \(name) does not match its checksum") }
         }

@@ -61,7 +61,8 @@ extension Archive {
         let limits = try await limits(of: readers)
         let file = try JournalFile.openRecovered(directory: folder)
         defer { try? file.close() }
-        var (excerpt, gaps) = (try Excerpt(file, of: cluster, selection), Gaps())
+        var excerpt = try Excerpt(file, of: cluster, selection)
+        var gaps = Gaps()
         var done: Int64 = 0
         for (var reader, (history, limits)) in zip(readers, zip(histories, limits)) {
             var hasSkipped = selection.since.map { reader.skip(to: $0) } ?? false

@@ -53,7 +53,8 @@ package struct FolderStore: ObjectStore {
             }
             defer { close(file) }
             let size = Int(Paths.status(of: path)?.st_size ?? 0)
-            var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: min(size + 1, Self.stepBytes)))
+            var bytes = [UInt8]()
+            var buffer = [UInt8](repeating: 0, count: min(size + 1, Self.stepBytes))
             bytes.reserveCapacity(size)
             while case let count = read(file, &buffer, buffer.count), count != 0 {
                 if count > 0 { bytes += buffer[..<count] } else if errno != EINTR { throw .cannotRead(path) }
@@ -89,7 +90,8 @@ package struct FolderStore: ObjectStore {
     private func write(_ name: String, _ bytes: [UInt8], _ call: BlockingCall) throws(OperationFailure) {
         try checkPresence()
         removeOldDrafts()
-        let (path, draft) = (address + "/" + name, drafts + "/" + UUID().uuidString)
+        let path = address + "/" + name
+        let draft = drafts + "/" + UUID().uuidString
         let group = sharingGroup
         func share(_ path: String, _ mode: mode_t) { if let group, chown(path, .max, group) == 0 { chmod(path, mode) } }
         func makeFolder(_ path: String) throws(OperationFailure) {

@@ -31,7 +31,11 @@ package struct StoredObject: Hashable, Sendable {
     /// Changes when the object is overwritten: its ETag, or the time of its file.
     package var tag: String
 
-    package init(name: String, bytes: Int64, tag: String) { (self.name, self.bytes, self.tag) = (name, bytes, tag) }
+    package init(name: String, bytes: Int64, tag: String) {
+        self.name = name
+        self.bytes = bytes
+        self.tag = tag
+    }
 }
 
 extension ObjectStore {

@@ -62,7 +62,8 @@ extension Archive {
             try await mark(EndName(history: end.history, round: end.round, through: end.through))
             try await delete(contents.ends.keys.filter { $0.history == end.history })
         }
-        var (search, objects) = (try await ErasureSearch(in: self), 0)
+        var search = try await ErasureSearch(in: self)
+        var objects = 0
         let pieces = contents.pieces.filter { search.applied(to: $0) < known.count && !unread.contains($0.text) }
         search.target = known.count
         search.time = .now
@@ -133,7 +134,8 @@ private struct ListedEntities {
             )
             let index = (ends[group] ?? .zero).next
             return entities.compactMap { id, listing in
-                let (hash, revision) = (Erasure.hash(id, pepper), listing.erased.revision)
+                let hash = Erasure.hash(id, pepper)
+                let revision = listing.erased.revision
                 guard (archived[hash] ?? 0) < revision else { return nil }
                 let keys = listing.pepper == pepper ? listing.erased.keys.compactMap { UInt64($0, radix: 16) } : []
                 let erasure = Erasure(

@@ -190,7 +190,8 @@ package actor Archiver {
                     + "reach the same folder or prefix. To begin a new archive, run `holdfast archive stop` first.")
         }
         if let earlier = exchange(&lastOpened, with: found.id), earlier != found.id {
-            (erasures, upkeep) = (ArchivedErasures(), Upkeep())
+            erasures = ArchivedErasures()
+            upkeep = Upkeep()
         }
         opened = found
         upkeep.isSearchCurrent = false
@@ -216,7 +217,8 @@ package actor Archiver {
     func readLogs() async throws -> (logs: ClusterLogs, time: ClusterTime) {
         let logs = try await ClusterLogs(of: cluster)
         let now = ClusterTime(logs.status, local: localTime())
-        (time, epoch) = (now, logs.status.shards.compactMap { $0.term?.epoch }.max() ?? 0)
+        time = now
+        epoch = logs.status.shards.compactMap { $0.term?.epoch }.max() ?? 0
         return (logs, now)
     }
 
@@ -279,7 +281,8 @@ package actor Archiver {
         var current = try await currentHead(of: archive)
         let (time, problem) = try await copyNewEntries(to: archive, &current)
         current.isResumed = false
-        (head, secondWriter) = (current, SecondWriter())
+        head = current
+        secondWriter = SecondWriter()
         // Upkeep may have found damage meanwhile.
         if let time, problem == nil, broken == nil { restorable = time }
         return (current.ends, problem)
@@ -481,7 +484,10 @@ private struct RoundBatch {
     /// The latest time of a record that was taken.
     private(set) var latest = WallTime.zero
 
-    init(after ends: [GroupID: LogPlace], began: ContinuousClock.Instant) { (starts, self.began) = (ends, began) }
+    init(after ends: [GroupID: LogPlace], began: ContinuousClock.Instant) {
+        starts = ends
+        self.began = began
+    }
 
     mutating func include(_ shard: ClusterStatus.ShardState) {
         guard runs[shard.group] == nil else { return }

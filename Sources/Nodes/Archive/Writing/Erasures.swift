@@ -23,7 +23,8 @@ extension Archiver {
     func loadErasures(of archive: Archive, for contents: Contents, expecting expected: Set<ErasuresName>) async throws {
         do {
             try await load(contents.erasureLists, of: archive)
-            let (gone, count) = (expected.subtracting(contents.erasureLists), erasures.count)
+            let gone = expected.subtracting(contents.erasureLists)
+            let count = erasures.count
             guard !gone.isEmpty || count < contents.erasures else { return }
             // Only the others can show whether a list was merged or is lost.
             let stored = try await archive.erasures(for: contents)
@@ -63,7 +64,8 @@ extension Archiver {
         logger.warning("repairing the archive's list of erasures", metadata: ["reason": "\(damage)"])
         let (contents, (logs, time)) = (try await Contents(of: archive), try await readLogs())
         let countBefore = max(erasures.count, contents.erasures, try await ErasureSearch(in: archive).target)
-        var (all, altered) = (ArchivedErasures(), [ErasuresName]())
+        var all = ArchivedErasures()
+        var altered = [ErasuresName]()
         for name in contents.erasureLists {
             do {
                 guard let list = try await archive.read(name) else { continue }
@@ -138,7 +140,8 @@ extension Archiver {
         let target = min(search.target, known.count)
         let pieces = contents.pieces.filter { search.applied(to: $0) < target && upkeep.damaged[$0.text] == nil }
         guard !pieces.isEmpty else { return }
-        var (filters, stored) = ([UInt64: ArchivedErasures.Filters](), ContinuousClock.now)
+        var filters = [UInt64: ArchivedErasures.Filters]()
+        var stored = ContinuousClock.now
         for name in pieces {
             try Task.checkCancellation()
             let own = filters[name.history] ?? known.filters(for: name.history)

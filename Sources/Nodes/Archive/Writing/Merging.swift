@@ -35,7 +35,8 @@ extension Archiver {
     ///
     /// So an entry is rewritten a few times at most, and there are about two pieces for each `pieceBytes`.
     private func mergeable(in history: History, _ contents: Contents) -> [[LogName]] {
-        let (newest, factor) = (history.log.map(\.lastRound).max() ?? 0, settings.roundsPerMerge)
+        let newest = history.log.map(\.lastRound).max() ?? 0
+        let factor = settings.roundsPerMerge
         func block(of name: LogName) -> Range<UInt64>? {
             var (size, found): (UInt64, Range<UInt64>?) = (factor, nil)
             while size <= newest, case let first = (name.lastRound - 1) / size * size, first + size <= newest {
@@ -52,7 +53,8 @@ extension Archiver {
             if isSetBack || name.isInTime != previous?.isInTime { open.block = nil }
             isSetBack = name.through.adding(ClusterTime.tolerance) < (previous?.through ?? .zero)
             previous = name
-            let (block, bytes) = (block(of: name), contents.log[name] ?? 0)
+            let block = block(of: name)
+            let bytes = contents.log[name] ?? 0
             // A piece whose rounds another has too is merged whatever their size, or it would stay forever.
             let fits = name.firstRound == open.lastRound + 1 && open.bytes &+ bytes <= settings.pieceBytes
             if !sets.isEmpty, name.firstRound <= open.lastRound || (block != nil && block == open.block && fits) {

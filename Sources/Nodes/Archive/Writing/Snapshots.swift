@@ -109,10 +109,12 @@ extension Archiver {
                     let limit = run.checkpoint == nil ? settings.pieceBytes : settings.pieceBytes / 4
                     guard piece.bytes + run.bytes >= limit else { continue }
                     try await putPart(Piece(runs: piece.runs + [run]), of: &copy.name, to: archive)
-                    (piece, run) = (Piece(), Run(shard.group, name: shard.shard, after: run.end))
+                    piece = Piece()
+                    run = Run(shard.group, name: shard.shard, after: run.end)
                 } while run.end.index < last
                 piece.runs.append(run)
-                (copy.ends[shard.group], copy.sources[shard.group]) = (run.end, node)
+                copy.ends[shard.group] = run.end
+                copy.sources[shard.group] = node
             }
             try await putPart(piece, of: &copy.name, to: archive)
         } catch {

@@ -137,7 +137,10 @@ struct ReaderShare: Sendable {
         at now: ContinuousClock.Instant
     ) throws(ConsumerRefusal) -> FeedPosition? {
         // The next changes are of the current shards.
-        defer { (lastRenewed, hasLostShards) = (max(lastRenewed, attempt.sent), false) }
+        defer {
+            lastRenewed = max(lastRenewed, attempt.sent)
+            hasLostShards = false
+        }
         var position = origin
         if let text = assignment.position {
             guard let read = try? FeedPosition(text), read.isOfHistory(of: origin) else { throw .otherHistory }
@@ -146,7 +149,8 @@ struct ReaderShare: Sendable {
         // An acknowledgement sent meanwhile named the previous shards.
         guard attempt.number == newest else { return nil }
         lease = assignment.lease
-        let (before, own) = (shards, Set(assignment.shards))
+        let before = shards
+        let own = Set(assignment.shards)
         shards = own
         // The next request releases the shards that it must give up.
         let hasShrunk = !before.isSubset(of: own)

@@ -197,7 +197,8 @@ extension Change {
     static func read(_ batch: FeedBatch, _ wanted: WantedEvents<E>) -> (
         changes: [Change<E>], failure: HoldfastEntities.Failure?
     ) {
-        let (coder, positions) = (JSONCoder<E.Event>(), BatchPositions(batch))
+        let coder = JSONCoder<E.Event>()
+        let positions = BatchPositions(batch)
         var changes: [Change<E>] = []
         changes.reserveCapacity(batch.events.count)
         for (offset, item) in batch.events.enumerated() {

@@ -64,7 +64,8 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// The number of log entries between this position and a later one, over all shards.
     package func entries(to end: FeedPosition) -> UInt64 {
         zip(cursors, end.cursors).reduce(0) { sum, pair in
-            let (from, to) = (pair.0?.index ?? .zero, pair.1?.index ?? .zero)
+            let from = pair.0?.index ?? .zero
+            let to = pair.1?.index ?? .zero
             return sum &+ (to > from ? to.rawValue - from.rawValue : 0)
         }
     }
@@ -127,7 +128,8 @@ extension ByteReader {
         let first = try readVariable()
         guard first > 0 else { return nil }
         guard first >> 1 > 0, first >> 1 <= 1 << 62 else { throw MalformedBytes("an index out of range") }
-        let (index, term) = (LogIndex((first >> 1) - 1), Term(try readVariable()))
+        let index = LogIndex((first >> 1) - 1)
+        let term = Term(try readVariable())
         return LogCursor(index: index, term: term, passed: first & 1 == 0 ? 0 : UInt32(clamping: try readVariable()))
     }
 }

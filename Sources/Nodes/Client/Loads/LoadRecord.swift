@@ -75,7 +75,10 @@ package struct LoadRecord: Entity, Hashable {
     package mutating func apply(_ event: Event) {
         switch event {
         case .begun(let plan, let position, let moment):
-            (self.plan, begunAt, done, sent) = (plan, moment, plan.skipped, plan.skipped)
+            self.plan = plan
+            begunAt = moment
+            done = plan.skipped
+            sent = plan.skipped
             start = position
             beforeDoubt = position
             afterDone = position
@@ -105,7 +108,10 @@ package struct LoadRecord: Entity, Hashable {
         package var plan: Plan
         package var position: String
 
-        package init(plan: Plan, position: String) { (self.plan, self.position) = (plan, position) }
+        package init(plan: Plan, position: String) {
+            self.plan = plan
+            self.position = position
+        }
 
         package func decide(_ record: LoadRecord, in context: Context) -> Decision<Event, LoadRecord> {
             guard record.plan == nil else { return .reply(record) }
@@ -145,7 +151,10 @@ package struct LoadRecord: Entity, Hashable {
         package var lost: String
         package var position: String
 
-        package init(lost: String, position: String) { (self.lost, self.position) = (lost, position) }
+        package init(lost: String, position: String) {
+            self.lost = lost
+            self.position = position
+        }
 
         package func decide(_ record: LoadRecord) -> Decision<Event, LoadRecord> {
             guard record.plan != nil, record.afterDone == lost else { return .reply(record) }

@@ -43,7 +43,8 @@ struct ZoneFile: Sendable {
     /// - Parameter time: within the years 0 to 9999, or close to them.
     func offset(at time: Int64) -> Int64 {
         // Finds the number of changes up to that time.
-        var (low, high) = (0, changes.count)
+        var low = 0
+        var high = changes.count
         while low < high {
             let middle = (low + high) / 2
             if changes[middle].time <= time { low = middle + 1 } else { high = middle }
@@ -65,7 +66,10 @@ struct ZoneFile: Sendable {
             }
             var counts: [Int] = []
             for _ in 0..<6 { counts.append(Int(UInt32(truncatingIfNeeded: try input.number(bytes: 4)))) }
-            let (indicators, leapSeconds, changes, names) = (counts[0] + counts[1], counts[2], counts[3], counts[5])
+            let indicators = counts[0] + counts[1]
+            let leapSeconds = counts[2]
+            let changes = counts[3]
+            let names = counts[5]
             guard leapSeconds == 0 else { throw Flaw(reason: "its times count leap seconds") }
             times = try input.take(changes * timeBytes)
             typesOfChanges = try input.take(changes)

@@ -37,7 +37,10 @@ final class AccessList: Sendable {
         do throws(NodeError) {
             let bytes = try Self.read(file)
             let isNew = state.withLock { state in
-                defer { (state.bytes, state.lastError) = (bytes, nil) }
+                defer {
+                    state.bytes = bytes
+                    state.lastError = nil
+                }
                 return state.bytes != bytes
             }
             guard isNew else { return }

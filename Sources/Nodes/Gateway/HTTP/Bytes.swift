@@ -48,7 +48,8 @@ extension [UInt8] {
         append(text: text)
         // The largest number has 20 digits.
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
-            var (rest, first) = (number, digits.count)
+            var rest = number
+            var first = digits.count
             repeat {
                 first -= 1
                 digits[first] = UInt8(ascii: "0") + UInt8(rest % 10)

@@ -44,7 +44,8 @@ struct RequestHead: Hashable, Sendable {
             throw .malformed(
                 "the first line of an HTTP request is METHOD, TARGET and VERSION with one blank between them")
         }
-        let (path, version) = (line[(first + 1)..<last], line[(last + 1)...])
+        let path = line[(first + 1)..<last]
+        let version = line[(last + 1)...]
         let dot = version.startIndex + 6
         guard version.count == 8, version.starts(with: "HTTP/".utf8), let major = version[dot - 1].hexDigit, major < 10,
             version[dot] == UInt8(ascii: "."), let minor = version[dot + 1].hexDigit, minor < 10

@@ -320,7 +320,8 @@ struct BatchItem {
 
     fileprivate init(json: JSONReader) throws {
         subject = Subject(kind: try json.member("kind").string(), id: Array(try json.member("id").string().utf8))
-        let (command, query) = (try json.optionalMember("command"), try json.optionalMember("query"))
+        let command = try json.optionalMember("command")
+        let query = try json.optionalMember("query")
         name = try (command ?? query)?.string() ?? ""
         guard !name.isEmpty, command == nil || query == nil else {
             throw JSONError(.invalidValue, "it must name either a “command” or a “query”")

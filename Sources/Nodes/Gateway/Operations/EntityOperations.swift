@@ -296,7 +296,8 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
             "erasing many entities needs prefix or where, and count: the number that /v1/aggregates/\(request.target.kind) "
                 + "gives for them. Nothing was erased")
     }
-    let (kind, query) = (request.target.kind, try request.listQuery(given))
+    let kind = request.target.kind
+    let query = try request.listQuery(given)
     let erasure = try await request.questions(about: kind).prepareErasure(
         prefix: query[.prefix] ?? "", where: query[.condition] ?? "", expecting: Int(count))
     let deadline = ContinuousClock.now + bulkErasureTime

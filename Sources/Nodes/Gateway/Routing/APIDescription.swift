@@ -93,7 +93,8 @@ struct APIDescription {
 
     /// The command “b-c” of the kind “a” and the command “c” of the kind “a-b” would get the same id.
     private mutating func uniqueID(_ wanted: String) -> String {
-        var (id, number) = (wanted, 1)
+        var id = wanted
+        var number = 1
         while !ids.insert(id).inserted {
             number += 1
             id = "\(wanted)-\(number)"

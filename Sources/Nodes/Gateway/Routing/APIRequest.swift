@@ -52,7 +52,8 @@ final class APIRequest: Sendable {
     /// A number within the bounds of the parameter's schema.
     func number(_ parameter: Parameter) throws(GatewayError) -> UInt64? {
         guard let text = text(parameter) else { return nil }
-        let (low, high) = (parameter.schema["minimum"]?.unsigned ?? 0, parameter.schema["maximum"]?.unsigned ?? .max)
+        let low = parameter.schema["minimum"]?.unsigned ?? 0
+        let high = parameter.schema["maximum"]?.unsigned ?? .max
         guard let number = UInt64(decimal: text), (low...high).contains(number) else {
             throw .malformed("the query parameter \(parameter.name) is not a whole number from \(low) to \(high)")
         }

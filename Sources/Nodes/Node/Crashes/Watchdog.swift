@@ -87,7 +87,12 @@ final class Watchdog: Sendable {
             }
             let still = stillness.load(ordering: .relaxed) + passed
             stillness.store(still, ordering: .relaxed)
-            if current != count { (count, started, used, idle) = (current, processor, processor, 0) }
+            if current != count {
+                count = current
+                started = processor
+                used = processor
+                idle = 0
+            }
             idle = processor > used + passed / 10 ? 0 : idle + passed
             used = processor
             if step != 0, processor - started >= limits.processor.nanoseconds {

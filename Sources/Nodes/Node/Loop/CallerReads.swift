@@ -24,7 +24,10 @@ final class CallerReads {
 
     typealias Completion = @Sendable (Result<Response, JournalError>) -> Void
 
-    init(journal: Journal, loop: any EventLoop) { (self.journal, self.loop) = (journal, loop) }
+    init(journal: Journal, loop: any EventLoop) {
+        self.journal = journal
+        self.loop = loop
+    }
 
     /// - Parameter completion: called later, on the loop. Only damage in an entity's history is a failure, which ends the
     ///   node; other readers get the error as their answer.

@@ -81,7 +81,10 @@ package struct ActivationDocument: Codable, Sendable {
     package var kind: String
     package var version: UInt32
 
-    package init(kind: String, version: UInt32) { (self.kind, self.version) = (kind, version) }
+    package init(kind: String, version: UInt32) {
+        self.kind = kind
+        self.version = version
+    }
 }
 
 /// The settings of a kind, as HTTP takes them and `--json` shows them.

@@ -227,7 +227,9 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
     package func wait<Reply>(
         for receipt: Receipt<Reply>, timeout: Duration, position: (_ kind: String) async throws -> String?
     ) async throws {
-        let (kind, shard, index) = (receipt.shard.kind, receipt.shard.number, receipt.index)
+        let kind = receipt.shard.kind
+        let shard = receipt.shard.number
+        let index = receipt.index
         guard sources.contains(where: { $0.kind == kind }) else {
             throw Failure(.malformed, "the receipt is of “\(kind)”, which the read model “\(name)” does not follow")
         }

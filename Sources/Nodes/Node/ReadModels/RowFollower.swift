@@ -130,7 +130,10 @@ private struct Stops {
     /// Handles the result of a batch.
     /// - Returns: failed changes that have not been logged yet.
     mutating func note(_ stopped: [Int: StoppedChange], retried: Set<Int>, version: UInt32) -> [StoppedChange] {
-        for shard in retried where stopped[shard] == nil { (waits[shard], errors[shard]) = (nil, nil) }
+        for shard in retried where stopped[shard] == nil {
+            waits[shard] = nil
+            errors[shard] = nil
+        }
         var news: [StoppedChange] = []
         for (shard, change) in stopped {
             let revision = change.item.event.revision

@@ -54,7 +54,10 @@ package struct StoppedChange: Error {
     package var item: FeedItem
     package var error: String
 
-    package init(item: FeedItem, error: String) { (self.item, self.error) = (item, error) }
+    package init(item: FeedItem, error: String) {
+        self.item = item
+        self.error = error
+    }
 }
 
 /// A change that an operator has skipped.

@@ -98,7 +98,8 @@ struct NodeStarter: Sendable {
             advertised: advertised)
         let membership = try await joiner.findCluster(listeningOn: reserved)
         let runtimes = KindRuntime.withForms(kinds + SystemKinds.all)
-        let (ready, ended) = (Latch(), Latch())
+        let ready = Latch()
+        let ended = Latch()
         let watchdog = Watchdog(
             limits: Watchdog.Limits(processor: configuration.executionTimeout), logger: configuration.logger)
         let core = try await loop.submit {

@@ -10,7 +10,8 @@ struct CSV: Hashable {
     /// The cells of the row that begins with `line`.
     /// - Parameter more: gives the next line, for a line break within quotes.
     func cells(of line: [UInt8], number: Int, more: () throws -> [UInt8]?) throws -> [[UInt8]] {
-        var (line, position) = (line, 0)
+        var line = line
+        var position = 0
         var cells: [[UInt8]] = []
         cells.reserveCapacity(4)
         func flaw(_ reason: String, isFinal: Bool) -> FileFlaw {

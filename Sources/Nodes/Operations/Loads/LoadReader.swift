@@ -139,7 +139,9 @@ struct LoadReader {
     private mutating func takeHeader(_ line: [UInt8]) throws(FileFlaw) -> Bool {
         let (csv, columns, found) = columns(in: line)
         guard found == target.columns.count(where: \.isRequired) else { return false }
-        (self.csv, header, headerWidth) = (csv, columns, csv.plainCells(of: line).count)
+        self.csv = csv
+        header = columns
+        headerWidth = csv.plainCells(of: line).count
         let cells = columns.enumerated().map { Cell(column: $1, bytes: [], position: $0 + 1) }
         try refuseDoubles(in: cells, number: lines.number)
         for cell in cells { try note(cell, number: lines.number) }
@@ -388,7 +390,8 @@ struct LoadReader {
     private static func isRounded(_ name: [UInt8]) -> Bool {
         guard let plus = name.lastIndex(of: UInt8(ascii: "+")), plus >= 2, name[plus - 1] | 0x20 == UInt8(ascii: "e")
         else { return false }
-        let (fraction, exponent) = (name[1..<plus - 1], name[(plus + 1)...])
+        let fraction = name[1..<plus - 1]
+        let exponent = name[(plus + 1)...]
         let hasPoint = fraction.first == UInt8(ascii: ".") || fraction.first == UInt8(ascii: ",")
         return name[0].isDigit && (fraction.isEmpty || hasPoint) && fraction.dropFirst().allSatisfy(\.isDigit)
             && exponent.count >= 2 && exponent.allSatisfy(\.isDigit)

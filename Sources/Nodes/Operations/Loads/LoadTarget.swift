@@ -40,7 +40,8 @@ struct LoadTarget: Sendable {
         if let type = kinds.first(where: { $0.kind == kind }) { try learn(type) }
         // A member keeps its name.
         let taken = Set(columns.map { NearestName.folded($0.name) })
-        let (id, key) = (taken.contains("id") ? "entity-id" : "id", taken.contains("key") ? "request-id" : "key")
+        let id = taken.contains("id") ? "entity-id" : "id"
+        let key = taken.contains("key") ? "request-id" : "key"
         columns.insert(Column(role: .id, name: id, title: id, isRequired: true), at: 0)
         columns.append(Column(role: .key, name: key, title: key))
         var renamed: Set<String> = []

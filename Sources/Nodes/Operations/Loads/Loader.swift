@@ -173,7 +173,10 @@ struct Loader {
         // Running it again does not help with these.
         guard failure.code != "in-doubt", failure.code != Failure.Code.unknownCommand.rawValue else { return failure }
         // Exit code 69 would say that nothing happened.
-        if failure.kind == .unavailable { (failure.kind, failure.code) = (.outcomeUnknown, "outcome-unknown") }
+        if failure.kind == .unavailable {
+            failure.kind = .outcomeUnknown
+            failure.code = "outcome-unknown"
+        }
         failure.message =
             "the load stopped with \(grouped(record.done)) of \(grouped(file.content.lines)) lines done, and up to "
             + "\(grouped(record.sent - record.done)) more under way. Run it again soon to complete it; no line will "

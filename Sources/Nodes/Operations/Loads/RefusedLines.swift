@@ -52,7 +52,8 @@ final class RefusedLines {
         guard !lines.isEmpty else { return }
         var bytes: [UInt8] = []
         for (index, line, reason) in lines {
-            let (mark, error) = (markPrefix + "\(index + 1)", "line \(line.number): \(reason)")
+            let mark = markPrefix + "\(index + 1)"
+            let error = "line \(line.number): \(reason)"
             if let csv {
                 bytes += csv.row([Array(mark.utf8), Array(error.utf8)]) + [csv.delimiter] + line.source
             } else {

@@ -130,7 +130,8 @@ struct TextLines {
     }
 
     private mutating func decodeUTF16() {
-        let (raw, high) = (raw, encoding == .utf16Big ? 0 : 1)
+        let raw = raw
+        let high = encoding == .utf16Big ? 0 : 1
         func unit(at position: Int) -> UInt32 { UInt32(raw[position + high]) << 8 | UInt32(raw[position + 1 - high]) }
         var position = 0
         while position + 2 <= raw.count {

@@ -61,7 +61,8 @@ struct ArchiveRun: AsyncParsableCommand {
         var chosen = ArchiveSettings(reach: reach, prunes: prune)
         if let eraseWithin { chosen.eraseWithin = eraseWithin }
         try chosen.check()
-        let (settings, location) = (chosen, try store.location(to))
+        let settings = chosen
+        let location = try store.location(to)
         let logger = Logger(label: "holdfast") { _ in LineLogHandler(program: .current) }
         let archiving = Task { [cluster] in
             try await cluster.withCluster { cluster in

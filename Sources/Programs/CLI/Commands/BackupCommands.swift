@@ -180,7 +180,8 @@ struct JournalRestore: AsyncParsableCommand {
 
     func run() async throws {
         var options = RestoreOptions(until: until.map(Moment.init))
-        (options.shards, options.kinds) = (try shardCounts(), Program.current.allKinds)
+        options.shards = try shardCounts()
+        options.kinds = Program.current.allKinds
         options.erasuresFile = erasures
         options.cluster = cluster
         options.isPartial = partial

@@ -216,7 +216,8 @@ final class BenchWork: Sendable {
     /// - Parameter other: returns the name of another entity.
     func payload(other: () -> [UInt8]) -> [UInt8] {
         if let fixed { return fixed }
-        let (other, number) = (other(), String(sent.add(1, ordering: .relaxed).newValue))
+        let other = other()
+        let number = String(sent.add(1, ordering: .relaxed).newValue)
         var payload: [UInt8] = []
         payload.reserveCapacity(64)
         for (index, part) in parts.enumerated() {

@@ -34,7 +34,8 @@ struct CheckCommand: AsyncParsableCommand {
     private func check(_ reader: JournalReader) throws {
         defer { reader.close() }
         let found = try output.verify(reader, label: "checking")
-        let (isHarmful, damage) = (found.reviews.contains { $0.isHarmful }, found.damage)
+        let isHarmful = found.reviews.contains { $0.isHarmful }
+        let damage = found.damage
         let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
         let report = CheckReport(
             sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,

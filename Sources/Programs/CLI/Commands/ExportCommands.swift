@@ -114,7 +114,9 @@ final class LineSink {
             return
         }
         if FileKind.isStream(path) {
-            (target, draft, file) = (nil, "", open(path, O_WRONLY | O_CLOEXEC))
+            target = nil
+            draft = ""
+            file = open(path, O_WRONLY | O_CLOEXEC)
             guard file >= 0 else { throw DurableFile.failed(path) }
             return
         }

@@ -359,7 +359,10 @@ struct VerificationReport: Encodable {
     var replayed: Int64 = 0
     var problems: [String]
 
-    init(path: String, problems: [String]) { (self.path, self.problems) = (path, problems) }
+    init(path: String, problems: [String]) {
+        self.path = path
+        self.problems = problems
+    }
 
     init(_ found: Verification, path: String) {
         self.path = path

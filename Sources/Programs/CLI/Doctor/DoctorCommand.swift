@@ -306,7 +306,8 @@ struct CertificateChecks {
     }
 
     var finding: Finding {
-        let (file, end) = (term.file, Self.day(term.end))
+        let file = term.file
+        let end = Self.day(term.end)
         let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
         return switch term.validity(at: now) {
         case .valid: .ok(.certificates, "\(file) is valid until \(end)")

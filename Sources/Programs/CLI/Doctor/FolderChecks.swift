@@ -193,7 +193,8 @@ struct FolderChecks {
 
     private var spaceFinding: Finding? {
         guard let freeBytes else { return nil }
-        let (free, reserve) = (Self.text(freeBytes), Self.text(Self.reserve))
+        let free = Self.text(freeBytes)
+        let reserve = Self.text(Self.reserve)
         if isFull {
             return .problem(
                 .space,

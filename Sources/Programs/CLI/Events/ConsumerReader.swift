@@ -29,7 +29,8 @@ struct ConsumerReader {
             if membership == nil {
                 let joined = try await cluster.consumers(timeout: timeout).join(name, feed: kind, from: start)
                 progress.begin(joined, at: nil)
-                (membership, presence) = (joined, joined.presence())
+                membership = joined
+                presence = joined.presence()
             }
             _ = try await hasNewShards()
         } else if lease == nil {

@@ -280,7 +280,8 @@ private struct PipedEvents {
             // Not through `StandardOutput`, which would end the process before the last acknowledgement.
             let isOpen = await shown.advance { isBroken = !writeAll(Array((line + "\n").utf8), to: STDOUT_FILENO) }
             guard isOpen, !isBroken, await OutputReader.waitUntilDrained(while: { shown.isOpen }) else { return false }
-            let (before, shard) = (positions.position(behind: offset), batch.events[offset].shard)
+            let before = positions.position(behind: offset)
+            let shard = batch.events[offset].shard
             unconfirmed = (shard, before.cursors[shard])
             reader.advance(to: positions.position(behind: offset + 1))
             reader.progress.done(through: before)

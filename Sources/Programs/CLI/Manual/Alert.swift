@@ -54,7 +54,8 @@ struct Alert {
     /// A job is a cluster's if it had nodes within a day. One that had none is judged by its name, unless it has answered
     /// as another program, such as `holdfast-worker`.
     private static var down: String {
-        let (named, seen) = (#"up{job=~".*holdfast.*"}"#, "last_over_time(holdfast_replicas[1d])")
+        let named = #"up{job=~".*holdfast.*"}"#
+        let seen = "last_over_time(holdfast_replicas[1d])"
         return "(group by (\(cluster)) (\(seen)) unless on (\(cluster)) up == 1)"
             + " or (max by (\(cluster)) (max_over_time(\(named)[1d])) == 0 and on (\(cluster)) \(named))"
             + " or (absent(\(named)) unless on () \(seen))"
@@ -76,7 +77,8 @@ struct Alert {
 
     /// Nodes whose types of problem are not exactly those of this program. Every release has `holdfast_replicas`.
     private static var mismatch: String {
-        let (names, count) = (ProblemType.allCases.map(\.rawValue), "count without (problem)")
+        let names = ProblemType.allCases.map(\.rawValue)
+        let count = "count without (problem)"
         return "holdfast_replicas unless (\(count) (holdfast_problems) == \(names.count) and "
             + #"\#(count) (holdfast_problems{problem=~"\#(names.joined(separator: "|"))"}) == \#(names.count))"#
     }

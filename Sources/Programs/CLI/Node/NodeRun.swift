@@ -37,7 +37,8 @@ struct NodeRun: Sendable {
             configuration.tls == nil && httpPort?.configuration.tokensFile == nil
             ? [.sigterm, .sigint] : [.sigterm, .sigint, .sighup]
         let signals = await UnixSignalsSequence(trapping: trapped)
-        let (stop, reload) = (StopSignal(), ReloadSignal())
+        let stop = StopSignal()
+        let reload = ReloadSignal()
         try await withSignalHandler {
             try await serve(stop, reload)
         } handler: {

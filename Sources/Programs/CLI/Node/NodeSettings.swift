@@ -104,7 +104,8 @@ struct NodeSettings {
             return .seconds(period.seconds)
         }
         var settings = ArchiveSettings()
-        (settings.reach, settings.prunes) = (try duration("archive-reach", archiveReach), archivePrune ?? false)
+        settings.reach = try duration("archive-reach", archiveReach)
+        settings.prunes = archivePrune ?? false
         settings.eraseWithin = try duration("archive-erase-within", archiveEraseWithin) ?? settings.eraseWithin
         var s3 = S3Options(
             endpoint: s3Endpoint, region: s3Region, isPathStyle: s3PathStyle ?? false, credentialsFile: s3Credentials)

@@ -268,7 +268,10 @@ struct NodeParts {
 
     var isInsecureAllowed: Bool {
         get { node.isInsecureAllowed }
-        set { (node.isInsecureAllowed, gateway.isInsecureAllowed) = (newValue, newValue) }
+        set {
+            node.isInsecureAllowed = newValue
+            gateway.isInsecureAllowed = newValue
+        }
     }
 }
 

@@ -229,7 +229,8 @@ struct CrashTestCommand: AsyncParsableCommand {
             settings.workload = workload
         }
         try DurableFile.makeFolder(path, otherwise: "Name another one with --folder.")
-        var (counters, workload) = (CounterLoad(), ShellLoad())
+        var counters = CounterLoad()
+        var workload = ShellLoad()
         var result: CrashTestReport
         do {
             let progress: @Sendable (String) -> Void = { StandardError.line($0) }

@@ -56,7 +56,8 @@ extension SimulateCommand {
             operations = report.operations
             committed = report.committed
             simulatedMilliseconds = report.simulated.milliseconds
-            (faults, hazards) = (NamedCount.faults(report.tally), NamedCount.hazards(report.tally))
+            faults = NamedCount.faults(report.tally)
+            hazards = NamedCount.hazards(report.tally)
         }
     }
 }
@@ -162,7 +163,8 @@ extension SimulateCommand {
                 FailedRun(seed: $0.seed, violation: $0.violation ?? "", replay: replayCommand($0.seed, mutation))
             }
             blindSpots = campaign.runs < Campaign.runsForHazards ? [] : campaign.blindSpots
-            (faults, hazards) = (NamedCount.faults(campaign.tally), NamedCount.hazards(campaign.tally))
+            faults = NamedCount.faults(campaign.tally)
+            hazards = NamedCount.hazards(campaign.tally)
         }
     }
 }

@@ -70,8 +70,10 @@ struct TypeScriptSource {
         var lines = ["export class \(kind.type) extends Entity<\(type(kind.state))> {"]
         var prepared: [String] = []
         for message in kind.messages {
-            let (body, reply) = (type(message.body) + (message.isBodyNeeded ? "" : " = {}"), type(message.reply))
-            let (method, name) = (names.claim(Words.camel(message.name)), Words.quoted(message.name))
+            let body = type(message.body) + (message.isBodyNeeded ? "" : " = {}")
+            let reply = type(message.reply)
+            let method = names.claim(Words.camel(message.name))
+            let name = Words.quoted(message.name)
             if let refusal = message.refusal { lines.append("  /** The refusal is \(type(refusal)). */") }
             let (options, result, call) =
                 message.isQuery ? ("AskOptions", reply, "_ask") : ("SendOptions", "Receipt<\(reply)>", "_send")

@@ -247,7 +247,8 @@ extension JournalFile {
 
     private func staging(_ group: StoredGroup) throws(JournalError) -> StoredGroup {
         if let parts = staged[group.group] { return parts }
-        let (parts, fresh) = (StoredGroup(group.descriptor), freshReplica())
+        let parts = StoredGroup(group.descriptor)
+        let fresh = freshReplica()
         parts.replica = fresh
         try discard(fresh)
         staged[group.group] = parts

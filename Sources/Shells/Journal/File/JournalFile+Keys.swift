@@ -74,7 +74,10 @@ extension JournalFile {
             ORDER BY last_index
             """, [.unsigned(forgotten.rawValue)])
         var (last, count) = (Int64(0), 0)
-        while count < limit, try block.step() { (last, count) = (block.integer(0), count + Int(block.integer(1))) }
+        while count < limit, try block.step() {
+            last = block.integer(0)
+            count += Int(block.integer(1))
+        }
         block.reset()
         guard last > 0 else { return 0 }
         try connection.execute("DELETE FROM key_answers WHERE replica = \(replica) AND log_index <= \(last)")

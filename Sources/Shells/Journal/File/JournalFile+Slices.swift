@@ -60,7 +60,9 @@ extension JournalFile {
     /// Does the next step, or a part of it with about this many rows and pages.
     /// - Returns: how many those were.
     private func advance(_ checkpoint: SlicedCheckpoint, rows: Int) throws(JournalError) -> Int {
-        let (replica, entities, keys) = (checkpoint.replica, checkpoint.state.entities, checkpoint.state.keys)
+        let replica = checkpoint.replica
+        let entities = checkpoint.state.entities
+        let keys = checkpoint.state.keys
         var spent = 0
         if !checkpoint.names.isDone {
             try checkpoint.names.step(in: checkpoint.group, of: self, rows: 2 * options.scrubRowsMax)

@@ -79,7 +79,8 @@ public final class JournalFile {
     var trimmedReplica: Int64 = 0
     var keysReplica: Int64 = 0
     /// As in `WipeState`.
-    var (isWipeBlocked, wipeCount) = (false, UInt64(0))
+    var isWipeBlocked = false
+    var wipeCount = UInt64(0)
     /// Replicas that store parts and entries of incoming checkpoints. Listed in `discards` until they are installed, so
     /// that a restart deletes them.
     var staged: [GroupID: StoredGroup] = [:]

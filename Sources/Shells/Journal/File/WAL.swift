@@ -113,7 +113,8 @@ extension [UInt8] {
     fileprivate mutating func appendField(_ number: UInt64) {
         // A blank and up to 20 digits, written from the end.
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 21) { field in
-            var (start, rest) = (21, number)
+            var start = 21
+            var rest = number
             repeat {
                 start -= 1
                 field[start] = UInt8(ascii: "0") + UInt8(rest % 10)
@@ -169,7 +170,9 @@ struct WALHeader {
 
     /// The number of valid frames from the first one on, and how many of them belong to complete transactions.
     func extent() -> (good: Int, committed: Int) {
-        var (sum, good, committed) = (checksum, 0, 0)
+        var sum = checksum
+        var good = 0
+        var committed = 0
         walk(from: 0) { frame, _ in
             guard isGood(frame, &sum) else { return false }
             good += 1

@@ -81,7 +81,8 @@ enum Distances {
         for position in positions {
             text.append(separator)
             separator = UInt8(ascii: ",")
-            var (rest, front) = (UInt64(base - position), text.count)
+            var rest = UInt64(base - position)
+            var front = text.count
             repeat {
                 text.append(UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10))
                 rest /= 10
@@ -89,7 +90,7 @@ enum Distances {
             var back = text.count - 1
             while front < back {
                 text.swapAt(front, back)
-                front = front + 1
+                front += 1
                 back = back - 1
             }
         }
@@ -114,7 +115,7 @@ enum Distances {
             let byte = text[offset]
             if byte >= UInt8(ascii: "0"), byte <= UInt8(ascii: "9"), digits < 18, digits == 0 || distance > 0 {
                 distance = distance * 10 + Int64(byte - UInt8(ascii: "0"))
-                digits = digits + 1
+                digits += 1
                 continue
             }
             guard byte == UInt8(ascii: ",") || offset == text.count - 1, digits > 0,

@@ -218,7 +218,8 @@ final class EntityIndexer {
                 rest = rest.dropFirst()
                 continue
             }
-            let (base, listed) = (find.integer(0), try Distances.positions(find))
+            let base = find.integer(0)
+            let listed = try Distances.positions(find)
             find.reset()
             let gone = rest.prefix(1) + rest.dropFirst().prefix { $0.hasSameOwner(as: first) && $0.position <= base }
             rest = rest.dropFirst(gone.count)

@@ -94,7 +94,8 @@ struct SortedRun {
         var moved = pieces[0].dropFirst()
         if moved.isEmpty { moved = pieces.removeLast() }
         guard !pieces.isEmpty else { return }
-        var (gap, child) = (0, 1)
+        var gap = 0
+        var child = 1
         while child < pieces.count {
             if child + 1 < pieces.count,
                 precedes(rows[pieces[child + 1].lowerBound], rows[pieces[child].lowerBound], names)
@@ -127,7 +128,8 @@ struct SortedRun {
         }
         var offset = 16
         while offset < min(one.count, other.count) {
-            let (left, right) = (word(names, one.start + offset), word(names, other.start + offset))
+            let left = word(names, one.start + offset)
+            let right = word(names, other.start + offset)
             if left != right { return left < right ? -1 : 1 }
             offset += 8
         }

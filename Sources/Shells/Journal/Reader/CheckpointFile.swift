@@ -26,7 +26,10 @@ package final class CheckpointFile: Sendable {
         var rest: [UInt8] = []
     }
 
-    fileprivate init(_ content: Content, at point: SnapshotPoint) { (self.content, self.point) = (content, point) }
+    fileprivate init(_ content: Content, at point: SnapshotPoint) {
+        self.content = content
+        self.point = point
+    }
 
     deinit { content.discard() }
 
@@ -76,7 +79,8 @@ extension JournalReader {
             guard let replica = try group(id)?.replica, let resident = try residentCheckpoint(replica) else {
                 return nil
             }
-            var (encoder, content) = (CheckpointEncoder(resident.state, hasVersions: true), CheckpointFile.Content())
+            var encoder = CheckpointEncoder(resident.state, hasVersions: true)
+            var content = CheckpointFile.Content()
             func writeIfFull() {
                 guard encoder.bytesReady >= options.checkpointPartBytes else { return }
                 content.append(encoder.take(), beside: path, options)

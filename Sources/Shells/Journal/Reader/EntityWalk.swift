@@ -177,7 +177,10 @@ struct EntityWalk {
     /// - Parameter last: the id of the last row that was taken; nil if the shard has no more.
     func page(endingAt last: [UInt8]?) -> EntityPage {
         var page = EntityPage(entities: entities, next: last.map { String(decoding: $0, as: UTF8.self) })
-        if let first = ranking?.first { (page.entities, page.keys) = (first.map(\.entity), first.map(\.key)) }
+        if let first = ranking?.first {
+            page.entities = first.map(\.entity)
+            page.keys = first.map(\.key)
+        }
         if case .aggregate = result { page.aggregate = aggregate }
         if groupKey != nil { page.groups = grouping.groups }
         return page

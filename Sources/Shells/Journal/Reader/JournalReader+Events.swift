@@ -116,7 +116,8 @@ extension JournalReader {
         of scan: EventScan, among range: Range<Int64>, in group: StoredGroup, _ isWanted: () -> Bool
     ) throws(JournalError) -> Int64 {
         guard let replica = group.replica else { return range.lowerBound }
-        var (low, high) = (range.lowerBound, range.upperBound)
+        var low = range.lowerBound
+        var high = range.upperBound
         while high - low > 16, isWanted() {
             let middle = low + (high - low) / 2
             var found: (position: Int64, revision: UInt64)?
@@ -155,7 +156,8 @@ extension JournalReader {
             [.unsigned(scan.from.rawValue)])
         var firsts: [LogIndex] = []
         while try row.step() { firsts.append(LogIndex(row.unsigned(0))) }
-        var (low, high) = (-1, firsts.count)
+        var low = -1
+        var high = firsts.count
         while high - low > 1, isWanted() {
             let middle = low + (high - low) / 2
             var candidate = middle

@@ -173,7 +173,8 @@ extension JournalReader {
     package func forEachPart(
         of checkpoint: WholeCheckpoint, in id: GroupID, _ body: (ShardCheckpoint) throws -> Void
     ) throws -> Bool {
-        var (part, bytes) = (checkpoint.state.emptyPart, 0)
+        var part = checkpoint.state.emptyPart
+        var bytes = 0
         var failure: (any Error)?
         func pass(ifOver limit: Int) {
             guard bytes > limit else { return }

@@ -277,7 +277,10 @@ public struct ConditionError: Error, Hashable, Sendable {
             "the expression cannot be used: \(reason). Write an SQLite expression over id, revision, state and its members, as in balance < 10"
     }
 
-    private init(message: String, code: Failure.Code = .badExpression) { (self.message, self.code) = (message, code) }
+    private init(message: String, code: Failure.Code = .badExpression) {
+        self.message = message
+        self.code = code
+    }
 
     /// Clients take this wording as the sign of an owner that does not know a parameter.
     static let zeroByte = ConditionError("it has a zero byte in it")

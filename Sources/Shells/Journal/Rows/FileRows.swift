@@ -225,7 +225,8 @@ enum StartRow {
         let row = try connection.prepare(
             "SELECT start, process_uuid, started_at, checksum FROM starts ORDER BY start DESC")
         while try row.step() {
-            let (start, text) = (row.unsigned(0), row.text(1))
+            let start = row.unsigned(0)
+            let text = row.text(1)
             guard let process = UniqueID(text),
                 row.unsigned(3) == RowChecksum.of("starts", columns(start, text, row.integer(2)))
             else { throw .corrupt(connection.path, "the checksum of start \(start) in table `starts` is wrong") }

@@ -64,7 +64,9 @@ extension KeyBlock {
 
     /// Reads the current row of `select`.
     init(_ row: Statement, _ replica: Int64) throws(JournalError) {
-        let (last, entities, hashes) = (LogIndex(row.unsigned(0)), row.bytes(1), row.bytes(2))
+        let last = LogIndex(row.unsigned(0))
+        let entities = row.bytes(1)
+        let hashes = row.bytes(2)
         let count = entities.count / 4
         guard row.unsigned(3) == RowChecksum.of("key_hashes", Self.columns(replica, last, entities, hashes)),
             hashes.count == count * Self.hashBytes

@@ -141,7 +141,8 @@ enum StateRows {
         var items: [WorkItem] = []
         let row = try connection.prepare("SELECT id, item, checksum FROM work WHERE replica = \(replica) ORDER BY id")
         while try row.step() {
-            let (id, json) = (row.unsigned(0), row.bytes(1))
+            let id = row.unsigned(0)
+            let json = row.bytes(1)
             guard row.unsigned(2) == RowChecksum.of("work", columns(replica, work: id, json)),
                 let item = try? WorkItem(json: json)
             else {

@@ -46,7 +46,8 @@ struct IndexCheck {
         let row = try connection.prepare("SELECT position, distances, run, entity, replica FROM entity_positions")
         let named = try connection.prepare("SELECT 1 FROM journal WHERE position = ?1 AND entity = ?2 AND replica = ?3")
         while try row.step() {
-            let (run, replica) = (row.integer(2), row.integer(4))
+            let run = row.integer(2)
+            let replica = row.integer(4)
             guard let number = numbers[run], row.integer(0) <= run,
                 let positions = Distances.decode(row.borrowed(1), before: row.integer(0))
             else {

@@ -204,7 +204,9 @@ final class Verifier {
 
     /// Leaves the replicas whose entities do not fit into memory beside the others for later.
     private func planParts() throws(JournalError) {
-        var (room, once, twice) = (entitiesMax, 0.0, 0.0)
+        var room = entitiesMax
+        var once = 0.0
+        var twice = 0.0
         for replica in order {
             guard let chain = chains[replica], chain.hasEntities else { continue }
             let count = try reader.connection.integer("SELECT count(*) FROM entities WHERE replica = \(replica)") ?? 0
@@ -272,7 +274,8 @@ final class Verifier {
             "SELECT \(try JournalRow.columns(reader.connection)), position FROM journal ORDER BY position")
         while try row.step() {
             countRow()
-            let (head, position) = (JournalRow.Head(row), row.integer(JournalRow.columnCount))
+            let head = JournalRow.Head(row)
+            let position = row.integer(JournalRow.columnCount)
             let checks: Checks
             if let known = checksByReplica[head.replica] {
                 checks = known

@@ -69,7 +69,8 @@ package final class AcceptGate: ChannelInboundHandler {
 
     /// Accepts nothing but what it can borrow for a moment, then checks again.
     private func wait(_ context: ChannelHandlerContext, for reason: String, mayBorrow: Bool = true) {
-        (isPaused, shortAt) = (!(mayBorrow && canBorrow), .now())
+        isPaused = !(mayBorrow && canBorrow)
+        shortAt = .now()
         update(context)
         guard !isCheckScheduled else { return }
         isCheckScheduled = true

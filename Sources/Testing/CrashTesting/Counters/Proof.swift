@@ -77,7 +77,8 @@ private struct SentIncrements: Sendable {
         let caller: Int
         let number: UInt64
         if case .key(let key)? = request, let parsed = names.parse(key: key) {
-            (caller, number) = (parsed.caller, UInt64(parsed.number))
+            caller = parsed.caller
+            number = UInt64(parsed.number)
         } else if case .session(let session)? = request, let found = callerOfClient[session.client] {
             caller = found
             number = session.number

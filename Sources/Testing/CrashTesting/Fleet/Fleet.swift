@@ -48,7 +48,8 @@ actor Fleet {
     private init(_ settings: CrashTestSettings, _ disks: [SmallDisk], _ network: Namespaces?) throws {
         let hasRelay = settings.faults.contains(where: \.needsRelay)
         let all = try FreePorts.pick(settings.nodes * (hasRelay ? 2 : 1))
-        let (ports, known) = (Array(all.prefix(settings.nodes)), Array(all.suffix(settings.nodes)))
+        let ports = Array(all.prefix(settings.nodes))
+        let known = Array(all.suffix(settings.nodes))
         relay = hasRelay ? try Relay(targets: ports, ports: known, seed: settings.seed) : nil
         self.disks = disks
         self.network = network
@@ -77,7 +78,10 @@ actor Fleet {
                 seeds: position == 0 ? [] : [addresses[0]], name: name, logFile: "\(settings.folder)/\(name).log")
             launch.environment = settings.nodeEnvironment
             if !httpPorts.isEmpty { launch.httpPort = httpPorts[position] }
-            if let network { (launch.host, launch.runner) = (network.address(position), network.runner(position)) }
+            if let network {
+                launch.host = network.address(position)
+                launch.runner = network.runner(position)
+            }
             launch.extraArguments =
                 ["--config", settingsFile] + (hasRelay ? ["--advertise", addresses[position]] : [])
             // The nodes do not listen on loopback, but on a network that only they use.

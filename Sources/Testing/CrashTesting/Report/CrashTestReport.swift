@@ -55,7 +55,10 @@ package struct CrashTestReport: Encodable, Sendable {
     var records: [FaultRecord] = []
     var timeline = Timeline()
 
-    init(seed: UInt64, nodes: Int) { (self.seed, self.nodes) = (seed, nodes) }
+    init(seed: UInt64, nodes: Int) {
+        self.seed = seed
+        self.nodes = nodes
+    }
 
     private enum CodingKeys: String, CodingKey {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent

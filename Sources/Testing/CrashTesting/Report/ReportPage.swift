@@ -110,10 +110,12 @@ package struct ReportPage {
         ]
         for record in report.records
         where position == report.nodes ? record.fault == .workload : record.victims.contains(position) {
-            let (time, label) = (record.at..<max(record.at, record.endedAt), record.fault.rawValue)
+            let time = record.at..<max(record.at, record.endedAt)
+            let label = record.fault.rawValue
             let title = "\(label), \(Self.seconds(time.upperBound - time.lowerBound))"
             parts.append(box("fault \(label)", time, y: y + 3, height: 22, title: title))
-            let (from, to) = (x(time.lowerBound), x(time.upperBound))
+            let from = x(time.lowerBound)
+            let to = x(time.upperBound)
             if to - from > 6.5 * Double(label.count) {
                 parts.append(Self.text(label, "middle label", x: (from + to) / 2, y: y + 18))
             }
@@ -174,7 +176,8 @@ package struct ReportPage {
     }
 
     private func box(_ style: String, _ time: Range<Int64>, y: Double, height: Double, title: String = "") -> String {
-        let (from, to) = (x(time.lowerBound), x(time.upperBound))
+        let from = x(time.lowerBound)
+        let to = x(time.upperBound)
         let place = zip(["x", "y", "width", "height"], [from, y, max(to - from, 2), height])
             .map { #"\#($0)="\#(Self.number($1))""# }.joined(separator: " ")
         return #"<rect class="\#(style)" \#(place)>\#(title.isEmpty ? "" : "<title>\(title)</title>")</rect>"#

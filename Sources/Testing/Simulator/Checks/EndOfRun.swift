@@ -74,7 +74,8 @@ extension Simulation {
 
     private func awaitRecovery() {
         for number in callers.indices where callers[number].operation == nil { next(number, after: span(1, 20)) }
-        (isSettled, routes) = (false, RouteCheck())
+        isSettled = false
+        routes = RouteCheck()
         operatorTasks.ask(.status)
         after(.milliseconds(50)) { $0.checkProgress() }
     }
@@ -351,7 +352,8 @@ extension SimulatedDisk.Tables {
         for entity in Set(states.keys).union(other.states.keys) {
             guard [states[entity], other.states[entity]].contains(where: { $0.map { !runtime.isOwn($0) } ?? false })
             else { continue }
-            (own.states[entity], others.states[entity]) = (nil, nil)
+            own.states[entity] = nil
+            others.states[entity] = nil
         }
         return own == others
     }

@@ -47,7 +47,8 @@ extension Simulation {
                 "node \(host.name) would answer a question for events of group \(load.group) through entry \(load.through), and its disk ends at "
                     + "\(group?.last.index ?? .zero)")
         }
-        let (after, limit) = (history.after, Int(history.limit))
+        let after = history.after
+        let limit = Int(history.limit)
         let found = facts(history.entity, in: entries.prefix { $0.index <= load.through }).filter {
             $0.revision > after
         }

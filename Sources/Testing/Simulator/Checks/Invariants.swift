@@ -97,7 +97,9 @@ struct CommitWatch {
         var kept = logs
         kept[slot].removeSubrange(count...)
         if count == 0 { leaders[group] = nil }
-        (logs, values, directory) = (kept.map { _ in [] }, [:], DirectoryState())
+        logs = kept.map { _ in [] }
+        values = [:]
+        directory = DirectoryState()
         for (slot, log) in kept.enumerated() { _ = extend(GroupID(UInt32(slot)), with: log[...]) }
     }
 }

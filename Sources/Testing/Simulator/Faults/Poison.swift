@@ -98,7 +98,8 @@ extension Simulation {
         retry(poison, after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
         guard host.isRunning, host.node != nil else { return }
         tally.note(.poison)
-        let (request, token) = (poison.request(runtime.name), poison.token)
+        let request = poison.request(runtime.name)
+        let token = poison.token
         after(.zero, in: host) { run in run.turn(host) { $0.request(request, token: token) } }
     }
 

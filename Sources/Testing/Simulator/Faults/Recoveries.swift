@@ -184,7 +184,8 @@ extension Simulation {
     }
 
     private func check(_ takeover: Takeover, epoch: UInt64) {
-        let (group, committed) = (takeover.group, watch.log(takeover.group))
+        let group = takeover.group
+        let committed = watch.log(takeover.group)
         let source = hostOfNode[takeover.node]!.disk
         let end = source.groups[group]?.last ?? SimulatedDisk.Position()
         // An earlier request has arrived since the survey.

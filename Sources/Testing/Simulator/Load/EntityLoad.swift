@@ -38,7 +38,10 @@ public struct EntityLoad: Sendable {
     var runtime: KindRuntime { kinds[0].runtime }
 
     /// - Precondition: at least one of the kinds has commands.
-    package init(_ kinds: [Kind], judge: @escaping Judge) { (self.kinds, self.judge) = (kinds, judge) }
+    package init(_ kinds: [Kind], judge: @escaping Judge) {
+        self.kinds = kinds
+        self.judge = judge
+    }
 
     /// Chooses an operation's kind, entity and message.
     func draw(_ operation: inout Caller.OpenOperation, using generator: inout RandomGenerator) {

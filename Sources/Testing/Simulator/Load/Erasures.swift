@@ -45,7 +45,10 @@ final class Erasure {
     /// The number of the entity whose timer is dropped.
     static let dropping = 3
 
-    init(number: Int, commands: Int) { (self.number, stage) = (number, .using(commands)) }
+    init(number: Int, commands: Int) {
+        self.number = number
+        stage = .using(commands)
+    }
 
     var name: String { "\(Simulation.erasablePrefix)\(number)" }
 }

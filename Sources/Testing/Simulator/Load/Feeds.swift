@@ -22,7 +22,10 @@ final class FeedReader {
     var asksOwner = false
     var events = 0
 
-    init(number: Int, shards: Int) { (self.number, cursors) = (number, Array(repeating: nil, count: shards)) }
+    init(number: Int, shards: Int) {
+        self.number = number
+        cursors = Array(repeating: nil, count: shards)
+    }
 
     var token: UInt64 { (Self.tokens + UInt64(number)) << 40 | attempt }
 }

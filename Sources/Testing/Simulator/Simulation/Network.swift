@@ -137,7 +137,8 @@ extension Simulation {
 
     /// The contents of a node's handshake.
     private func introduce(_ host: SimulatedHost, to other: SimulatedHost) {
-        let (address, starts) = (address(of: host).description, host.disk.identity.starts)
+        let address = address(of: host).description
+        let starts = host.disk.identity.starts
         turn(other) { $0.meet(host.node!, at: address, starts: starts) }
     }
 

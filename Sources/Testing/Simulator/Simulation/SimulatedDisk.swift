@@ -63,8 +63,16 @@ struct SimulatedDisk {
         var checksum: UInt64 = 0
 
         init() {}
-        init(_ entry: Entry) { (index, term, checksum) = (entry.index, entry.term, entry.checksum) }
-        init(_ point: SnapshotPoint) { (index, term, checksum) = (point.index, point.term, point.checksum) }
+        init(_ entry: Entry) {
+            index = entry.index
+            term = entry.term
+            checksum = entry.checksum
+        }
+        init(_ point: SnapshotPoint) {
+            index = point.index
+            term = point.term
+            checksum = point.checksum
+        }
     }
 
     /// The tables that checkpoints write.
@@ -319,7 +327,8 @@ extension SimulatedDisk.Group {
         guard point.index <= last.index else {
             return "has a checkpoint at \(point.index) beyond its log, which ends at \(last.index)"
         }
-        (base, commit) = (point, max(commit, point.index))
+        base = point
+        commit = max(commit, point.index)
         tables.apply(state)
         for one in state.scrubs { scrub(one) }
         return nil
@@ -337,7 +346,10 @@ extension SimulatedDisk.Group {
     }
 
     fileprivate mutating func install(_ point: SnapshotPoint, _ state: ShardCheckpoint) -> String? {
-        defer { (staged, stagedEntries) = (nil, nil) }
+        defer {
+            staged = nil
+            stagedEntries = nil
+        }
         guard point.index > base.index, point.index >= commit else { return nil }
         entries = []
         before = SimulatedDisk.Position(point)
