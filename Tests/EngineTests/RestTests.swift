@@ -50,6 +50,25 @@ import Testing
         }
     }
 
+    @Test func `commit indexes go to the journal when the disk is quiet, and not between commands`() throws {
+        let cluster = try cluster(shards: 3)
+        func lagging(in role: Role) -> Int {
+            cluster.engines.flatMap(\.replicas).count {
+                $0.isShard && $0.raft.role == role && $0.journaledCommit != $0.raft.lastIndex
+            }
+        }
+        // At each phase of the interval in which a busy node writes them.
+        for _ in 0..<5 {
+            try send("ring", to: cluster)
+            try send("ring", to: cluster)
+            #expect(lagging(in: .leader) == 3)
+            try cluster.pass(.milliseconds(50))
+            #expect(lagging(in: .leader) == 0)
+            try cluster.pass(.milliseconds(150))
+            #expect(lagging(in: .follower) == 0)
+        }
+    }
+
     @Test func `groups at rest send nothing, write nothing and are not visited`() throws {
         let cluster = try cluster()
         try send("ring", to: cluster)

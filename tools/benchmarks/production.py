@@ -1,9 +1,11 @@
-"""The parts of tools/measure for what a real installation adds: TLS, a load balancer, a disk, and restores."""
+"""The parts of tools/measure for what a real installation adds: TLS, a load balancer, a disk, `sqlite3`, and restores."""
 
 import contextlib
 import os
 import shutil
+import sqlite3
 import threading
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -68,6 +70,50 @@ def writes(run: Run) -> None:
     for name in cases:
         written = [sample.used["written"] / sample.operations for sample in run.samples[name]]
         run.figure(f"bytes that the device writes for an increment, {name}", written)
+
+
+def _increment(cluster: Holdfast, entity: str, times: int) -> float:
+    """Returns when the last one was answered."""
+    headers = {"Content-Type": "application/json"}
+    with cluster.connection() as connection:
+        for _ in range(times):
+            connection.request("POST", f"/v1/entities/counter/{entity}/increment", '{"by": 1}', headers)
+            response = connection.getresponse()
+            body = response.read()
+            if response.status != 200:
+                raise RuntimeError(f"an increment was answered with {response.status}: {body!r}")
+        return time.monotonic()
+
+
+def _lags(journals: list[sqlite3.Connection], entity: str, revision: int, answered: float) -> list[float]:
+    """Milliseconds until each journal shows the revision, in ascending order."""
+    waiting, lags = list(journals), []
+    while waiting:
+        for journal in list(waiting):
+            if journal.execute("SELECT revision FROM counters WHERE entity = ?", [entity]).fetchall() == [(revision,)]:
+                lags.append(1000 * (time.monotonic() - answered))
+                waiting.remove(journal)
+        if time.monotonic() - answered > 5:
+            raise RuntimeError(f"a journal lacks {entity} after 5 s")
+        time.sleep(0.001)
+    return lags
+
+
+def views(run: Run) -> None:
+    """Three quiet nodes: from an answer until the view `counters` has it, after one command or a burst."""
+    with Holdfast(run, 3, has_http=True) as cluster, contextlib.ExitStack() as stack:
+        journals = [
+            stack.enter_context(contextlib.closing(
+                sqlite3.connect(f"file:{cluster.folder}/{node}/journal.db?mode=ro", uri=True)))
+            for node in range(3)]
+        lags = []
+        for number in range(20 * run.seconds):
+            entity, times = f"view-{number}", 20 if number % 2 else 1
+            lags.append(_lags(journals, entity, times, _increment(cluster, entity, times)))
+            # Begins at another phase of the ticks and heartbeats each time.
+            time.sleep(0.1 + number % 10 * 0.017)
+    run.figure("from an answer until the first journal's views have it, ms", [lag[0] for lag in lags])
+    run.figure("until those of all three have it, ms", [lag[-1] for lag in lags])
 
 
 class Cold(Holdfast):

@@ -18,13 +18,23 @@ struct Disk {
     private(set) var writingSince: Instant?
     /// When commit indexes were last written.
     private var lastCommit: Instant
+    /// Whether a commit index has advanced since then.
+    var hasNewCommits = false
+    /// When the last batch became durable.
+    private var lastWrite: Instant
     /// Reported by the shell: less free space than the reserve.
     fileprivate(set) var isFull = false
     /// Whether a batch takes longer than a healthy disk needs.
     fileprivate(set) var isStuck = false
     fileprivate var lastHandOver: Instant?
 
-    init(now: Instant) { lastCommit = now }
+    /// Under load, the next batch comes sooner than this.
+    static let quietSpan = Span.milliseconds(10)
+
+    init(now: Instant) {
+        lastCommit = now
+        lastWrite = now
+    }
 
     /// The node accepts no new commands and wants to lead nothing.
     var isImpaired: Bool { isFull || isStuck }
@@ -35,10 +45,12 @@ struct Disk {
     /// Why new entries are refused while it is impaired.
     var failure: RequestFailure { isFull ? .diskFull : .diskStuck }
 
-    /// Whether it is time to write commit indexes again.
+    /// Whether it is time to write commit indexes again: after each interval, and as soon as the disk is quiet.
     mutating func isCommitDue(now: Instant, interval: Span) -> Bool {
-        guard now - lastCommit >= interval else { return false }
+        let isQuiet = hasNewCommits && !isWriting && now - lastWrite >= Self.quietSpan
+        guard isQuiet || now - lastCommit >= interval else { return false }
         lastCommit = now
+        hasNewCommits = false
         return true
     }
 
@@ -59,6 +71,7 @@ struct Disk {
         guard let done = underWay.popFirst() else { preconditionFailure("no batch is under way") }
         writingSince = underWay.isEmpty ? nil : now
         batchesDurable += 1
+        lastWrite = now
         return done
     }
 

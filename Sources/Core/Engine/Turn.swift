@@ -190,8 +190,12 @@ extension Engine {
     /// Whether a batch is under way or waiting: what a shutdown waits for.
     public var isWriting: Bool { disk.isWriting }
 
-    /// The journal's views need commit indexes, which join a batch and cause no flush of their own. A node that stops
-    /// writes them at once, so that the views show everything that was answered.
+    /// A turn after this delay writes new commit indexes, if the disk has gone quiet; nil if there are none. Without
+    /// that turn, they wait for the next tick.
+    package var commitDelay: Span? { disk.hasNewCommits ? Disk.quietSpan : nil }
+
+    /// The journal's views need commit indexes. Under load they join a batch, and cause no flush of their own. A node
+    /// that stops writes them at once, so that the views show everything that was answered.
     private func gatherCommits() {
         guard isStopping || disk.isCommitDue(now: now, interval: settings.commitFlushInterval) else { return }
         for replica in activeReplicas where replica.raft.commit != replica.journaledCommit {
@@ -219,6 +223,7 @@ extension Engine {
             if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
         }
         replica.raft.applied(through: replica.applied)
+        disk.hasNewCommits = true
         releaseConfirmed(replica)
         noteUnsavedChanges(of: replica)
         if directoryMoved { directoryChanged() }

@@ -26,6 +26,7 @@ final class NodeLoop {
     private var outputs = EngineOutputs()
     private var isFlushScheduled = false
     private var isProceedingSoon = false
+    private var isCommitTurnScheduled = false
     /// New requests are accepted until then.
     private var turnEnd = Instant.zero
     private var turnChecks: UInt8 = 0
@@ -152,6 +153,16 @@ final class NodeLoop {
         engine.flush(into: &outputs)
         perform()
         proceedSoon()
+        scheduleCommitTurn()
+    }
+
+    private func scheduleCommitTurn() {
+        guard !isCommitTurnScheduled, let delay = engine.commitDelay else { return }
+        isCommitTurnScheduled = true
+        loop.assumeIsolated().scheduleTask(in: .nanoseconds(delay.nanoseconds)) { [self] in
+            isCommitTurnScheduled = false
+            if !hasStopped { turn { _ in } }
+        }
     }
 
     /// With a delay, as the loop reads its sockets only when no task is due at once.

@@ -204,7 +204,7 @@ public struct ShardStatus: Hashable, Sendable {
     public var vote: NodeID?
     public var firstIndex: LogIndex
     public var lastIndex: LogIndex
-    /// Up to half a second old while the node runs.
+    /// Up to a second old while the node runs.
     public var commitIndex: LogIndex
     public var checkpointIndex: LogIndex
     /// The members as of the checkpoint, as JSON.
