@@ -321,13 +321,13 @@ extension EndToEnd {
                         && shell.output.contains(#"withdrawn {"cents":120}"#), "\(shell.output)")
                 // Rebuilds every state of the application's kinds after a checkpoint.
                 var sound = ""
-                for _ in 0..<100 where !sound.contains(", 1 of them as their events make them") {
+                for _ in 0..<100 where !sound.contains(", 1 of them compared with their events") {
                     let verified = try await stage.run(
                         ["journal", "verify", "--data", launch.data], executable: launch.executable)
                     #expect(verified.exit == .code(0), "\(verified)")
                     sound = verified.output
                 }
-                #expect(sound.contains(", 1 of them as their events make them"), "\(sound)")
+                #expect(sound.contains(", 1 of them compared with their events"), "\(sound)")
                 let manual = try await stage.run(["manual"], executable: launch.executable)
                 #expect(
                     manual.exit == .code(0) && manual.output.contains(".Nm holdfast-examples"),

@@ -1,5 +1,7 @@
 import Foundation
+import HoldfastEngine
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastShards
 import Testing
@@ -44,6 +46,32 @@ extension EndToEnd {
                 let again = try await stage.run(["journal", "backup", "--to", stage.folder + "/b.db"] + data)
                 #expect(again.exit == .code(74), "\(again)")
                 #expect(try await stage.increment("alice", by: 1, at: node).line == "16")
+            }
+        }
+
+        @Test func `a journal with entries that are not marked as committed says so`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne()
+                _ = try await stage.increment("alice", by: 1, at: node)
+                _ = await node.stop()
+                let data = ["--data", node.launch.data]
+                #expect(try await stage.run(["journal", "events"] + data).errors.isEmpty)
+
+                // As a kill leaves it.
+                let file = try JournalFile.openRecovered(directory: node.launch.data)
+                let shard = try #require(file.replicas.values.first { $0.group != .directory })
+                let next = Entry(
+                    following: shard.last.checksum, term: shard.last.term, index: shard.last.index.next, type: .empty,
+                    payload: [])
+                var batch = WriteBatch()
+                batch.append(shard.group, [next])
+                try file.write([batch])
+                try file.close()
+                for command in [["events"], ["verify"], ["backup", "--to", stage.folder + "/b.db"]] {
+                    let result = try await stage.run(["journal"] + command + data)
+                    #expect(result.exit == .code(0), "\(result)")
+                    #expect(result.errors.contains("of 1 shard are not marked as committed"), "\(result)")
+                }
             }
         }
 

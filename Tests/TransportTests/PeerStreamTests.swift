@@ -265,6 +265,28 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 2])
+    func `a node that closes connections is a warning from the second on`(closed: Int) async throws {
+        try await Network.run { network in
+            let one = try await network.node(1)
+            let arrivals = Observed()
+            var connections: [RawConnection] = []
+            let address = try await network.listener {
+                connections.append($0)
+                arrivals.changed()
+            }
+            one.setPeers([PeerEndpoint(node: NodeID(2), address: address)])
+            for number in 0..<closed {
+                try await arrivals.until { connections.count > number }
+                let connection = connections[number]
+                try await connection.until { connection.input.readableBytes > 0 }
+                connection.close()
+            }
+            try await arrivals.until { connections.count > closed }
+            #expect(network.log.warnings.count == closed - 1)
+        }
+    }
+
     @Test("The delegate's refusal reaches the node that dialed, with its reason, again and again")
     func refused() async throws {
         try await Network.run { network in

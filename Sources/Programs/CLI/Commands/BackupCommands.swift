@@ -118,6 +118,7 @@ struct JournalBackup: ParsableCommand {
         output.show(VerificationReport(found, path: to), text: "\(to): \(found.text), verified")
         let copy = try JournalReader(file: target)
         defer { copy.close() }
+        try output.noteUncommittedEntries(of: copy)
         if !output.json, try copy.hasUnfinishedErasures() {
             StandardError.line(
                 "note: the backup has bytes of erased entities, which the node has yet to overwrite; a restore leaves them "

@@ -140,6 +140,7 @@ struct JournalEvents: ShowingCommand {
         if let entity, !hasEvents, !output.json {
             StandardError.line("this journal has no event of “\(Printable.text(entity))”")
         }
+        try output.noteUncommittedEntries(of: reader)
     }
 
     private func list(_ ids: [String], _ reader: JournalReader) throws {
@@ -346,6 +347,7 @@ struct JournalVerify: AsyncParsableCommand {
                         + "node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
                 } ?? "\(reader.path) is damaged: \(count). Use another backup.")
         }
+        try output.noteUncommittedEntries(of: reader)
     }
 }
 
@@ -383,6 +385,17 @@ extension OutputOptions {
             try reader.verify(replaying: reader.applicable(Verification.kinds)) { bar.show($0, of: total) }
         }
     }
+
+    /// A node stores its commit indexes later than its entries, so a killed one's journal shows less than it has.
+    func noteUncommittedEntries(of reader: JournalReader) throws {
+        guard !json else { return }
+        let shards = try reader.shards().filter { $0.group != .directory && $0.lastIndex > $0.commitIndex }
+        guard !shards.isEmpty else { return }
+        StandardError.line(
+            "note: the newest entries of \(counted(shards.count, "shard")) are not marked as committed yet, so "
+                + "`journal events` and the SQL views leave them out. They can include answered commands. A running "
+                + "node marks them within a second; after a crash, start it once.")
+    }
 }
 
 extension Verification {
@@ -391,7 +404,7 @@ extension Verification {
 
     var text: String {
         "\(counted(entries, "entry", "entries")) of \(counted(groups, "group")), \(counted(entities, "entity state"))"
-            + (replayed > 0 ? ", \(replayed) of them as their events make them" : "")
+            + (replayed > 0 ? ", \(replayed) of them compared with their events" : "")
     }
 }
 

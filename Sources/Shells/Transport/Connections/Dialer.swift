@@ -17,6 +17,7 @@ final class Dialer: DialingOwner {
     private var openSince = NIODeadline.uptimeNanoseconds(0)
     /// The error of the previous attempt.
     private var reported: TransportError.Code?
+    private var lastFailure: TransportError.Code?
     /// Frames that wait for the stream to open, each with the start of the process that it is meant for.
     private var held: [(frame: [UInt8], start: UInt64)] = []
     private var heldBytes = 0
@@ -123,6 +124,7 @@ final class Dialer: DialingOwner {
         connection.starts = welcome.identity.starts
         openSince = .now()
         reported = nil
+        lastFailure = nil
         connection.role = .peer(node, isBulk: isBulk)
         for (frame, start) in held where start == connection.starts.count { _ = connection.send(frame) }
         held = []
@@ -162,8 +164,11 @@ final class Dialer: DialingOwner {
         held = []
         heldBytes = 0
         wait()
-        transport.failed(self, error, isNew: reported != error.code)
-        reported = error.code
+        // A node that joins or stops closes a connection once, so only a second loss in a row is reported.
+        let isFirstLoss = error.code == .lost && lastFailure != .lost
+        lastFailure = error.code
+        transport.failed(self, error, isNew: !isFirstLoss && reported != error.code)
+        if !isFirstLoss { reported = error.code }
     }
 
     private func wait() {
