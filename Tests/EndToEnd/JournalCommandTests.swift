@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastEngine
 import HoldfastJSON
+import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastShards
