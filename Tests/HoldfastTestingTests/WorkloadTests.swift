@@ -85,7 +85,7 @@ private struct Fuse: Entity {
     static let kind = "fuse"
     static let commands: Commands<Self> = ["burn": Burn.self]
 
-    var left: UInt = 4
+    var left: UInt = 1
     enum Event: Codable, Sendable { case burned }
     mutating func apply(_ event: Event) { left -= 1 }
 
