@@ -52,18 +52,18 @@ public struct Mutation: Sendable {
             "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 4_285, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 4_267, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 4_285, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 443, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
-            "serve-before-own-term", .serveBeforeOwnTerm, 1200,
+            "serve-before-own-term", .serveBeforeOwnTerm, 32,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
-        Mutation("vote-twice", .voteTwice, 2_262, "one vote a term", faults: [.crash, .delay]),
-        Mutation("vote-for-shorter-log", .voteForShorterLog, 11, "no vote for a log that is less up to date"),
+        Mutation("vote-twice", .voteTwice, 866, "one vote a term", faults: [.crash, .delay]),
+        Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
         Mutation(
-            "keep-divergent-tail", .keepDivergentTail, 48, "entries that conflict with the leader's log are truncated"),
+            "keep-divergent-tail", .keepDivergentTail, 2, "entries that conflict with the leader's log are truncated"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
         Mutation("change-two-members", .changeTwoMembers, 611, "one member at a time"),
@@ -78,12 +78,12 @@ public struct Mutation: Sendable {
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 19, "a leader that sees a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that sees a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 33, "a checkpoint has the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint has the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
@@ -91,11 +91,11 @@ public struct Mutation: Sendable {
         Mutation("tell-uncommitted", .showUncommitted, 3, "nothing uncommitted is shown to anyone"),
         Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
         Mutation("accept-other-payload", .acceptOtherPayload, 1, "a request id with another payload is refused"),
-        Mutation("keep-lost-proposals", .keepLostProposals, 95, "what was proposed in a lost term is dropped"),
+        Mutation("keep-lost-proposals", .keepLostProposals, 75, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("accept-any-epoch", .acceptAnyEpoch, 21, "a session's epoch comes from its shard"),
+        Mutation("accept-any-epoch", .acceptAnyEpoch, 14, "a session's epoch comes from its shard"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "an installed checkpoint brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 15, "an installed checkpoint brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
@@ -105,7 +105,7 @@ public struct Mutation: Sendable {
         Mutation(
             "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 689,
+            "reuse-forward-numbers", .reuseForwardNumbers, 628,
             "the number of a forwarded request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
@@ -113,10 +113,10 @@ public struct Mutation: Sendable {
             "compare-start-counts", .compareStartCounts, 508,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
-            "forget-peers", .forgetPeers, 492, "a node that restarts still knows which processes it has met",
+            "forget-peers", .forgetPeers, 306, "a node that restarts still knows which processes it has met",
             faults: [.oldImage, .oldImage]),
         Mutation(
-            "follow-old-directory", .followOldDirectory, 81, "a node acts on no older directory than it had",
+            "follow-old-directory", .followOldDirectory, 89, "a node acts on no older directory than it had",
             faults: [.move, .crash]),
         Mutation(
             "give-up-while-member", .giveUpWhileMember, 8,
@@ -136,20 +136,20 @@ public struct Mutation: Sendable {
             "obey-unsafe-orders", .obeyUnsafeOrders, 1,
             "members change only while enough others are alive and caught up"),
         Mutation(
-            "keep-forwarded", .keepForwarded, 2,
+            "keep-forwarded", .keepForwarded, 1,
             "a request forwarded to a silent node is sent to the next owner"),
         Mutation(
-            "trust-after-reroute", .trustAfterReroute, 4_534,
+            "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
-        Mutation("drop-truncation", .dropTruncation, 48, "a truncation is written to disk"),
+        Mutation("drop-truncation", .dropTruncation, 2, "a truncation is written to disk"),
     ]
 
     private static let zones: [Mutation] = [
         Mutation("ignore-zones", .ignoreZones, 27, "a shard's replicas are in different zones", faults: [.zones]),
         Mutation(
-            "ignore-zones-of-voters", .ignoreZonesOfVoters, 15, "no zone has most of the directory's voters",
+            "ignore-zones-of-voters", .ignoreZonesOfVoters, 16, "no zone has most of the directory's voters",
             faults: [.zones]),
         Mutation(
             "ignore-preferred-zone", .ignorePreferredZone, 9, "owners are in the preferred zone", faults: [.zones]),
@@ -157,19 +157,19 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 87, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 6, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
         Mutation(
-            "recover-without-every-node", .recoverWithoutEveryNode, 12, "every node answers or is given up",
+            "recover-without-every-node", .recoverWithoutEveryNode, 13, "every node answers or is given up",
             faults: [.recovery]),
         Mutation("keep-any-log", .keepAnyLog, 12, "a recovery keeps the best remaining log", faults: [.recovery]),
         Mutation(
             "take-over-before-durable", .takeOverBeforeDurable, 253,
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
-            "campaign-while-frozen", .campaignWhileFrozen, 468, "a frozen replica does not campaign",
+            "campaign-while-frozen", .campaignWhileFrozen, 44, "a frozen replica does not campaign",
             faults: [.recovery]),
         Mutation(
             "accept-other-lineage", .acceptOtherLineage, 6, "nodes of different lineage refuse each other",
@@ -179,10 +179,11 @@ public struct Mutation: Sendable {
 
     private static let executions: [Mutation] = [
         Mutation(
-            "ignore-suspects", .ignoreSuspects, 6, "a request that may have crashed a process is first tried in a fork",
+            "ignore-suspects", .ignoreSuspects, 30,
+            "a request that may have crashed a process is first tried in a fork",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 109, "a fork that was killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 8, "a fork that was killed proves nothing",
             faults: [.poison]),
     ]
 
@@ -191,22 +192,22 @@ public struct Mutation: Sendable {
             "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-channels", .forgetChannels, 1_063, "a checkpoint has the numbers of messages from other shards",
+            "forget-channels", .forgetChannels, 127, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation(
             "erase-despite-proposals", .eraseDespiteProposals, 1,
             "an erasure waits for messages that are only proposed",
             load: .purses),
         Mutation("erase-again", .eraseAgain, 1, "a repeated erasure gets the first receipt", load: .purses),
-        Mutation("send-unnumbered", .sendUnnumbered, 2, "a message has one number in all attempts", load: .purses),
+        Mutation("send-unnumbered", .sendUnnumbered, 17, "a message has one number in all attempts", load: .purses),
         Mutation(
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 2,
+            "acknowledge-early", .acknowledgeEarly, 22,
             "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
-            "send-all-at-once", .sendAllAtOnce, 38, "messages of one entity to another arrive in order",
+            "send-all-at-once", .sendAllAtOnce, 3, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
             "use-foreign-state", .useForeignState, 8, "a state that other code has made is not used", load: .purses),
@@ -220,7 +221,7 @@ public struct Mutation: Sendable {
             "forget-rebuilt-states", .forgetRebuiltStates, 24, "a rebuilt state gets into the next checkpoint",
             faults: [.wrongState], load: .purses),
         Mutation(
-            "decide-behind-activation", .decideBehindActivation, 18,
+            "decide-behind-activation", .decideBehindActivation, 19,
             "older code decides nothing after newer code is activated", faults: [.earlyActivation],
             load: .purses),
     ]
@@ -231,9 +232,9 @@ public struct Mutation: Sendable {
             "keep-torn-batch", .keepTornBatch, 2_994, "a batch is atomic",
             faults: [.crashAll, .slowDisk]),
         Mutation(
-            "go-on-after-write-error", .goOnAfterWriteError, 113, "after an error of write or flush the process ends",
+            "go-on-after-write-error", .goOnAfterWriteError, 82, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
-        Mutation("skip-checksums", .skipChecksums, 57, "what is read is verified", faults: [.flippedBit]),
+        Mutation("skip-checksums", .skipChecksums, 456, "what is read is verified", faults: [.flippedBit]),
         Mutation(
             "accept-old-image", .acceptOldImage, 138, "an old copy of a journal is refused", faults: [.oldImage]),
     ]
