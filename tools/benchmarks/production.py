@@ -1,4 +1,4 @@
-"""The parts of tools/measure for what a real installation adds: TLS, a load balancer, a disk, `sqlite3`, and restores."""
+"""The parts of tools/measure for what a real installation adds: TLS, a balancer, a disk, `sqlite3`, and restores."""
 
 import contextlib
 import os
