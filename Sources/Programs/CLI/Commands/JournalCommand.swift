@@ -386,7 +386,7 @@ extension OutputOptions {
         }
     }
 
-    /// A node stores its commit indexes later than its entries, so a killed one's journal shows less than it has.
+    /// A node stores its commit indexes later than its entries, so its journal may show less than it has.
     func noteUncommittedEntries(of reader: JournalReader) throws {
         guard !json else { return }
         let shards = try reader.shards().filter { $0.group != .directory && $0.lastIndex > $0.commitIndex }
@@ -394,7 +394,7 @@ extension OutputOptions {
         StandardError.line(
             "note: the newest entries of \(counted(shards.count, "shard")) are not marked as committed yet, so "
                 + "`journal events` and the SQL views leave them out. They can include answered commands. A running "
-                + "node marks them within a second; after a crash, start it once.")
+                + "node marks them within a second, so start one that is down.")
     }
 }
 
