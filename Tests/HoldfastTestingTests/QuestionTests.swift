@@ -60,6 +60,19 @@ import Testing
         }
     }
 
+    @Test func `a bill has each customer's month`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 10) { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            try await fill(
+                counters,
+                [("acme:2026-11-30", 9), ("acme:2026-12-01", 40), ("acme:2026-12-02", 2), ("zeta:2026-12-02", 7)])
+            let bill = try await counters.groups(
+                by: "substr(id, 1, instr(id, ':') - 1)", as: String.self, sum: "balance", where: "id GLOB '*:2026-12-*'"
+            )
+            #expect(bill.map(\.key) == ["acme", "zeta"] && bill.map(\.sum) == [42, 7])
+        }
+    }
+
     @Test func `groups span all shards, and each has an exact sum`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 10) { cluster in
             let counters = try await cluster.entities(Counter.self)
