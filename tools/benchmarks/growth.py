@@ -128,15 +128,16 @@ def sizes(run):
             # Without the program's code, which depends on the build.
             memory = node.mebibytes("RssAnon") * 2**20
             node.stop()
-            return memory, node.disk_bytes()
+            return memory, dict(node.query("SELECT name, sum(pgsize) FROM dbstat GROUP BY name"))
 
     count, more = run.size(100_000), 20 if run.options.quick else 990
-    memory, disk = zip(used(10, 0), used(10 + more, 0), used(10, 1), used(10, 2))
+    memory, tables = zip(used(10, 0), used(10 + more, 0), used(10, 1), used(10, 2))
     run.figure("memory of an empty node without its code, MiB", [memory[0] / 2**20])
     run.figure("memory of an empty shard, KiB", [(memory[1] - memory[0]) / more / 1024])
     run.figure("memory of a recently changed counter, bytes", [(memory[2] - memory[0]) / count])
-    run.figure("disk of a counter's event, bytes", [event := (disk[3] - disk[2]) / count])
-    run.figure("disk of a counter's state, bytes", [(disk[2] - disk[0]) / count - event])
+    disk = tables[3]
+    run.figure("disk of a counter's event, bytes", [(disk["journal"] + disk["segments"]) / (2 * count)])
+    run.figure("disk of a counter's state, bytes", [disk["entities"] / count])
 
 
 def copies(run):
