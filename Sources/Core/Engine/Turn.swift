@@ -190,8 +190,8 @@ extension Engine {
     /// Whether a batch is under way or waiting: what a shutdown waits for.
     public var isWriting: Bool { disk.isWriting }
 
-    /// A turn after this delay writes new commit indexes, if the disk has gone quiet; nil if there are none. Without
-    /// that turn, they wait for the next tick.
+    /// When the shell should run another turn, so that new commit indexes need not wait for the next tick; nil if
+    /// there are none.
     package var commitDelay: Span? { disk.hasNewCommits ? Disk.quietSpan : nil }
 
     /// The journal's views need commit indexes. Under load they join a batch, and cause no flush of their own. A node

@@ -15,8 +15,9 @@ final class Dialer: DialingOwner {
     private var state = State.idle
     private var isWanted: Bool
     private var openSince = NIODeadline.uptimeNanoseconds(0)
-    /// The error of the previous attempt.
+    /// The error that was last logged.
     private var reported: TransportError.Code?
+    /// The error of the previous attempt.
     private var lastFailure: TransportError.Code?
     /// Frames that wait for the stream to open, each with the start of the process that it is meant for.
     private var held: [(frame: [UInt8], start: UInt64)] = []
