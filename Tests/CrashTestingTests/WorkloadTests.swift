@@ -1,4 +1,6 @@
 import Foundation
+import HoldfastPrimitives
+import HoldfastShards
 import TestSupport
 import Testing
 
@@ -10,15 +12,37 @@ import Testing
         #expect(!HTTPProxy.isProbe(Array("GET /v1/entities/counter/readyz HTTP/1.1\r\n".utf8)))
     }
 
-    @Test func `the proxy finds each receipt of a batch, and none in an id`() {
+    @Test func `the proxy finds each receipt of a batch, in pieces of any size, and none in an id`() {
         let answer =
             #"{"results":[{"body":{"reply":1,"receipt":{"shard":"counter/3","index":7,"term":1,"revision":2}}},"#
             + #"{"body":{"id":"\"receipt\":{\"shard\":\"counter/1\",\"index\":1,\"term\":1}"}},"#
             + #"{"body":{"reply":1,"receipt":{"shard":"counter/0","index":9,"term":4,"revision":1}}},{"receipt":{"shard":"c"#
-        #expect(
-            HTTPProxy.receipts(in: Array(answer.utf8)) == [
-                .init(shard: "counter/3", index: 7, term: 1), .init(shard: "counter/0", index: 9, term: 4),
-            ])
+        let bytes = Array(answer.utf8)
+        let expected: [HTTPProxy.Receipt] = [
+            .init(shard: "counter/3", index: 7, term: 1), .init(shard: "counter/0", index: 9, term: 4),
+        ]
+        for size in 1...bytes.count {
+            var scanner = ReceiptScanner()
+            let pieces = stride(from: 0, to: bytes.count, by: size).map { Array(bytes[$0...].prefix(size)) }
+            #expect(pieces.flatMap { scanner.receipts(after: $0) } == expected, "pieces of \(size) bytes")
+        }
+    }
+
+    @Test(arguments: ["counter", "ledger"])
+    func `commands of each kind are counted, but not the messages that they send`(kind: String) throws {
+        let folder = NSTemporaryDirectory() + "/holdfast-workload-\(UUID().uuidString.prefix(8))"
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var calls = [1, 2].map { CounterCall(entity: 0, caller: 0, number: $0, by: 1, from: 0, to: 1) }
+        (calls[0].index, calls[1].index) = (1, 2)
+        var journal = try FakeJournal(folder)
+        try journal.write(calls, RequestNames(sessions: [nil]))
+        try journal.execute(
+            """
+            UPDATE groups SET kind = '\(kind)';
+            UPDATE journal SET request_key = NULL, session_client = 1, session_opened = \(SessionRequest.channelEpoch),
+              request_number = 1 WHERE log_index = 2
+            """)
+        #expect(try WorkloadProof(folders: [folder], receipts: []).commands == 1)
     }
 
     @Test(arguments: [(1, 3, 0), (1, 2, 1), (2, 3, 1)])

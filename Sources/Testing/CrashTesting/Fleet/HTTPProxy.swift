@@ -93,6 +93,7 @@ final class HTTPProxy: Sendable {
         var files = [caller, node].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         var buffer = [UInt8](repeating: 0, count: 64 << 10)
         var began: ContinuousClock.Instant?
+        var scanner = ReceiptScanner()
         func endCall(isAnswered: Bool) {
             guard let from = began.take() else { return }
             recorded.withLock { $0.calls.append(Call(from: from, to: .now, isAnswered: isAnswered)) }
@@ -117,7 +118,7 @@ final class HTTPProxy: Sendable {
             }
             guard files[1].revents != 0 else { continue }
             guard let bytes = receive(node) else { break }
-            let receipts = Self.receipts(in: bytes)
+            let receipts = scanner.receipts(after: bytes)
             let isDropped = !receipts.isEmpty && isDropping.load(ordering: .relaxed)
             recorded.withLock { record in
                 record.receipts.formUnion(receipts)
@@ -141,25 +142,35 @@ final class HTTPProxy: Sendable {
         guard answer.starts(with: "HTTP/1.".utf8) else { return nil }
         return Int(String(decoding: answer.dropFirst("HTTP/1.1 ".utf8.count).prefix(3), as: UTF8.self))
     }
+}
 
-    private static let receiptStart = Data(#""receipt":{"shard":""#.utf8)
+/// Finds the receipts in the answers on one connection, however reads divide them.
+struct ReceiptScanner {
+    private static let start = Data(#""receipt":{"shard":""#.utf8)
+    /// The end of the earlier bytes, in which a receipt may have begun.
+    private var unfinished = Data()
 
-    /// The receipts in a piece of an answer. One that spans two pieces is missed.
-    static func receipts(in bytes: [UInt8]) -> [Receipt] {
-        var found: [Receipt] = []
-        var rest = Data(bytes)
-        while let start = rest.range(of: receiptStart)?.upperBound,
-            let end = rest[start...].firstIndex(of: UInt8(ascii: "}"))
-        {
-            // counter/3","index":7,"term":1,"revision":2
-            let words = String(decoding: rest[start..<end], as: UTF8.self).split(whereSeparator: "\":,".contains)
-            if words.count > 4, words[1] == "index", words[3] == "term", let index = Int64(words[2]),
-                let term = UInt64(words[4])
-            {
-                found.append(Receipt(shard: String(words[0]), index: index, term: term))
+    /// The receipts that these further bytes complete.
+    mutating func receipts(after bytes: [UInt8]) -> [HTTPProxy.Receipt] {
+        var found: [HTTPProxy.Receipt] = []
+        var rest = unfinished + bytes
+        while let start = rest.range(of: Self.start) {
+            guard let end = rest[start.upperBound...].firstIndex(of: UInt8(ascii: "}")) else {
+                unfinished = Data(rest[start.lowerBound...])
+                return found
             }
+            if let receipt = Self.receipt(rest[start.upperBound..<end]) { found.append(receipt) }
             rest = rest[end...]
         }
+        unfinished = Data(rest.suffix(Self.start.count - 1))
         return found
+    }
+
+    /// Reads a text such as `counter/3","index":7,"term":1,"revision":2`.
+    private static func receipt(_ members: Data) -> HTTPProxy.Receipt? {
+        let words = String(decoding: members, as: UTF8.self).split(whereSeparator: "\":,".contains)
+        guard words.count > 4, words[1] == "index", words[3] == "term" else { return nil }
+        guard let index = Int64(words[2]), let term = UInt64(words[4]) else { return nil }
+        return HTTPProxy.Receipt(shard: String(words[0]), index: index, term: term)
     }
 }

@@ -1,5 +1,6 @@
 import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastShards
 
 /// The load of `crash-test --run`: the user's command sends the requests, and another one judges the result.
 package struct ShellLoad: CrashLoad {
@@ -70,7 +71,9 @@ struct WorkloadProof {
             let logs = try JournalScan(folder: folder).logs(of: nodeName(position)) { row in
                 // Timers have no request id, and refusals no events.
                 guard row.record.request != nil, row.record.events.count > "[]".count else { return }
-                if row.group.kind == "counter" { own[row.group.group, default: 0] += 1 }
+                // A message from another entity is a part of the command that sent it.
+                if case .session(let request)? = row.record.request, request.isFromShard { return }
+                own[row.group.group, default: 0] += 1
             }
             counts.merge(own, uniquingKeysWith: max)
             findings.add(logs.findings)
