@@ -77,6 +77,17 @@ import Testing
         }
     }
 
+    @Test func `a retry from before an erasure gets a status that the description lists`() async throws {
+        try await GatewayStage.runNode { address in
+            #expect(try await increment(5, ["Idempotency-Key: a"], at: address).status == 200)
+            #expect(try await HTTPAnswer.to("DELETE", "/v1/entities/counter/alice", at: address).status == 200)
+            let retry = try await increment(5, ["Idempotency-Key: a"], at: address)
+            #expect(retry.status == 410 && retry.errorCode == "erased", "\(retry)")
+            let paths = try await HTTPAnswer.to("GET", "/openapi.json", at: address).json["paths"]
+            #expect(paths?["/v1/entities/counter/{id}/increment"]?["post"]?["responses"]?["410"] != nil)
+        }
+    }
+
     @Test func `a revision from before an erasure no longer matches`() async throws {
         try await GatewayStage.runNode { address in
             let path = "/v1/entities/counter/alice"
