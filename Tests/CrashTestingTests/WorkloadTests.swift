@@ -28,8 +28,8 @@ import Testing
         }
     }
 
-    @Test(arguments: ["counter", "ledger"])
-    func `commands of each kind are counted, but not the messages that they send`(kind: String) throws {
+    @Test(arguments: [("counter", 1), ("ledger", 1), ("holdfast-load", 0)])
+    func `the workload's commands are counted, but not the messages that they send`(kind: String, count: Int) throws {
         let folder = NSTemporaryDirectory() + "/holdfast-workload-\(UUID().uuidString.prefix(8))"
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var calls = [1, 2].map { CounterCall(entity: 0, caller: 0, number: $0, by: 1, from: 0, to: 1) }
@@ -42,7 +42,7 @@ import Testing
             UPDATE journal SET request_key = NULL, session_client = 1, session_opened = \(SessionRequest.channelEpoch),
               request_number = 1 WHERE log_index = 2
             """)
-        #expect(try WorkloadProof(folders: [folder], receipts: []).commands == 1)
+        #expect(try WorkloadProof(folders: [folder], receipts: []).commands == count)
     }
 
     @Test(arguments: [(1, 3, 0), (1, 2, 1), (2, 3, 1)])

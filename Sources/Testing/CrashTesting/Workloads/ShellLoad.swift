@@ -1,3 +1,4 @@
+import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastShards
@@ -71,6 +72,8 @@ struct WorkloadProof {
             let logs = try JournalScan(folder: folder).logs(of: nodeName(position)) { row in
                 // Timers have no request id, and refusals no events.
                 guard row.record.request != nil, row.record.events.count > "[]".count else { return }
+                // Holdfast's own kinds keep the records of loads and consumers.
+                if StableName.isReserved(row.group.kind) { return }
                 // A message from another entity is a part of the command that sent it.
                 if case .session(let request)? = row.record.request, request.isFromShard { return }
                 own[row.group.group, default: 0] += 1
