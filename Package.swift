@@ -41,6 +41,10 @@ let package = Package(
                 "HoldfastEngine", "HoldfastJournal",
             ]),
     ],
+    traits: [
+        .trait(name: "TLS", description: "Encrypts connections. Without it, a first build need not compile BoringSSL."),
+        .default(enabledTraits: ["TLS"]),
+    ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
@@ -104,7 +108,12 @@ let package = Package(
                 .embedInCode("V0008_erasures.sql"), .embedInCode("views.sql"),
             ]),
         .module("Shells/Journal", core("CHoldfastSQLite", "HoldfastMigrations", "HoldfastTestSwitches", .logging)),
-        .module("Shells/Transport", ["HoldfastPrimitives", .nioCore, .nioPosix, .nioSSL, .logging]),
+        .module(
+            "Shells/Transport",
+            [
+                "HoldfastPrimitives", .nioCore, .nioPosix, .logging,
+                .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
+            ]),
 
         // Composition. The client needs neither disk nor Raft.
         .module(

@@ -237,16 +237,16 @@ import Testing
             try await second.until { isUp() == 1 }
 
             let day: Int64 = 86_400
-            for node in [first, second] { node.transport.sweep(at: TLSSession.now + 9 * day) }
+            for node in [first, second] { node.transport.sweep(at: TransportSecurity.now + 9 * day) }
             client.sendAndFlush([1])
             try await first.until { first.events.contains(.clientFrame([1])) }
             #expect(isUp() == 1 && network.log.warnings == [])
 
             // Both sides of a stream look, and either is enough.
-            first.transport.sweep(at: TLSSession.now + 11 * day)
+            first.transport.sweep(at: TransportSecurity.now + 11 * day)
             try await client.until { client.end != nil }
             try await second.until { isUp() == 2 }
-            second.transport.sweep(at: TLSSession.now + 11 * day)
+            second.transport.sweep(at: TransportSecurity.now + 11 * day)
             try await second.until { isUp() == 3 }
             try await wait("a warning") {
                 network.log.warnings.contains { $0.contains("the other side's certificate expired on 20") }
@@ -264,13 +264,13 @@ import Testing
             let other = try String(contentsOfFile: stage.file("other-ca.pem"), encoding: .utf8)
             try stage.write(own + other, to: "ca.pem")
             #expect(try security.reload())
-            node.transport.sweep(at: TLSSession.now)
+            node.transport.sweep(at: TransportSecurity.now)
             client.sendAndFlush([1])
             try await node.until { node.events.contains(.clientFrame([1])) }
 
             try stage.write(other, to: "ca.pem")
             #expect(try security.reload())
-            node.transport.sweep(at: TLSSession.now)
+            node.transport.sweep(at: TransportSecurity.now)
             try await client.until { client.end != nil }
             try await wait("a warning") { network.log.warnings.contains { $0.contains("a CA was removed from") } }
         }

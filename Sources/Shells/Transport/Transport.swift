@@ -246,7 +246,7 @@ public final class Transport {
     private func sweepLater() {
         sweeper = loop.assumeIsolated().scheduleTask(in: .nanoseconds(settings.frameTimeout.nanoseconds)) { [self] in
             guard !isClosed else { return }
-            sweep(at: TLSSession.now)
+            sweep(at: TransportSecurity.now)
             logOmitted(at: now)
             sweepLater()
         }

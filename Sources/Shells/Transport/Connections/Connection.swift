@@ -1,6 +1,5 @@
 import HoldfastPrimitives
 import NIOCore
-import NIOSSL
 
 /// Gets the events of a connection, on the event loop.
 protocol ConnectionOwner: AnyObject {
@@ -122,7 +121,7 @@ final class Connection: ChannelInboundHandler {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let reason = tls?.explain(error) { return fail(reason) }
-        let isUnclean = error as? NIOSSLError == .uncleanShutdown
+        let isUnclean = tls?.isUncleanShutdown(error) ?? false
         fail(.lost(isUnclean ? "the other side closed the connection" : "the connection broke: \(error)"))
     }
 

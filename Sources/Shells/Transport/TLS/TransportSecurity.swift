@@ -1,7 +1,12 @@
-public import Logging
-public import NIOCore
-internal import NIOSSL
 internal import Synchronization
+
+#if canImport(Darwin)
+    internal import Darwin
+#elseif canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#endif
 
 /// This side's certificate and key, and the CA that every other side's certificate must come from.
 ///
@@ -62,56 +67,49 @@ public final class TransportSecurity: Sendable {
 
     var material: TLSMaterial { state.withLock { $0.material } }
 
-    // MARK: Connections
+    /// The time with which certificates are compared, in seconds since 1970.
+    static var now: Int64 { Int64(time(nil)) }
 
-    /// For a connection that this side has dialed.
-    func dialing(_ host: String) throws(TransportError) -> TLSSession {
-        // An address is compared with the certificate's addresses, a name with its names (RFC 9525 §6).
-        let isNumeric = (try? SocketAddress(ipAddress: host, port: 0)) != nil
-        do {
-            let material = material
-            let handler = try NIOSSLClientHandler(context: material.client, serverHostname: isNumeric ? nil : host)
-            return TLSSession(handler: handler, dialed: host, security: self, caRemovals: material.caRemovals)
-        } catch {
-            throw TransportError(.invalidAddress, "\"\(host)\" cannot be the name of a host in a certificate: \(error)")
+}
+
+/// Shows whether a file has changed, without reading it.
+struct FileStamp: Hashable, Sendable {
+    private var seconds: Int
+    private var nanoseconds: Int
+    private var size: Int
+    private var inode: UInt64
+
+    /// - Throws: `.certificates` for a file that is not there or may not be read.
+    static func all(_ files: [String]) throws(TransportError) -> [FileStamp] {
+        try files.map { file throws(TransportError) in try FileStamp(file) }
+    }
+
+    private init(_ file: String) throws(TransportError) {
+        var status = stat()
+        guard stat(file, &status) == 0, access(file, R_OK) == 0 else {
+            throw .certificates("\(file) cannot be read: \(String(cString: strerror(errno)))")
         }
-    }
-
-    /// For a connection that another node or a client has dialed.
-    func accepting(isHTTP: Bool = false) -> TLSSession {
-        let material = material
-        return TLSSession(
-            handler: NIOSSLServerHandler(context: isHTTP ? material.http : material.server), dialed: nil,
-            security: self, caRemovals: material.caRemovals)
-    }
-
-    /// Puts TLS at the head of an HTTP connection's pipeline: with this side's certificate, and without asking for the
-    /// other's.
-    public func secureHTTP(_ channel: any Channel, logger: Logger) throws {
-        let session = accepting(isHTTP: true)
-        try channel.pipeline.syncOperations.addHandlers([session.handler, HTTPSGuard(session, logger: logger)])
+        #if canImport(Darwin)
+            let time = status.st_mtimespec
+        #else
+            let time = status.st_mtim
+        #endif
+        seconds = Int(time.tv_sec)
+        nanoseconds = Int(time.tv_nsec)
+        size = Int(status.st_size)
+        inode = UInt64(status.st_ino)
     }
 }
 
-/// A certificate's content, for display.
-public struct CertificateSummary: Hashable, Sendable {
-    /// Host names and addresses; none for a client's certificate.
-    public var hosts: [String]
-    /// Seconds since 1970.
-    public var notValidBefore: Int64
-    public var notValidAfter: Int64
-    /// The subject's common name; nil if there is none of at most 255 bytes.
-    public var name: String?
-    private var names: CertificateNames
-
-    init(_ certificate: NIOSSLCertificate) {
-        names = CertificateNames(certificate)
-        hosts = names.texts
-        name = (try? certificate.toDERBytes()).flatMap { CertificateSubject.commonName(of: $0) }
-        notValidBefore = Int64(certificate.notValidBefore)
-        notValidAfter = Int64(certificate.notValidAfter)
+/// Recognizes TLS on a connection that has none.
+enum TLSRecord {
+    /// Whether `first`, the first bytes of a connection, begin a TLS handshake or alert (RFC 8446 §5.1) and no frame of
+    /// this protocol.
+    static func begins(_ first: some Collection<UInt8>) -> Bool {
+        var bytes = first.makeIterator()
+        guard let type = bytes.next(), type == 0x15 || type == 0x16, bytes.next() == 3, let minor = bytes.next() else {
+            return false
+        }
+        return (1...4).contains(minor)
     }
-
-    /// Whether the certificate is one for a node at `host`, a name or an address.
-    public func names(host: String) -> Bool { names.contains(host) }
 }
