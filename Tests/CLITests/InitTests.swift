@@ -18,7 +18,8 @@ import Testing
             #expect(text.firstMatch(of: /\{(name|holdfast|identity|copies|contexts)\}/) == nil, "\(path)")
         }
         #expect(try #require(texts["Package.swift"]).contains(".executable(name: \"\(name)\", targets: [\"App\"])"))
-        #expect(try #require(texts["Package.swift"]).contains(#".package(path: "/src/holdfast")"#))
+        #expect(try #require(texts["Package.swift"]).contains(#".package(path: "/src/holdfast", "#))
+        #expect(try #require(texts["Dockerfile"]).contains("--traits TLS"))
         #expect(
             try #require(texts["Sources/App/Program.swift"]).contains(
                 "HoldfastProgram(name: \"\(name)\", kinds: [Stock.self])"))

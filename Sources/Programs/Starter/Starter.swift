@@ -79,7 +79,7 @@ package struct Starter {
     private func text(_ resource: [UInt8]) -> String {
         var text = String(decoding: resource, as: UTF8.self)
         for (placeholder, value) in [
-            ("{name}", name), ("{identity}", holdfast.identity), ("{holdfast}", dependency), ("{copies}\n", copies),
+            ("{name}", name), ("{identity}", holdfast.identity), ("{holdfast}", location), ("{copies}\n", copies),
             ("{contexts}\n", contexts),
         ] { text = text.replacing(placeholder, with: value) }
         return text
@@ -90,10 +90,10 @@ package struct Starter {
         text(resource).replacing("import Testing\n", with: "import Testing\n\n@testable import App\n")
     }
 
-    private var dependency: String {
+    private var location: String {
         switch holdfast {
-        case .checkout(let path): ".package(path: \(path.debugDescription))"
-        case .repository(let url): ".package(url: \(url.debugDescription), branch: \"main\")"
+        case .checkout(let path): "path: \(path.debugDescription)"
+        case .repository(let url): "url: \(url.debugDescription), branch: \"main\""
         }
     }
 
