@@ -3,6 +3,7 @@ import HoldfastClient
 import HoldfastProcesses
 import HoldfastProtocol
 import HoldfastTesting
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -78,18 +79,70 @@ extension EndToEnd {
         func `a backup, export or archive of a release becomes a cluster`(release: String, file: String) async throws {
             try await Stage.run { stage in
                 try await unpack(release, on: stage)
-                let command = file == "export.jsonl" ? "import" : "restore"
                 var launch = try stage.launch("new")
                 launch.executable = try builtProgram("holdfast-examples")
-                let made = try await stage.run(
-                    ["journal", command, "--from", "\(stage.folder)/\(file)", "--data", launch.data],
-                    executable: launch.executable)
-                try #require(made.exit == .code(0), "\(made)")
-                let examples = Examples(stage: stage, node: try await stage.start(launch))
+                let examples = Examples(stage: stage, node: try await start(launch, from: file, on: stage))
                 try await examples.run("timers", "release")
                 try await examples.expectContents(transferred: 0)
                 try await examples.run("journal", "verify")
             }
+        }
+
+        @Test func `a cluster with ledgers keeps its holds, keys and erasures, and delivers its open messages`()
+            async throws
+        {
+            try await Stage.run { stage in
+                try await unpack("0.5.0-3", on: stage)
+                let clock = try clockAnHourAfterRecording(on: stage)
+                let ports = try FreePorts.pick(3)
+                let seeds = ports.map { "127.0.0.1:\($0)" }
+                let nodes = try ports.enumerated().map { number, port in
+                    var launch = try stage.launch(
+                        "node\(number + 1)", port: port, seeds: seeds, arguments: Ledgers.kinds)
+                    launch.environment.merge(clock) { $1 }
+                    return try stage.begin(launch)
+                }
+                for node in nodes { try await node.waitUntilReady() }
+                let ledgers = Ledgers(stage: stage, node: nodes[0])
+                try await ledgers.run("cluster wait 3 --settled --timeout 60")
+                try await ledgers.expectContents(transferred: 100)
+                try await ledgers.run("cluster finalize")
+                try await ledgers.run("journal verify")
+            }
+        }
+
+        /// The shards are trimmed, and the archive has their checkpoints in parts.
+        @Test(arguments: ["backup", "export.jsonl", "archive"])
+        func `a backup, export or archive with ledgers becomes a cluster`(file: String) async throws {
+            try await Stage.run { stage in
+                try await unpack("0.5.0-3", on: stage)
+                let clock = try clockAnHourAfterRecording(on: stage)
+                var launch = try stage.launch("new", arguments: Ledgers.kinds)
+                launch.environment.merge(clock) { $1 }
+                let ledgers = Ledgers(stage: stage, node: try await start(launch, from: file, on: stage))
+                try await ledgers.run("timers release")
+                try await ledgers.expectContents(transferred: 0)
+                try await ledgers.run("journal verify")
+            }
+        }
+
+        private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {
+            let command = file == "export.jsonl" ? "import" : "restore"
+            let made = try await stage.run(
+                ["journal", command, "--from", "\(stage.folder)/\(file)", "--data", launch.data],
+                environment: launch.environment, executable: launch.executable)
+            try #require(made.exit == .code(0), "\(made)")
+            return try await stage.start(launch)
+        }
+
+        /// The environment that sets a program's clock, so that the same holds have run out on whatever date the test runs.
+        private func clockAnHourAfterRecording(on stage: Stage) throws -> [String: String] {
+            let text = try String(contentsOfFile: stage.folder + "/recorded-at", encoding: .utf8)
+            let recorded = Date(timeIntervalSince1970: try #require(Double(text)))
+            let offset = Int64((recorded + 3_600).timeIntervalSinceNow * 1_000)
+            let file = stage.folder + "/clock"
+            try withUnsafeBytes(of: offset) { Data($0) }.write(to: URL(filePath: file))
+            return ["HOLDFAST_CLOCK_OFFSET_FILE": file]
         }
 
         private func unpack(_ name: String, on stage: Stage) async throws {
@@ -100,7 +153,7 @@ extension EndToEnd {
             try #require(unpacked.exit == .code(0), "\(unpacked)")
         }
 
-        /// A cluster with the data of `Releases/Golden/record-examples`.
+        /// A cluster with the data of the scenario `accounts` in `Releases/Golden/record`.
         private struct Examples {
             let stage: Stage
             let node: ChildNode
@@ -138,6 +191,78 @@ extension EndToEnd {
                 #expect(try await run("entity", "ask", "account", "bob", "balance") == "\(transferred)")
                 try await expectSoon("order", "soon", has: #""status":"expired""#)
                 #expect(try await run("entity", "timers", "order", "never").contains("expiry"))
+            }
+        }
+
+        /// A cluster with the data of the scenario `ledgers` in `Releases/Golden/record`.
+        private struct Ledgers {
+            static let kinds = ["--kinds", "counter,ledger"]
+
+            let stage: Stage
+            let node: ChildNode
+
+            @discardableResult
+            func run(_ line: String, exit: Int32 = 0) async throws -> Stage.Result {
+                let result = try await stage.run(line.components(separatedBy: " "), at: node)
+                #expect(result.exit == .code(exit), "\(line): \(result)")
+                return result
+            }
+
+            private func expect(_ line: String, prints wanted: String) async throws {
+                let printed = try await run(line).line
+                #expect(printed == wanted, "\(line)")
+            }
+
+            private func expectSoon(_ line: String, prints wanted: String) async throws {
+                let printed = try await eventually({ try await run(line).line }, until: { $0 == wanted })
+                #expect(printed == wanted, "\(line)")
+            }
+
+            private func expect(_ line: String, isRefusedWith reason: String) async throws {
+                let errors = try await run(line, exit: 65).errors
+                #expect(errors.contains(reason), "\(line)")
+            }
+
+            private func figures(_ balance: Int, held: Int = 0) -> String {
+                #""balance":\#(balance),"held":\#(held),"available":\#(balance - held)"#
+            }
+
+            /// Also settles two holds, so call it once.
+            func expectContents(transferred: Int) async throws {
+                let balance = 1_463 - transferred
+                try await expectSoon("entity ask ledger bob balance", prints: "{\(figures(transferred))}")
+                // The timer ends the hold `short`.
+                let holds =
+                    #"{"hold":"long","by":-100,"until":1830222299730},{"hold":"newest","by":-3,"until":1830222307391}"#
+                try await expectSoon(
+                    "entity ask ledger alice holds", prints: #"{\#(figures(balance, held: 103)),"holds":[\#(holds)]}"#)
+                let reason = "the hold “unknown” has ended, ran out more than a day ago, or never existed"
+                let refused = #"{"revision":1,"change":{"id":"bob","by":5,"hold":"unknown"},"reason":"\#(reason)"}"#
+                try await expect(
+                    "entity ask ledger carol undelivered",
+                    prints: #"{\#(figures(-5)),"undelivered":[\#(refused)],"complete":true}"#)
+                try await expect("counter get usage", prints: "37")
+                try await expect("entity aggregate ledger --sum balance --prefix many:", prints: "360")
+
+                // Retries get the answers that the earlier release gave, from a checkpoint and from the log.
+                let alice = "entity send ledger alice"
+                try await expect(
+                    #"\#(alice) add {"by":1000,"note":"invoice"} --request-id first"#, prints: "{\(figures(1_000))}")
+                try await expect(
+                    #"\#(alice) add {"by":500} --request-id second"#, prints: "{\(figures(1_463, held: 120))}")
+                try await expect(
+                    #"entity send ledger erased-person add {"by":7} --request-id gone"#, isRefusedWith: "was erased")
+                try await expect("entity ask ledger erased-person balance", prints: "{\(figures(0))}")
+                let windows = try await run("kinds list --json").line.ranges(of: #""rememberSeconds":3024000,"#)
+                #expect(windows.count == 2, "both shards of ledgers remember keys for 35 days")
+
+                try await expect(
+                    #"\#(alice) settle {"hold":"long","by":-110}"#,
+                    prints: #"{\#(figures(balance - 110, held: 3)),"overrun":10,"late":false}"#)
+                try await expect(
+                    #"\#(alice) settle {"hold":"short","by":-20}"#,
+                    prints: #"{\#(figures(balance - 130, held: 3)),"overrun":0,"late":true}"#)
+                try await expect(#"\#(alice) settle {"hold":"paid","by":-37}"#, isRefusedWith: "“paid” has ended")
             }
         }
     }
