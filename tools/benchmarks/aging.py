@@ -137,7 +137,7 @@ def age(run: Run) -> None:
     def restart(node: Aged) -> float:
         node.load(256, 1, keys=node.entities)
         node.stop(signal.SIGKILL)
-        return timed(lambda: (node.start_node(), node.command("counter", "get", "bench-1")))
+        return timed(node.start_node) + timed(lambda: node.command("counter", "get", "bench-1"))
 
     def compare(work: str, measure: Callable[[Aged], float]) -> None:
         found: dict[Aged, list[float]] = {old: [], young: []}
@@ -171,7 +171,7 @@ def age_replica(run: Run) -> None:
     def measure(node: Aged) -> Iterator[tuple[str, Costs]]:
         def has_all() -> bool:
             node.processes[1].check()
-            return node.query(ends, 1)[0][0] >= wanted
+            return bool(node.query(ends, 1)[0][0] >= wanted)
 
         _require_space(run.folder, node.events)
         ends = "SELECT coalesce(sum(commit_index), 0) FROM groups WHERE kind = 'counter'"

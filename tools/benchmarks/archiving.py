@@ -25,6 +25,10 @@ class Archived(Holdfast):
         status = json.loads(output_of(self.program, "archive", "status", "--from", self.folder / "archive", "--json"))
         return datetime.fromisoformat(status["through"]).timestamp() if status.get("through") else None
 
+    def wait_for_round(self) -> None:
+        before = self.through()
+        wait_until("a round", lambda: self.through() != before, pause=0.1)
+
     def longest_delay(self, seconds: float) -> float:
         """The greatest age of a command that is answered and not archived. It sends some commands itself."""
         began, longest = time.time(), 0.0
@@ -56,8 +60,7 @@ def archive(run: Run) -> None:
             with concurrent.futures.ThreadPoolExecutor(1) as pool:
                 delay = pool.submit(archived.longest_delay, 8 + SECONDS_MIN)
                 # The worst moment is just before a round.
-                before = archived.through()
-                wait_until("a round", lambda before=before: archived.through() != before, pause=0.1)
+                archived.wait_for_round()
                 time.sleep(4)
                 archived.processes[0].stop(signal.SIGKILL)
                 killed.append(delay.result())

@@ -84,4 +84,4 @@ def paid_calls(run: Run) -> None:
         nodes = {"5,000 further open holds": many, "no further holds": few}
         for name in run.alternating(*nodes):
             run.measure(name, nodes[name], partial(nodes[name].pay, 1, 2 * run.seconds))
-        run.ratio("processor time of a paid call with 5,000 further open holds, against none", *nodes, "cpu")
+        run.ratio("processor time of a paid call with 5,000 further open holds, against none", *nodes, field="cpu")

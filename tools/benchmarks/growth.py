@@ -2,23 +2,24 @@
 
 import concurrent.futures
 import json
-import re
 import shutil
 import time
 from statistics import mean
+from typing import Any
 
-from processes import output_of, timed, wait_until
+from processes import captures, output_of, timed, wait_until
+from report import Run
 from systems import DEPOSIT, Holdfast, Sample, order
 
 
-def questions(run):
+def questions(run: Run) -> None:
     """Commands during sums of a million counters, and erasing a thousand counters."""
     count = run.size(1_000_000)
     with Holdfast(run, 1, has_http=True) as node:
         node.touch(count)
 
-        def total():
-            return json.loads(node.get("/v1/aggregates/counter?sum=balance"))["sum"]
+        def total() -> int:
+            return int(json.loads(node.get("/v1/aggregates/counter?sum=balance"))["sum"])
 
         with concurrent.futures.ThreadPoolExecutor() as pool:
             for _ in run.rounds:
@@ -28,13 +29,14 @@ def questions(run):
                     total()
                 commands.result()
         for field in ["rate", "p99"]:
-            run.ratio(f"commands during sums, against alone: {field}", "commands during sums", "commands alone", field)
+            work = f"commands during sums, against alone: {field}"
+            run.ratio(work, "commands during sums", "commands alone", field=field)
         last = json.loads(node.get("/v1/entities/counter?order-by=id&limit=1000"))["entities"][-1]["id"]
         seconds = timed(lambda: node.command("entity", "erase", "counter", "--where", f"id <= '{last}'", "--yes"))
         run.figure(f"counting and erasing 1,000 of {count:,} counters, s", [seconds])
 
 
-def shards(run):
+def shards(run: Run) -> None:
     """100 and 1,000 shards against 10 on three nodes, and 1,000 at rest.
 
     The clusters take long to settle, so all three stay up. What the largest uses at rest slows the others.
@@ -52,10 +54,10 @@ def shards(run):
         rest(run, many)
 
 
-def rest(run, cluster):
-    def totals():
+def rest(run: Run, cluster: Holdfast) -> None:
+    def totals() -> tuple[float, int]:
         metrics = [cluster.get("/metrics", node) for node in range(cluster.nodes)]
-        return (sum(float(re.search(r"^holdfast_network_sent_bytes_total (\S+)", text, re.M)[1]) for text in metrics),
+        return (sum(float(captures(r"^holdfast_network_sent_bytes_total (\S+)", text)[0]) for text in metrics),
                 sum(process.figure("io", "write_bytes") for process in cluster.processes))
 
     # Shards write their checkpoints a minute after a change, one after the other. Later writes count.
@@ -67,19 +69,22 @@ def rest(run, cluster):
         waited += 3
     run.figure("rest measured after the last command and its checkpoints, s", [waited])
     before = totals()
-    sample = run.measure("a second at rest", cluster, lambda: Sample(timed(lambda: time.sleep(seconds)), 1))
-    sent, written = [(now - then) / seconds for now, then in zip(totals(), before)]
+    sample = run.measure("a second at rest", cluster, lambda: Sample(round(timed(lambda: time.sleep(seconds))), 1))
+    sent, written = [(now - then) / seconds for now, then in zip(totals(), before, strict=True)]
     work = f"{cluster.shards:,} shards at rest on 3 nodes"
     run.figure(f"{work}: % of a core", [100 * sample.cpu])
     run.figure(f"{work}: bytes written/s", [written])
     run.figure(f"{work}: bytes sent/s", [sent])
 
 
-def rebuild(run):
+def rebuild(run: Run) -> None:
     """`check` and the rebuild of 100,000 states of 10 events each for a new version, under load."""
-    count, events, checks, beside, shares = run.size(100_000), 10, [], [], []
+    count, events = run.size(100_000), 10
+    checks: list[float] = []
+    beside: list[float] = []
+    shares: list[float] = []
 
-    def rebuilding():
+    def rebuilding() -> Sample:
         """Until all new states are on disk; a slow rebuild counts those that it has stored in its time."""
         began, rates, left = time.monotonic(), [], count
         while left and time.monotonic() - began < 25 * run.seconds:
@@ -88,7 +93,7 @@ def rebuild(run):
         beside.append(mean(rates))
         return Sample((count - left) * events, (count - left) * events / (time.monotonic() - began))
 
-    def check():
+    def check() -> Sample:
         seconds = timed(lambda: output_of(node.program, "check", "--data", node.data))
         checks.append(node.disk_bytes() / seconds / 1e6)
         return Sample(count * events, count * events / seconds)
@@ -119,9 +124,9 @@ def rebuild(run):
         run.note("deposits during a rebuild against afterwards", "no rebuild ended in its time; give it more --seconds")
 
 
-def sizes(run):
+def sizes(run: Run) -> None:
     """Memory and disk of shards, counters and events, which need no quiet machine."""
-    def used(shards, times):
+    def used(shards: int, times: int) -> tuple[float, dict[str, int]]:
         with Holdfast(run, 1, shards) as node:
             for _ in range(times):
                 node.touch(count, callers=64)
@@ -131,18 +136,19 @@ def sizes(run):
             return memory, dict(node.query("SELECT name, sum(pgsize) FROM dbstat GROUP BY name"))
 
     count, more = run.size(100_000), 20 if run.options.quick else 990
-    memory, tables = zip(used(10, 0), used(10 + more, 0), used(10, 1), used(10, 2))
+    cases = [used(10, 0), used(10 + more, 0), used(10, 1), used(10, 2)]
+    memory = [size for size, _ in cases]
     run.figure("memory of an empty node without its code, MiB", [memory[0] / 2**20])
     run.figure("memory of an empty shard, KiB", [(memory[1] - memory[0]) / more / 1024])
     run.figure("memory of a recently changed counter, bytes", [(memory[2] - memory[0]) / count])
-    disk = tables[3]
+    _, disk = cases[3]
     run.figure("disk of a counter's event, bytes", [(disk["journal"] + disk["segments"]) / (2 * count)])
     run.figure("disk of a counter's state, bytes", [disk["entities"] / count])
 
 
-def copies(run):
+def copies(run: Run) -> None:
     """A cluster backup under load, and the copy of a shard to a new node."""
-    def backing_up():
+    def backing_up() -> Sample:
         with concurrent.futures.ThreadPoolExecutor() as pool:
             backup, samples = pool.submit(node.command, "cluster", "backup", "--to", run.folder / "backup"), []
             while not backup.done():
@@ -151,11 +157,12 @@ def copies(run):
         # The backup ended during the last one.
         return Sample(sum(each.operations for each in samples), mean(each.rate for each in samples[:-1] or samples))
 
-    def copying():
+    def copying() -> Sample:
         last = "SELECT coalesce(max(last_index), 0) FROM shard_status WHERE shard != 'directory'"
         wanted = node.query(last)
         node.start_node()
-        return Sample(events, events / timed(lambda: wait_until("the copy", lambda: node.query(last, 1) >= wanted, 0.1)))
+        seconds = timed(lambda: wait_until("the copy", lambda: node.query(last, 1) >= wanted, 0.1))
+        return Sample(events, events / seconds)
 
     # A new node each round, as the load would make each backup longer than the last.
     for _ in run.rounds:
@@ -170,7 +177,7 @@ def copies(run):
         run.figure("copying a shard to a new node: events/s", [run.measure("events copied", node, copying).rate])
 
 
-def compare(run, nodes, **work):
+def compare(run: Run, nodes: dict[str, Holdfast], **work: Any) -> None:
     """Measures two running nodes in turns."""
     for node in nodes.values():
         node.load(256, 1, **work)
@@ -179,7 +186,7 @@ def compare(run, nodes, **work):
     run.ratio(" against ".join(nodes) + ": rate", *nodes)
 
 
-def timers(run):
+def timers(run: Run) -> None:
     """Deposits on one node with a million pending timers in 128 shards."""
     count = run.size(1_000_000)
     with Holdfast(run, 1, 128, "holdfast-examples") as full, Holdfast(run, 1, 128, "holdfast-examples") as empty:
@@ -191,9 +198,9 @@ def timers(run):
         compare(run, {f"{count:,} pending timers": full, "none": empty}, send=DEPOSIT)
 
 
-def journal(run):
+def journal(run: Run) -> None:
     """Increments with ten million stored events, and a restart with them."""
-    def restart():
+    def restart() -> None:
         full.start_node()
         full.command("counter", "get", "bench-1")
 

@@ -11,24 +11,35 @@ import socket
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
 
 TICKS = os.sysconf("SC_CLK_TCK")
 # By the start of a thread's name; the first match counts.
 THREADS = {"loop": "node loops", "journal-write": "journal writers", "journal-copy": "journal writers",
            "journal-": "readers", "NIO-ELT-": "HTTP"}
+# Totals by name, or by (threads, mode).
+Usage = collections.Counter[str | tuple[str | None, str]]
 
 
-def free_ports(count):
+def captures(pattern: str, text: str) -> tuple[str, ...]:
+    """The groups of the first match. `^` is the start of any line."""
+    if found := re.search(pattern, text, re.M):
+        return found.groups()
+    raise RuntimeError(f"expected {pattern} in\n{text[:2000]}")
+
+
+def free_ports(count: int) -> list[int]:
     with contextlib.ExitStack() as stack:
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
-def accepts(port):
+def accepts(port: int) -> bool:
     with socket.socket() as connection:
         return connection.connect_ex(("127.0.0.1", port)) == 0
 
 
-def wait_until(what, condition, pause=0.02, seconds=60):
+def wait_until(what: str, condition: Callable[[], object], pause: float = 0.02, seconds: float = 60) -> None:
     end = time.monotonic() + seconds
     while not condition():
         if time.monotonic() > end:
@@ -36,19 +47,19 @@ def wait_until(what, condition, pause=0.02, seconds=60):
         time.sleep(pause)
 
 
-def timed(work):
+def timed(work: Callable[[], object]) -> float:
     began = time.monotonic()
     work()
     return time.monotonic() - began
 
 
-def output_of(*arguments, timeout=300, **options):
+def output_of(*arguments: object, timeout: float | None = 300, **options: Any) -> str:
     words = list(map(str, arguments))
     done = subprocess.run(words, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=timeout, **options)
     if done.returncode != 0:
         raise RuntimeError(
             f"{os.path.basename(words[0])} ended with {done.returncode}\n{done.stdout[-1000:]}{done.stderr[-2000:]}")
-    return done.stdout
+    return str(done.stdout)
 
 
 def costs_of(*arguments: object) -> dict[str, float]:
@@ -69,23 +80,24 @@ def costs_of(*arguments: object) -> dict[str, float]:
         "s": time.monotonic() - began, "processor s": used.ru_utime + used.ru_stime, "peak MiB": used.ru_maxrss / 1024}
 
 
-class Process(subprocess.Popen):
+class Process(subprocess.Popen[bytes]):
     """A server that this program has started, and only this program ends."""
 
-    def __init__(self, arguments, log, **options):
+    def __init__(self, arguments: Sequence[object], log: pathlib.Path, **options: Any) -> None:
         self.log = log
+        self.name = os.path.basename(str(arguments[0]))
         with open(log, "wb") as output:
             super().__init__(list(map(str, arguments)), stdin=subprocess.DEVNULL, stdout=output, stderr=output,
                              start_new_session=True, **options)
 
-    def check(self):
+    def check(self) -> str:
         """Returns its output so far, or fails if it has ended."""
         output = self.log.read_text(errors="replace")
         if self.poll() is not None:
-            raise RuntimeError(f"{os.path.basename(self.args[0])} has ended\n{output[-2000:]}")
+            raise RuntimeError(f"{self.name} has ended\n{output[-2000:]}")
         return output
 
-    def stop(self, kind=signal.SIGTERM):
+    def stop(self, kind: signal.Signals = signal.SIGTERM) -> None:
         self.send_signal(kind)
         try:
             self.wait(20)
@@ -95,13 +107,14 @@ class Process(subprocess.Popen):
 
     def seconds(self) -> float:
         """Its processor time so far."""
-        return sum(map(int, pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[11:13])) / TICKS
+        fields = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
+        return sum(map(int, fields[11:13])) / TICKS
 
-    def figure(self, file, field):
-        return int(re.search(rf"^{field}:\s*(\d+)", pathlib.Path(f"/proc/{self.pid}/{file}").read_text(), re.M)[1])
+    def figure(self, file: str, field: str) -> int:
+        return int(captures(rf"^{field}:\s*(\d+)", pathlib.Path(f"/proc/{self.pid}/{file}").read_text())[0])
 
 
-def _stats(folder):
+def _stats(folder: str) -> Iterator[tuple[str, list[str]]]:
     """The name and the later fields of `stat`, for each process or thread in a folder of /proc."""
     for number in filter(str.isdigit, os.listdir(folder)):
         with contextlib.suppress(OSError):
@@ -109,16 +122,16 @@ def _stats(folder):
             yield name, fields.split()
 
 
-def machine_ticks():
+def machine_ticks() -> list[int]:
     """The machine's processor time: user, nice, system, idle, iowait, irq, softirq and steal."""
     return list(map(int, pathlib.Path("/proc/stat").read_text().split()[1:9]))
 
 
-def usage(processes, folder):
+def usage(processes: Sequence[Process], folder: pathlib.Path) -> Usage:
     """Totals so far: processor seconds by (threads, mode), the machine's ticks, and the disk's flushes and bytes."""
-    used = collections.Counter()
+    used = Usage()
 
-    def add(threads, user, kernel):
+    def add(threads: str | None, user: str, kernel: str) -> None:
         used.update({(threads, "user"): int(user) / TICKS, (threads, "kernel"): int(kernel) / TICKS})
 
     pids = {str(process.pid) for process in processes}
@@ -134,7 +147,8 @@ def usage(processes, folder):
         for name, fields in threads:
             name = "loop" if name == loop else name
             add(next((group for start, group in THREADS.items() if name.startswith(start)), None), *fields[11:13])
-    used["load", "user"], used["load", "kernel"] = resource.getrusage(resource.RUSAGE_CHILDREN)[:2]
+    load = resource.getrusage(resource.RUSAGE_CHILDREN)
+    used.update({("load", "user"): load.ru_utime, ("load", "kernel"): load.ru_stime})
     ticks = machine_ticks()
     used["ticks"], used["idle"] = sum(ticks), ticks[3] + ticks[4]
     device = os.stat(folder).st_dev

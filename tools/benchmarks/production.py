@@ -7,6 +7,7 @@ import sqlite3
 import threading
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 from processes import costs_of, output_of, timed
@@ -46,7 +47,7 @@ def tls(run: Run) -> None:
         for cluster in clusters.values():
             cluster.check_counters()
     run.ratio("3 nodes, HTTP with keys: with TLS and tokens against without", *clusters)
-    run.ratio("the same: processor time", *clusters, "cpu")
+    run.ratio("the same: processor time", *clusters, field="cpu")
 
 
 def balancer(run: Run) -> None:
@@ -57,7 +58,7 @@ def balancer(run: Run) -> None:
         for name in run.alternating(*cases):
             cluster.measure_http(name, connections=CONNECTIONS - 1, has_keys=True, nodes=cases[name])
         cluster.check_counters()
-    run.ratio("3 nodes, requests at all nodes against at one: processor time", *cases, "cpu")
+    run.ratio("3 nodes, requests at all nodes against at one: processor time", *cases, field="cpu")
 
 
 def writes(run: Run) -> None:
@@ -176,7 +177,7 @@ def cold(run: Run) -> None:
                 node.measure(name, seconds=2 * run.seconds, keys=count)
             node.load(256, 2 * run.seconds, keys=count)
             node.discard()
-            starts[name].append(timed(lambda node=node: restart(node)))
+            starts[name].append(timed(partial(restart, node)))
             node.stop()
     for name in nodes:
         run.figure(f"increments/s of counters on disk, {name}", run.values(name))

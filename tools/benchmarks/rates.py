@@ -69,9 +69,9 @@ def counters(run: Run) -> None:
         _compare(run, f"{ours} against 100: rate", {
             ours: partial(many.measure, seconds=seconds, keys=count),
             theirs: partial(few.measure, seconds=seconds, keys=100)})
-        run.ratio(f"{ours} against 100: processor time", ours, theirs, "cpu")
-        run.ratio(f"{ours} against 100: p99", ours, theirs, "p99")
-        run.ratio(f"{ours} against 100: p99.9", ours, theirs, "p999")
+        run.ratio(f"{ours} against 100: processor time", ours, theirs, field="cpu")
+        run.ratio(f"{ours} against 100: p99", ours, theirs, field="p99")
+        run.ratio(f"{ours} against 100: p99.9", ours, theirs, field="p999")
         for name, node in [(theirs, few), (ours, many)]:
             run.figure(f"peak memory with {name}, MiB", [node.mebibytes("VmHWM")])
             node.check_counters()
@@ -84,5 +84,5 @@ def _memory_of_counter(node: Holdfast, count: int) -> float:
     node.start_node()
     node.load(256, 1, reads=100, keys=100)
     before = node.mebibytes("RssAnon")
-    node.load(256, None, reads=100, keys=count, once=True)
+    node.load(256, 0, reads=100, keys=count, once=True)
     return float((node.mebibytes("RssAnon") - before) * 2**20 / count)

@@ -8,12 +8,14 @@ import re
 import shutil
 import subprocess
 import time
+from functools import partial
 
 from processes import output_of, timed, wait_until
+from report import Run
 from systems import DEPLOYED, HERE, KEYS, VALKEY, Etcd, Holdfast, Postgres, Redis, Sample, order, percentiles
 
 
-def peers(run):
+def peers(run: Run) -> None:
     """Increments and reads beside etcd, Redis, Valkey, PostgreSQL and SQLite alone."""
     three, one, etcd = Holdfast(run, 3), Holdfast(run, 1), Etcd(run, 3)
     stores = [Redis(run, "redis-server")]
@@ -45,11 +47,11 @@ def peers(run):
     run.figure("one caller, 3 nodes: p50, ms", run.values(f"{three.name}, 1 at a time", "p50"))
 
 
-def transfers(run):
+def transfers(run: Run) -> None:
     """Transfers between 1,000 accounts on one node, beside PostgreSQL."""
     node, postgres = Holdfast(run, 1, program="holdfast-examples"), Postgres(run)
 
-    def transfer(seconds):
+    def transfer(seconds: int) -> Sample:
         """The time runs until the last one has arrived."""
         sample = node.load(256, seconds, send=("account", "transfer", '{"to":"{other}","cents":{number}}'))
         late = timed(lambda: wait_until("transfers", lambda: not node.command("outbox", "list", "--kind", "account")))
@@ -70,17 +72,18 @@ def transfers(run):
         run.ratio(f"transfers on one node against {name}", node.name, name)
 
 
-def http(run):
+def http(run: Run) -> None:
     """HTTP at one of three nodes beside the native client, and with callers paced for twice its capacity."""
-    offered, probed_answers = [], []
+    offered: list[float] = []
+    probed_answers: list[int] = []
 
-    def wrk(connections, seconds, rate=None):
+    def wrk(connections: int, seconds: int, rate: float | None = None) -> Sample:
         sample = cluster.post(connections, seconds, pause=round(1e3 * connections / rate) if rate else 0)
         if rate:
             offered.append(sample.rate * (1 + sample.errors / sample.operations))
         return sample
 
-    def probe(seconds):
+    def probe(seconds: int) -> list[float]:
         """One caller's times for accepted requests, without the first quarter, in which wrk connects."""
         times, start = [], time.monotonic()
         with cluster.connection() as connection:
@@ -94,7 +97,7 @@ def http(run):
                 time.sleep(0.01)
         return times
 
-    def probed(connections, seconds, rate=None):
+    def probed(connections: int, seconds: int, rate: float | None = None) -> Sample:
         """wrk's own percentiles would include the quick refusals."""
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             probes = pool.map(probe, [seconds] * 8)
@@ -115,29 +118,31 @@ def http(run):
         run.ratio("HTTP, 64 connections, against the native client", few, "native, 64 callers")
         for _ in run.rounds:
             capacity = run.measure(many, cluster, lambda: probed(256, 2 * run.seconds)).rate
-            run.measure(overload, cluster, lambda: probed(crowd, 4 * run.seconds, 2 * capacity))
+            run.measure(overload, cluster, partial(probed, crowd, 4 * run.seconds, 2 * capacity))
             # The backlog must not slow the next round.
             time.sleep(1)
-        run.ratio("overload over HTTP against 256 connections: p99", overload, many, "p99")
+        run.ratio("overload over HTTP against 256 connections: p99", overload, many, field="p99")
         run.ratio("overload over HTTP against 256 connections: accepted", overload, many)
-        run.figure("overload over HTTP against 256 connections: sent", [a / b for a, b in zip(offered, run.values(many))])
+        sent = [a / b for a, b in zip(offered, run.values(many), strict=True)]
+        run.figure("overload over HTTP against 256 connections: sent", sent)
         run.figure("overload over HTTP: timed answers in a round", probed_answers)
         cluster.check_counters()
 
 
-def instructions(run):
+def instructions(run: Run) -> None:
     """The counts of tools/benchmarks/guard, which need no quiet machine."""
     guard = HERE / "guard"
     subprocess.run([HERE.parent / "lib/install", "valgrind"], check=False)
     if not shutil.which("valgrind"):
-        return run.note("instructions", "skipped: counting them needs valgrind")
+        run.note("instructions", "skipped: counting them needs valgrind")
+        return
     for work, count in re.findall(r"^(\w+): (\d+)", output_of(guard, timeout=None), re.M):
         run.figure(f"instructions per {work}, 3 nodes", [int(count)])
     built_in, made = map(int, re.findall(r": (\d+)", output_of(guard, "--macros", timeout=None)))
     run.figure("a counter made with `@Entity` against the built-in one: instructions", [made / built_in])
 
 
-def lateness(run):
+def lateness(run: Run) -> None:
     """How late timers fire on three nodes, while callers set as many."""
     count, delay = run.size(50_000), 3_000
     with Holdfast(run, 3, program="holdfast-examples") as cluster:
@@ -149,22 +154,24 @@ def lateness(run):
     if len(orders) < count:
         raise RuntimeError(f"only {len(orders):,} of {count:,} timers had fired a second after the last was due")
     run.figure("timers due each second", run.values("placing orders"))
-    for name, late in zip(["p50", "p99"], percentiles(round(fired - placed - delay) for placed, fired in orders)):
+    delays = percentiles(round(fired - placed - delay) for placed, fired in orders)
+    for name, late in zip(["p50", "p99"], delays, strict=True):
         run.figure(f"lateness of these timers: {name}, ms", [late])
 
 
-def read_models(run):
+def read_models(run: Run) -> None:
     """Building a read model in SQLite and in PostgreSQL."""
     with Postgres(run) as postgres:
         text = output_of(
-            run.programs / "ReadModelBench", run.size(500_000), postgres.address, env=os.environ | {"TMPDIR": run.folder})
+            run.programs / "ReadModelBench", run.size(500_000), postgres.address,
+            env=os.environ | {"TMPDIR": run.folder})
     for work, rate in re.findall(r"(\w[A-Za-z ]+) (\d+)/s", text):
         run.figure(f"events/s: {work}", [int(rate)])
 
 
-def side_by_side(run, clusters, works):
+def side_by_side(run: Run, clusters: dict[str, Holdfast], works: dict[str, int]) -> None:
     """Loads two clusters at once, so that other work on the machine slows both alike."""
-    def measure(name, work):
+    def measure(name: str, work: str) -> None:
         clusters[name].measure(f"{work}, {name}", seconds=4 * run.seconds, reads=works[work])
 
     this, other = clusters
@@ -180,9 +187,13 @@ def side_by_side(run, clusters, works):
     run.samples.clear()
 
 
-def allocator(run):
-    """Increments over HTTP with keys on one node: mimalloc, as in deploy/, against glibc with and without its setting."""
-    environments = {"mimalloc": DEPLOYED, "glibc": {}, "glibc with tcache_count": {"GLIBC_TUNABLES": "glibc.malloc.tcache_count=2000"}}
+def allocator(run: Run) -> None:
+    """Increments over HTTP with keys on one node: mimalloc, as in deploy/, against glibc, plain and tuned."""
+    environments = {
+        "mimalloc": DEPLOYED,
+        "glibc": {},
+        "glibc with tcache_count": {"GLIBC_TUNABLES": "glibc.malloc.tcache_count=2000"},
+    }
     with contextlib.ExitStack() as stack:
         nodes = {
             name: stack.enter_context(Holdfast(run, 1, has_http=True, environment=environment))
@@ -192,10 +203,10 @@ def allocator(run):
         for name in run.alternating(*nodes):
             nodes[name].measure_http(name, connections=64, has_keys=True)
     for name in list(nodes)[1:]:
-        run.ratio(f"HTTP with keys, mimalloc against {name}: processor time", "mimalloc", name, "cpu")
+        run.ratio(f"HTTP with keys, mimalloc against {name}: processor time", "mimalloc", name, field="cpu")
 
 
-def against(run):
+def against(run: Run) -> None:
     """This build and the --other one at the same time, which needs no quiet machine. Stores nothing."""
     clusters = {"this build": Holdfast(run, 3), "the other": Holdfast(run, 3, program=run.options.other)}
     side_by_side(run, clusters, {"increments": 0, "reads": 100})

@@ -1,21 +1,24 @@
 """The systems under test. Within a `with`, each runs on loopback in a folder of its own."""
 
-import collections
+import abc
 import contextlib
 import dataclasses
 import http.client
 import json
 import os
 import pathlib
-import re
 import shutil
 import signal
 import sqlite3
 import tempfile
 import uuid
-from typing import Any
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, Any, Self
 
-from processes import Process, accepts, free_ports, output_of, wait_until
+from processes import Process, Usage, accepts, captures, free_ports, output_of, wait_until
+
+if TYPE_CHECKING:
+    from report import Run
 
 KEYS = 1000
 HERE = pathlib.Path(__file__).parent
@@ -26,16 +29,17 @@ DEPLOYED = {"LD_PRELOAD": "libmimalloc.so.2"}
 DEPOSIT = ("account", "deposit", '{"cents":1}')
 
 
-def order(milliseconds):
+def order(milliseconds: int) -> tuple[str, str, str]:
     """A command that sets a timer."""
     return "order", "place", json.dumps(
         {"items": [{"sku": "tea", "quantity": 1, "cents": 1}], "expiresAfterMilliseconds": milliseconds})
 
 
-def percentiles(values):
+def percentiles(values: Iterable[float]) -> tuple[float, float]:
     """p50 and p99."""
     values = sorted(values)
-    return [values[len(values) * percent // 100] if values else float("nan") for percent in (50, 99)]
+    p50, p99 = [values[len(values) * percent // 100] if values else float("nan") for percent in (50, 99)]
+    return p50, p99
 
 
 @dataclasses.dataclass
@@ -46,15 +50,15 @@ class Sample:
     p99: float = 0
     errors: int = 0
     p999: float = 0
-    used: collections.Counter = dataclasses.field(default_factory=collections.Counter)
+    used: Usage = dataclasses.field(default_factory=Usage)
 
     @property
-    def cpu(self):
+    def cpu(self) -> float:
         """The servers' processor seconds per operation."""
         return (self.used["servers", "user"] + self.used["servers", "kernel"]) / self.operations
 
     @staticmethod
-    def of(found):
+    def of(found: dict[str, Any]) -> "Sample":
         errors = found.get("errors", 0)
         return Sample(
             found.get("operations", 0), found["operations_per_second"], found["p50_milliseconds"],
@@ -62,11 +66,20 @@ class Sample:
             found.get("p999_milliseconds", 0))
 
 
-class System:
-    def __init__(self, run, name):
-        self.run, self.name, self.processes = run, name, []
+class System(abc.ABC):
+    def __init__(self, run: "Run", name: str) -> None:
+        self.run, self.name = run, name
+        self.processes: list[Process] = []
 
-    def __enter__(self):
+    @abc.abstractmethod
+    def start(self) -> None:
+        """Returns when the system answers."""
+
+    @abc.abstractmethod
+    def load(self, callers: int, seconds: float, reads: int = 0) -> Sample:
+        """Sends increments, or reads if `reads` is 100."""
+
+    def __enter__(self) -> Self:
         self.folder = pathlib.Path(tempfile.mkdtemp(dir=self.run.folder))
         try:
             self.start()
@@ -75,35 +88,35 @@ class System:
             raise
         return self
 
-    def __exit__(self, *_):
+    def __exit__(self, *_: object) -> None:
         self.discard()
         shutil.rmtree(self.folder)
 
-    def spawn(self, *arguments, **options):
+    def spawn(self, *arguments: object, **options: Any) -> None:
         self.processes.append(Process(arguments, self.folder / f"{len(self.processes)}.log", **options))
 
-    def stop(self, kind=signal.SIGTERM):
+    def stop(self, kind: signal.Signals = signal.SIGTERM) -> None:
         while self.processes:
             self.processes.pop().stop(kind)
 
-    def discard(self):
+    def discard(self) -> None:
         """Stops without waiting for handovers and checkpoints."""
         self.stop(signal.SIGKILL)
 
-    def measure(self, name, callers=256, seconds=None, **work):
+    def measure(self, name: str, callers: int = 256, seconds: float | None = None, **work: Any) -> Sample:
         return self.run.measure(name, self, lambda: self.load(callers, seconds or self.run.seconds, **work))
 
 
 class Etcd(System):
-    def __init__(self, run, nodes):
+    def __init__(self, run: "Run", nodes: int) -> None:
         super().__init__(run, f"etcd {output_of('etcd', '--version').split()[2]} × {nodes}")
         self.nodes = nodes
 
-    def start(self):
+    def start(self) -> None:
         ports = free_ports(2 * self.nodes)
         urls = [f"http://127.0.0.1:{port}" for port in ports]
         cluster = ",".join(f"n{i}={peer}" for i, peer in enumerate(urls[self.nodes:]))
-        for i, (client, peer) in enumerate(zip(urls, urls[self.nodes:])):
+        for i, (client, peer) in enumerate(zip(urls[:self.nodes], urls[self.nodes:], strict=True)):
             self.spawn(
                 "etcd", "--name", f"n{i}", "--data-dir", self.folder / str(i), "--listen-client-urls", client,
                 "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
@@ -111,7 +124,7 @@ class Etcd(System):
         self.endpoints = ",".join(f"127.0.0.1:{port}" for port in ports[:self.nodes])
         wait_until("etcd's first put", lambda: all(map(accepts, ports)) and self.load(1, 0.1).operations)
 
-    def load(self, callers, seconds, reads=0):
+    def load(self, callers: int, seconds: float, reads: int = 0) -> Sample:
         return Sample.of(json.loads(output_of(
             ETCD_LOAD, "-endpoints", self.endpoints, "-callers", callers, "-keys", KEYS, "-seconds", seconds,
             "-reads", reads)))
@@ -120,30 +133,39 @@ class Etcd(System):
 class Redis(System):
     """Redis or Valkey."""
 
-    def __init__(self, run, program):
-        super().__init__(run, " ".join(re.match(r"(\w+) server v=(\S+)", output_of(program, "--version")).groups()))
+    def __init__(self, run: "Run", program: str | pathlib.Path) -> None:
+        super().__init__(run, " ".join(captures(r"^(\w+) server v=(\S+)", output_of(program, "--version"))))
         self.program = program
 
-    def start(self):
+    def start(self) -> None:
         (self.port,) = free_ports(1)
         self.spawn(
             self.program, "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, "--save", "",
             "--appendonly", "yes", "--appendfsync", "always")
         wait_until(self.name, lambda: accepts(self.port))
 
-    def measure(self, name, callers=256, **work):
+    def measure(self, name: str, callers: int = 256, seconds: float | None = None, **work: Any) -> Sample:
         # redis-benchmark takes a number of requests, not of seconds.
         rate = self.load(callers, 1, rate=50_000 if "pipeline" in work else 200 + 30 * callers, **work).rate
-        return super().measure(name, callers, rate=rate, **work)
+        return super().measure(name, callers, seconds, rate=rate, **work)
 
-    def load(self, callers, seconds, reads=0, pipeline=1, rate=10_000, command=None, keys=KEYS):
+    def load(
+        self,
+        callers: int,
+        seconds: float,
+        reads: int = 0,
+        pipeline: int = 1,
+        rate: float = 10_000,
+        command: Sequence[object] | None = None,
+        keys: int = KEYS,
+    ) -> Sample:
         requests = int(rate * seconds)
         text = output_of(
             "redis-benchmark", "-h", "127.0.0.1", "-p", self.port, "-c", callers // pipeline, "-P", pipeline,
             "-n", requests, "-r", keys, "--precision", 3, "--csv",
             *(command or ["GET" if reads else "INCR", "bench-__rand_int__"]))
-        found = dict(zip(*[line.replace('"', "").split(",") for line in text.strip().splitlines()[-2:]]))
-        return Sample(requests, *[float(found[key]) for key in ("rps", "p50_latency_ms", "p99_latency_ms")])
+        found = dict(zip(*[line.replace('"', "").split(",") for line in text.strip().splitlines()[-2:]], strict=False))
+        return Sample(requests, float(found["rps"]), float(found["p50_latency_ms"]), float(found["p99_latency_ms"]))
 
 
 class Postgres(System):
@@ -151,19 +173,21 @@ class Postgres(System):
     WARM_UP_SECONDS = 2
     SETTINGS: tuple[str, ...] = ()
 
-    def __init__(self, run):
+    def __init__(self, run: "Run") -> None:
         self.bin = max(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
         super().__init__(run, "PostgreSQL " + output_of(self.bin / "postgres", "--version").split()[2])
 
-    def start(self):
+    def start(self) -> None:
         (port,) = free_ports(1)
         self.address = f"host=127.0.0.1 port={port} user=bench dbname=postgres"
-        options = {"cwd": self.folder}
+        options: dict[str, Any] = {"cwd": self.folder}
         # PostgreSQL refuses to run as root.
         if os.geteuid() == 0:
             shutil.chown(self.folder, "postgres")
             options.update(user="postgres", group="postgres", extra_groups=[])
-        output_of(self.bin / "initdb", *"-D data -A trust -U bench --no-sync -E UTF8 --locale C".split(), **options)
+        output_of(
+            self.bin / "initdb", "-D", "data", "-A", "trust", "-U", "bench", "--no-sync", "-E", "UTF8", "--locale", "C",
+            **options)
         self.spawn(
             self.bin / "postgres", "-D", "data", "-h", "127.0.0.1", "-p", port, "-k", "", "-c", "max_connections=300",
             "-c", "synchronous_commit=on", "-c", "fsync=on", *[f"--{each}" for each in self.SETTINGS], **options)
@@ -175,11 +199,11 @@ class Postgres(System):
               recorded_at timestamptz NOT NULL DEFAULT now());
             INSERT INTO counters SELECT i, 0, 0 FROM generate_series(1, {KEYS}) AS i;""")
 
-    def discard(self):
+    def discard(self) -> None:
         # SIGKILL would leave its children and shared memory behind.
         self.stop(signal.SIGQUIT)
 
-    def load(self, callers, seconds, reads=0, script="increment", keys=KEYS):
+    def load(self, callers: int, seconds: float, reads: int = 0, script: str = "increment", keys: int = KEYS) -> Sample:
         output_of(
             self.bin / "pgbench", "-n", "-M", "prepared", "-f", HERE / f"postgres/{'read' if reads else script}.sql",
             "-D", f"keys={keys}", "-c", callers, "-j", min(2, callers), "-T", seconds + self.WARM_UP_SECONDS, "-l",
@@ -190,7 +214,7 @@ class Postgres(System):
             lines = map(str.split, log.read_text().splitlines())
             found += [(int(line[4]) + int(line[5]) / 1e6, int(line[2]) / 1e3) for line in lines]
             log.unlink()
-        start = min(found, default=[0])[0] + (0 if self.run.options.quick else self.WARM_UP_SECONDS)
+        start = min(found, default=(0, 0))[0] + (0 if self.run.options.quick else self.WARM_UP_SECONDS)
         times = [time for end, time in found if end > start]
         if not times:
             raise RuntimeError("PostgreSQL answered nothing after its warm-up; give it more --seconds")
@@ -198,27 +222,35 @@ class Postgres(System):
 
 
 class Holdfast(System):
-    def __init__(self, run, nodes, shards=None, program="holdfast", has_http=False, environment=None):
+    def __init__(
+        self,
+        run: "Run",
+        nodes: int,
+        shards: int | None = None,
+        program: str | pathlib.Path = "holdfast",
+        has_http: bool = False,
+        environment: dict[str, str] | None = None,
+    ) -> None:
         super().__init__(run, f"Holdfast × {nodes}")
         self.nodes, self.shards, self.has_http = nodes, shards, has_http
         self.program = run.programs / program
         self.environment = os.environ | (environment or {})
         # With a token, HTTP has TLS.
-        self.token = None
+        self.token: str | None = None
 
-    def start(self):
+    def start(self) -> None:
         self.data = self.folder / "0"
-        self.ports = []
+        self.ports: list[list[int]] = []
         # Increments of the counters `bench-…`: those that were acknowledged, and those that may have taken effect.
         self.acknowledged = self.unknown = 0
         for _ in range(self.nodes):
             self.start_node()
         self.command("cluster", "wait", self.nodes, "--settled", "--timeout", 120)
 
-    def node_options(self):
+    def node_options(self) -> Sequence[object]:
         return []
 
-    def start_node(self):
+    def start_node(self) -> None:
         """Starts the first node that is not running."""
         number = len(self.processes)
         if number == len(self.ports):
@@ -232,15 +264,24 @@ class Holdfast(System):
             env=self.environment)
         wait_until("a node's `ready`", lambda: "ready" in self.processes[number].check().splitlines())
 
-    def command(self, *arguments):
+    def command(self, *arguments: object) -> str:
         addresses = ",".join(f"127.0.0.1:{port}" for port, _ in self.ports)
         return output_of(self.program, *arguments, "--connect", addresses, env=self.environment)
 
-    def load(self, callers, seconds, reads=0, keys=KEYS, send=(), once=False):
+    def load(
+        self,
+        callers: int,
+        seconds: float,
+        reads: int = 0,
+        keys: int = KEYS,
+        send: Sequence[str] = (),
+        once: bool = False,
+    ) -> Sample:
         """`send`: kind, command and payload, in place of an increment. `once`: ends after one for each key."""
         sample = Sample.of(json.loads(self.command(
             "bench", "--json", "--callers", callers, "--entities", keys, "--seconds", 3600 if once else seconds,
-            "--reads", reads, *[word for pair in zip(["--kind", "--command", "--payload"], send) for word in pair],
+            "--reads", reads,
+            *[word for pair in zip(["--kind", "--command", "--payload"], send, strict=False) for word in pair],
             *(["--once"] if once else []))))
         if once and sample.errors:
             raise RuntimeError(f"{sample.errors:,} of {keys:,} commands failed")
@@ -280,10 +321,10 @@ class Holdfast(System):
                 f"the counters sum to {stored:,} after {self.acknowledged:,} acknowledged increments "
                 f"and {self.unknown:,} without an answer")
 
-    def touch(self, keys, send=(), callers=256):
-        return self.load(callers, None, keys=keys, send=send, once=True)
+    def touch(self, keys: int, send: Sequence[str] = (), callers: int = 256) -> Sample:
+        return self.load(callers, 0, keys=keys, send=send, once=True)
 
-    def fill(self, events, keys=KEYS):
+    def fill(self, events: int, keys: int = KEYS) -> int:
         """Adds at least so many events, and returns their number."""
         count, seconds = 0, 0.5
         while count < events:
@@ -292,20 +333,20 @@ class Holdfast(System):
             seconds = min(30, 0.5 + (events - count) / sample.rate)
         return count
 
-    def query(self, sql, node=0):
+    def query(self, sql: str, node: int = 0) -> list[Any]:
         with contextlib.closing(sqlite3.connect(f"file:{self.folder}/{node}/journal.db?mode=ro", uri=True)) as journal:
             return journal.execute(sql).fetchall()
 
-    def connection(self, node=0):
+    def connection(self, node: int = 0) -> contextlib.closing[http.client.HTTPConnection]:
         return contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports[node][1], timeout=30))
 
-    def get(self, path, node=0):
+    def get(self, path: str, node: int = 0) -> str:
         with self.connection(node) as connection:
             connection.request("GET", path)
             return connection.getresponse().read().decode()
 
-    def disk_bytes(self):
+    def disk_bytes(self) -> int:
         return sum(file.stat().st_size for file in self.data.iterdir())
 
-    def mebibytes(self, field="VmRSS"):
+    def mebibytes(self, field: str = "VmRSS") -> float:
         return self.processes[0].figure("status", field) / 1024

@@ -1,4 +1,4 @@
-"""Stand-ins for as much of Docker and Kubernetes as the documents use, and the tests that tools/system/containers runs on them."""
+"""Stand-ins for as much of Docker and Kubernetes as the documents use, and the tests of tools/system/containers."""
 
 import ctypes
 import itertools
@@ -10,7 +10,9 @@ import shutil
 import subprocess
 import sys
 import time
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -21,46 +23,51 @@ WAIT_FOR_PODS = "kubectl wait --for=jsonpath={.status.readyReplicas}=3 --timeout
 PATH = "/usr/local/bin:/usr/sbin:/usr/bin"
 CLONE_NEWNET = 0x40000000
 numbers = itertools.count(2)
-images, containers, secrets = {}, {}, {}
+Document = dict[str, Any]
+images: dict[str, Document] = {}
+containers: dict[str, "Container"] = {}
+secrets: dict[str, Path] = {}
 
 
-def run(*words):
+def run(*words: str | Path) -> str:
     return subprocess.run(words, check=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
-def sh(script):
+def sh(script: str) -> str:
     return run("sh", "-ec", script)
 
 
-def wait(what, condition):
+def wait(what: str, condition: Callable[[], object]) -> None:
     end = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < end, f"waited in vain until {what}"
         time.sleep(1)
 
 
-def folder():
+def folder() -> Path:
     path = WORK / str(next(numbers))
     path.mkdir()
     return path
 
 
-def overlay(lower):
+def overlay(lower: Path) -> Path:
     root = folder()
     sh(f"mount -t overlay -o lowerdir={lower},upperdir={folder()},workdir={folder()} none {root}")
     return root
 
 
-def build(dockerfile, program, contexts):
+def build(dockerfile: str, program: Path, contexts: dict[str | None, str | Path]) -> Document:
     """Follows a Dockerfile. Each base image is the empty Debian, and `swift build` yields `program`."""
     for line in Path(dockerfile).read_text().replace("\\\n", "").splitlines():
         if not line or line.startswith("#"):
             continue
-        verb, source, rest = re.fullmatch(r"(\w+) (?:--from=(\w+) )?(.*)", line).groups()
+        instruction = re.fullmatch(r"(\w+) (?:--from=(\w+) )?(.*)", line)
+        assert instruction, line
+        verb, source, rest = instruction.groups()
         words = json.loads(rest) if rest.startswith("[") else rest.split()
         if verb == "FROM":
             root = contexts[words[-1]] = folder() if words[0] == "scratch" else overlay(DEBIAN)
-            image = {"root": root, "ENV": [f"PATH={PATH}"], "WORKDIR": ["/"]}
+            image: Document = {"root": root, "ENV": [f"PATH={PATH}"], "WORKDIR": ["/"]}
             if words[0].startswith("swift:"):
                 shutil.copy(program, root / "program")
                 (root / "usr/bin/swift").write_text('#!/bin/sh\ninstall -D /program ".build/$3/$5"\n')
@@ -87,7 +94,15 @@ def build(dockerfile, program, contexts):
 class Container:
     """Process 1 on a read-only root, with a new address at each start."""
 
-    def __init__(self, host, image, arguments=None, user=None, environment=(), mounts=None):
+    def __init__(
+        self,
+        host: str,
+        image: Document,
+        arguments: list[str] | None = None,
+        user: str | None = None,
+        environment: Iterable[str] = (),
+        mounts: dict[str, Path] | None = None,
+    ) -> None:
         self.host, self.image, self.root = host, image, overlay(image["root"])
         self.command = image["ENTRYPOINT"] + (arguments or image["CMD"])
         self.user = user or image["USER"][0]
@@ -100,18 +115,20 @@ class Container:
         self.data = mounts["/data"]
         for path, source in mounts.items():
             sh(f"mount --mkdir --bind {source} {self.root}{path}")
-        sh(f"touch {self.root}/etc/hosts; mount --bind {HOSTS} {self.root}/etc/hosts; mount -o remount,bind,ro {self.root}")
+        sh(f"touch {self.root}/etc/hosts; mount --bind {HOSTS} {self.root}/etc/hosts")
+        sh(f"mount -o remount,bind,ro {self.root}")
         containers[host.split(".")[0]] = self
         self.start()
 
-    def inside(self, words):
+    def inside(self, words: list[str]) -> list[str | Path]:
         return ["env", "-i", *self.environment, "chroot", f"--userspec={self.user}", self.root, *words]
 
-    def start(self):
+    def start(self) -> None:
         number = next(numbers)
         name, self.address = f"c{number}", f"10.0.0.{number}"
         sh(f"""ip netns add {name}; ip link add {name} up master lan type veth peer eth0 netns {name}
-            ip -n {name} address add {self.address}/24 dev eth0; ip -n {name} link set eth0 up; ip -n {name} link set lo up""")
+            ip -n {name} address add {self.address}/24 dev eth0
+            ip -n {name} link set eth0 up; ip -n {name} link set lo up""")
         HOSTS.write_text("".join(f"{each.address} {each.host}\n" for each in containers.values()))
         with self.log.open("w") as log:
             self.process = subprocess.Popen(
@@ -120,30 +137,33 @@ class Container:
         wait("the container runs", lambda: sh(f"pgrep --parent {self.process.pid} || true"))
         self.pid = sh(f"pgrep --parent {self.process.pid}")
 
-    def stop(self):
+    def stop(self) -> None:
         sh(f"kill {self.pid}")
         assert self.process.wait(30) == 0
 
-    def lose_volume(self):
+    def lose_volume(self) -> None:
         sh(f"kill -KILL {self.pid}")
         self.process.wait(30)
         sh(f"rm -r {self.data}/*")
 
-    def execute(self, words):
+    def wait_for_log(self, text: str) -> None:
+        wait(f"{self.host} logs: {text}", lambda: text in self.log.read_text())
+
+    def execute(self, words: list[str]) -> str:
         return run("nsenter", "--mount", "--net", "--pid", "--target", self.pid, *self.inside(words))
 
-    def cli(self, line):
+    def cli(self, line: str) -> str:
         return self.execute(self.image["ENTRYPOINT"] + shlex.split(line))
 
 
 class Pod(Container):
-    def __init__(self, stateful, number):
+    def __init__(self, stateful: Document, number: int) -> None:
         pod = stateful["spec"]["template"]["spec"]
         self.spec, security = pod["containers"][0], pod["securityContext"]
         fields = {"metadata.name": f"{stateful['metadata']['name']}-{number}", "metadata.namespace": "default"}
-        variables = {}
+        variables: dict[str, str] = {}
 
-        def expand(text):
+        def expand(text: str) -> str:
             return re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], text)
 
         for each in self.spec["env"]:
@@ -155,26 +175,33 @@ class Pod(Container):
             sh(f"chmod {volume['secret']['defaultMode']:o} {volumes[volume['name']]}/*")
         run("chgrp", "-R", str(security["fsGroup"]), *volumes.values())
         super().__init__(
-            f"{fields['metadata.name']}.{stateful['spec']['serviceName']}.default.svc", images[self.spec["image"].split(":")[0]],
+            f"{fields['metadata.name']}.{stateful['spec']['serviceName']}.default.svc",
+            images[self.spec["image"].split(":")[0]],
             [expand(word) for word in self.spec["args"]], f"{security['runAsUser']}:{security['runAsGroup']}",
-            map("=".join, variables.items()), {each["mountPath"]: volumes[each["name"]] for each in self.spec["volumeMounts"]})
+            map("=".join, variables.items()),
+            {each["mountPath"]: volumes[each["name"]] for each in self.spec["volumeMounts"]})
 
-    def stop(self):
+    def stop(self) -> None:
         self.execute(self.spec["lifecycle"]["preStop"]["exec"]["command"])
         super().stop()
 
-    def passes_probes(self):
+    def passes_probes(self) -> bool:
         """As the kubelet does: by address, without a token, and accepting any certificate."""
         ports = {port["name"]: port["containerPort"] for port in self.spec["ports"]}
         probes = [self.spec[name + "Probe"]["httpGet"] for name in ("startup", "liveness", "readiness")]
-        return all(http(f"-k {get['scheme']}://{self.address}:{ports[get['port']]}{get['path']}") == 200 for get in probes)
+        return all(
+            http(f"-k {get['scheme']}://{self.address}:{ports[get['port']]}{get['path']}") == 200 for get in probes)
 
 
-def http(arguments):
+def pods() -> list[Pod]:
+    return [each for each in containers.values() if isinstance(each, Pod)]
+
+
+def http(arguments: str) -> int:
     return int(sh(f"curl -s --max-time 10 -o /dev/null -w '%{{http_code}}' {arguments} || true"))
 
 
-def perform(line):
+def perform(line: str) -> None:
     print("$", line)
     match shlex.split(line):
         case ["docker", "build", "-f", dockerfile, "-t", name, context]:
@@ -192,7 +219,7 @@ def perform(line):
             for number in range(stateful["spec"]["replicas"]):
                 Pod(stateful, number)
         case ["kubectl", "wait", "--for=jsonpath={.status.readyReplicas}=3", "--timeout=10m", "statefulset/holdfast"]:
-            for pod in containers.values():
+            for pod in pods():
                 wait(f"{pod.host} is ready", pod.passes_probes)
         case ["holdfast", *_]:
             sh(line.replace("holdfast", str(PROGRAM), 1))
@@ -200,35 +227,36 @@ def perform(line):
             sys.exit("There is no stand-in for this command.")
 
 
-def follow(heading):
+def follow(heading: str) -> None:
     for line in filter(None, run("tools/system/deploy/steps", "containers", heading).replace("\\\n", "").splitlines()):
         perform(line)
 
 
-def stop_all():
+def stop_all() -> None:
     for container in containers.values():
         container.stop()
     containers.clear()
 
 
-def members(pod):
+def members(pod: Pod) -> Iterator[Document]:
     return map(json.loads, pod.cli("cluster members --json").splitlines())
 
 
-def shards(pod):
+def shards(pod: Pod) -> Iterator[Document]:
     return map(json.loads, pod.cli("cluster shards --json").splitlines())
 
 
-def wait_until_healed(pod):
+def wait_until_healed(pod: Pod) -> None:
     wait("the new pod is ready", pod.passes_probes)
     assert all(len(each["voters"]) == 3 for each in shards(pod)), "the pod is ready before it has its replicas"
     silent = {each["node"] for each in members(pod) if not each["reachable"]}
     assert not any(silent & set(each["voters"]) for each in shards(pod)), "the pod is ready while the old member votes"
-    wait("the old member is removed", lambda: sorted(each["status"] for each in members(pod)) == ["removed", "up", "up", "up"])
+    healed = ["removed", "up", "up", "up"]
+    wait("the old member is removed", lambda: sorted(each["status"] for each in members(pod)) == healed)
     pod.cli("cluster wait 3 --settled")
 
 
-def try_docker(compose):
+def try_docker(compose: Document) -> None:
     follow("Run a node")
     node = Container("anybody", images["holdfast"], user="1000:1000")
     node.cli("cluster wait 1 --settled")
@@ -246,9 +274,9 @@ def try_docker(compose):
     stop_all()
 
 
-def try_kubernetes():
+def try_kubernetes() -> None:
     follow("Kubernetes")
-    first, second, third = containers.values()
+    first, second, third = pods()
     first.cli("counter increment alice")
 
     print("== HTTP needs a token, and a changed Secret takes effect")
@@ -265,11 +293,12 @@ def try_kubernetes():
     second.stop()
     third.stop()
     first.start()
-    wait("pod 0 waits", lambda: "waiting for the other seeds" in first.log.read_text())
+    first.wait_for_log("waiting for the other seeds")
     second.start()
     third.start()
     wait_until_healed(first)
-    lost = [str(each["node"]) for each in members(third) if each["status"] == "up" and third.host not in each["address"]]
+    lost = [
+        str(each["node"]) for each in members(third) if each["status"] == "up" and third.host not in each["address"]]
     second.lose_volume()
     assert first.cli("counter increment alice") == "2"
 
@@ -280,7 +309,7 @@ def try_kubernetes():
     for pod in first, second:
         pod.start()
     for pod in first, second:
-        wait("the pod waits", lambda: "no seed has taken this node in" in pod.log.read_text())
+        pod.wait_for_log("no seed has taken this node in")
         assert not pod.passes_probes()
     third.cli(f"cluster recover {' '.join(lost)} --yes")
     perform(WAIT_FOR_PODS)
@@ -292,7 +321,7 @@ def try_kubernetes():
     MANIFEST.write_text(MANIFEST.read_text().replace("image: holdfast:", "image: shop:"))
     perform(f"kubectl apply -f {MANIFEST}")
     perform(WAIT_FOR_PODS)
-    pod = containers["holdfast-1"]
+    pod = pods()[1]
     pod.cli("cluster wait 3 --settled")
     pod.lose_volume()
     pod.start()
@@ -300,11 +329,12 @@ def try_kubernetes():
     stop_all()
 
 
-def main():
+def main() -> None:
     os.chdir(WORK)
     perform("holdfast init shop --holdfast holdfast")
     compose = yaml.safe_load((WORK / "shop/compose.yaml").read_text())["services"]
-    images["shop"] = build("shop/Dockerfile", APPLICATION, {None: "shop", **compose["node1"]["build"]["additional_contexts"]})
+    images["shop"] = build(
+        "shop/Dockerfile", APPLICATION, {None: "shop", **compose["node1"]["build"]["additional_contexts"]})
     os.chdir("holdfast")
     follow("Build the image")
 

@@ -1,4 +1,5 @@
 # What a node listens on, what it tells others, and how nodes find each other again. Run by tools/system/edges.
+# shellcheck shell=bash
 
 told_address() { holdfast cluster members --json | python3 -c 'import json, sys; print(json.loads(sys.stdin.readline())["address"])'; }
 
@@ -81,7 +82,9 @@ for each in sockets: print(each.getsockname()[1])')
             for other in "${ports[@]}"; do [ "$other" = "${ports[$position]}" ] || seeds+=(--seed "127.0.0.1:$other"); done
             holdfast node --data "$round.$position" --listen "127.0.0.1:${ports[$position]}" --found "${seeds[@]}" >/dev/null 2>>log &
         done
+        # shellcheck disable=SC2046 # One argument for each process.
         expect 0 "" holdfast cluster wait 5 --connect "127.0.0.1:${ports[0]}" --timeout 20 || { kill -9 $(jobs -p); return 1; }
+        # shellcheck disable=SC2046 # One argument for each process.
         kill $(jobs -p)
         wait
     done

@@ -1,5 +1,6 @@
 # In a container: another user, a root that nobody may write, a volume as the data folder, process number 1, no toolchain, no shell, no terminal.
 # Run by tools/system/edges.
+# shellcheck shell=bash
 
 # make_root: in `root` the program with the libraries that it needs, and nothing else; an empty volume.
 make_root() {
@@ -21,7 +22,7 @@ make_root() {
 # begin ARGUMENT…: in a container of its own, behind this shell; `runner` is who waits for it, `first` its first process.
 begin() {
     : >said
-    "$root/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume" "$@" >said 2>log </dev/null &
+    "${root:?}/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume" "$@" >said 2>log </dev/null &
     runner=$!
     local tenths=100
     until first=$(pgrep -P "$runner") && [ "$(cat "/proc/$first/comm")" = holdfast ]; do
@@ -71,10 +72,10 @@ case_a_node_in_a_container() {
     wait "$runner" || true
     begin_node
     expect 0 8 holdfast counter get a
-    expect 69 "in use" "$root/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume" node --data /data --listen 127.0.0.1:0
+    expect 69 "in use" "${root:?}/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume" node --data /data --listen 127.0.0.1:0
     kill -TERM "$first"
     ended_with 0
-    expect 0 entries "$root/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume" journal restore --from /data/backup --data /data/restored
+    expect 0 entries "${root:?}/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume" journal restore --from /data/backup --data /data/restored
 }
 
 case_signals_end_a_containers_first_process() {
@@ -103,7 +104,7 @@ case_signals_end_a_containers_first_process() {
 case_what_cannot_be_written_in_a_container_is_named() {
     make_root
     start_node data
-    local -a inside=("$root/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume")
+    local -a inside=("${root:?}/tools/system/edges.d/contained" "$PWD/root" "$PWD/volume")
     expect 74 "/: Read-only file system" "${inside[@]}" token create a --role read
     expect 74 "/ cannot be written: Read-only file system" "${inside[@]}" cluster backup --to /backup --connect "$HOLDFAST_CONNECT"
     expect 74 "Read-only file system. Nothing was made. Name another one with --directory" "${inside[@]}" certificates ca

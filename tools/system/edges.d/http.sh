@@ -1,23 +1,24 @@
 # HTTP as clients, proxies and strangers speak it, and how a node ends while they do. Run by tools/system/edges.
+# shellcheck shell=bash
 
-clients() { python3 "$root/tools/system/edges.d/http_clients.py" "$@"; }
+clients() { python3 "${root:?}/tools/system/edges.d/http_clients.py" "$@"; }
 
 case_http_as_the_rfcs_have_it() {
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
-    "$root/tools/system/http-cases" "127.0.0.1:$http"
+    "${root:?}/tools/system/http-cases" "127.0.0.1:$http"
     stop_node
 }
 
 case_what_nobody_wants_is_not_kept() {
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
-    clients flood "$http" "$node"
+    clients flood "$http" "${node:?}"
     stop_node
 }
 
 case_connections_never_take_the_last_descriptors() {
     ulimit -Sn 150
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
-    clients exhaust "$http" "$node" "${HOLDFAST_CONNECT#*:}"
+    clients exhaust "$http" "${node:?}" "${HOLDFAST_CONNECT#*:}"
     [ "$(grep -c "no room for more connections" node.log)" -eq 2 ]
     stop_node
 }
@@ -50,10 +51,10 @@ case_a_second_signal_ends_a_node_at_once() {
     local holder=$! code=0 begun
     read -r -t 30 <held
     begun=${EPOCHREALTIME/./}
-    kill -TERM "$node"
+    kill -TERM "${node:?}"
     sleep 1
-    kill -INT "$node"
-    wait "$node" || code=$?
+    kill -INT "${node:?}"
+    wait "${node:?}" || code=$?
     kill "$holder"
     [ "$code" -eq 130 ]
     [ $((${EPOCHREALTIME/./} - begun)) -lt 2500000 ]

@@ -7,7 +7,7 @@ import sys
 import time
 
 
-def connect(port, receive_buffer=None):
+def connect(port: int, receive_buffer: int | None = None) -> socket.socket:
     client = socket.socket()
     if receive_buffer:
         client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
@@ -16,7 +16,7 @@ def connect(port, receive_buffer=None):
     return client
 
 
-def ask(client, path):
+def ask(client: socket.socket, path: str) -> tuple[int, str]:
     """The status and the body of one answer."""
     client.sendall(f"GET {path} HTTP/1.1\r\nHost: a\r\n\r\n".encode())
     received = b""
@@ -29,23 +29,24 @@ def ask(client, path):
     return int(head.split(b" ")[1]), body.decode()
 
 
-def resident(process):
+def resident(process: str) -> int:
     with open(f"/proc/{process}/status") as status:
         return next(int(line.split()[1]) for line in status if line.startswith("VmRSS")) >> 10
 
 
-def processor_seconds(process):
+def processor_seconds(process: str) -> float:
     with open(f"/proc/{process}/stat") as stat:
         fields = stat.read().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def hold(port, path):
+def hold(port: int, path: str) -> None:
     """Holds connections of every unpleasant kind until this process ends; says so on standard output."""
     clients = []
     for start in (
         f"GET {path} HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n",
-        "POST /v1/entities/counter/a/increment HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{",
+        "POST /v1/entities/counter/a/increment HTTP/1.1\r\nHost: a\r\n"
+        "Content-Type: application/json\r\nContent-Length: 9\r\n\r\n{",
         "GET /healthz HTTP/1.1\r\nHo",
         "GET / HTTP/1.1\r\nHost: a\r\n\r\n" * 500,
         "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -59,7 +60,7 @@ def hold(port, path):
     time.sleep(600)
 
 
-def flood(port, process):
+def flood(port: int, process: str) -> None:
     """Sends what nobody wants, hundreds of megabytes each, and looks at the process's memory."""
     before = resident(process)
     for start in (
@@ -67,7 +68,8 @@ def flood(port, process):
         "CONNECT a:443 HTTP/1.1\r\nHost: a:443\r\n\r\n",
         "POST /nowhere HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000000\r\n\r\n",
         "POST /nowhere HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3fffffff\r\n",
-        "POST /v1/entities/counter/a/increment HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 1000000000\r\n\r\n",
+        "POST /v1/entities/counter/a/increment HTTP/1.1\r\nHost: a\r\n"
+        "Content-Type: application/json\r\nContent-Length: 1000000000\r\n\r\n",
         "GET /healthz HTTP/1.1\r\nHost: a\r\nX: ",
     ):
         client = connect(port)
@@ -89,7 +91,7 @@ def flood(port, process):
     assert ask(connect(port), "/healthz")[0] == 200
 
 
-def exhaust(port, process, other):
+def exhaust(port: int, process: str, other: int) -> None:
     """Takes every file descriptor that the process gives to connections, at one listener and then at the other."""
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))

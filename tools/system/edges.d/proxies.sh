@@ -1,10 +1,11 @@
 # A node behind the proxies that people have. Run by tools/system/edges; skipped where they are not installed.
+# shellcheck shell=bash
 
 # Waits until a proxy listens, and holds it against the cases that a proxy passes on, and an event stream.
 check_proxied() {
     local port=$1
     until curl --silent --fail "http://127.0.0.1:$port/healthz" >/dev/null; do sleep 0.1; done
-    "$root/tools/system/http-cases" "127.0.0.1:$port" --proxied
+    "${root:?}/tools/system/http-cases" "127.0.0.1:$port" --proxied
     curl --silent --no-buffer --max-time 3 -H 'Accept: text/event-stream' "http://127.0.0.1:$port/v1/entities/counter/chunked/events" >events || true
     [ "$(head -n 1 events)" = "retry: 1000" ]
     grep -q '^id: 1$' events

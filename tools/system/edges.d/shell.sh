@@ -1,4 +1,5 @@
 # Files, bytes, numbers and times. Run by tools/system/edges.
+# shellcheck shell=bash
 
 case_tokens_at_the_same_time() {
     local number
@@ -138,7 +139,7 @@ case_a_restore_says_what_it_leaves_out() {
     holdfast counter increment a --by 2 >/dev/null
     stop_node
     expect 0 "Nothing was made" holdfast journal restore --from data/journal.db --data new --until "$time" --dry-run
-    grep -qF "Left out: 1 record of 1 shard," "$output"
+    grep -qF "Left out: 1 record of 1 shard," "${output:?}"
     [ ! -e new ]
     expect 0 "Left out: 1 record of" holdfast journal restore --from data/journal.db --data new --until "$time"
     start_node new
@@ -177,7 +178,7 @@ case_anyone_may_read_a_journal_that_was_closed_in_order() {
     holdfast counter increment a --by 7 >/dev/null
     stop_node
     chmod -R a+rX 'da?ta%20'
-    chmod a+x "$scratch" "$PWD"
+    chmod a+x "${scratch:?}" "$PWD"
     cp "$(command -v holdfast)" program
     chmod a+rx program
     local before
@@ -186,6 +187,6 @@ case_anyone_may_read_a_journal_that_was_closed_in_order() {
     for verb in status events verify; do
         expect 0 "" setpriv --reuid 65534 --regid 65534 --clear-groups ./program journal "$verb" --data 'da?ta%20'
     done
-    grep -qF sound "$output"
+    grep -qF sound "${output:?}"
     [ "$before" = "$(ls -la 'da?ta%20')" ]
 }

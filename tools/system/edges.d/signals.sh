@@ -1,4 +1,5 @@
 # Signals, and outputs that nobody reads. Run by tools/system/edges.
+# shellcheck shell=bash
 
 # Waits until a process is gone, for no longer than some tenths of a second.
 gone_within() {
@@ -61,7 +62,7 @@ case_interrupted_commands_leave_nothing() {
             for command in "cluster backup --to b" "journal backup --data data --to b.db" "journal export --data data --to e.jsonl" \
                 "journal restore --from whole --data r" "bench --seconds 60" "events follow counter bench-0" "cluster wait 9"; do
                 # In the background a shell has its commands ignore SIGINT.
-                # shellcheck disable=SC2086
+                # shellcheck disable=SC2086 # The command has several words.
                 env --default-signal=INT holdfast $command >/dev/null 2>&1 &
                 process=$!
                 until [ "$(cat "/proc/$process/comm" 2>/dev/null || echo holdfast)" = holdfast ]; do sleep 0.01; done
@@ -102,7 +103,7 @@ case_a_signal_that_comes_twice_is_one() {
 case_a_command_that_waits_for_a_cluster_ends_at_a_signal() {
     local command process
     for command in "events follow counter a" "cluster wait 3" "counter get a"; do
-        # shellcheck disable=SC2086
+        # shellcheck disable=SC2086 # The command has several words.
         holdfast $command --connect 127.0.0.1:1 >/dev/null 2>&1 &
         process=$!
         sleep 1
@@ -118,7 +119,7 @@ case_interrupted_clusters_are_gone() {
     local command signal process
     for command in "crash-test --seconds 60" "demo --folder $PWD/demo"; do
         for signal in TERM KILL; do
-            # shellcheck disable=SC2086
+            # shellcheck disable=SC2086 # The command has several words.
             holdfast $command >/dev/null 2>&1 &
             process=$!
             sleep 4

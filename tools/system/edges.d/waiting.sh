@@ -1,4 +1,5 @@
 # What passes by itself is waited for. Run by tools/system/edges.
+# shellcheck shell=bash
 
 # begin_node FOLDER [ARGUMENT…]: as start_node, without waiting for it; `ready` and `log` are what it prints.
 begin_node() {
@@ -11,6 +12,7 @@ begin_node() {
     node=$!
 }
 
+# shellcheck disable=SC2016 # The inner shell expands its arguments.
 until_says() { timeout 30 sh -c 'until grep -qF -- "$1" "$2"; do sleep 0.1; done' _ "$1" "$2" || { cat log; return 1; }; }
 
 case_a_start_on_a_full_disk_waits() {

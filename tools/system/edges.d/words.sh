@@ -1,4 +1,5 @@
 # Words that were not meant, numbers, names of JSON, and files that are not ordinary ones. Run by tools/system/edges.
+# shellcheck shell=bash
 
 case_a_wrong_command_gets_the_nearest_right_one() {
     expect 64 "did you mean increment?" holdfast counter incremnt alice
@@ -59,7 +60,7 @@ case_tokens_through_a_pipe_and_where_only_the_file_may_be_written() {
     start_node data --http 127.0.0.1:0 --http-tokens <(cat tokens.json)
     stop_node
     [ "$(id -u)" -eq 0 ] || skip "only root can become another user"
-    chmod a+x "$scratch" "$PWD"
+    chmod a+x "${scratch:?}" "$PWD"
     cp "$(command -v holdfast)" program
     chmod a+rx program
     mkdir given
@@ -130,7 +131,7 @@ case_a_repair_where_the_folder_has_to_stay() {
     (cd c && expect 0 "set aside" holdfast node repair --data . --listen "$other" --seed "$first") || { kill -9 "${others[@]}"; return 1; }
     [ "$inode" = "$(stat -c %i c)" ]
     [ -f c/journal.db ]
-    [ -f c/set-aside-*/journal.db ]
+    [ -f "$(echo c/set-aside-*/journal.db)" ]
     holdfast node --data c --listen "$other" >ready.c 2>log &
     node=$!
     timeout 30 sh -c 'until grep -q ready ready.c; do sleep 0.1; done'
