@@ -2,7 +2,7 @@
 //
 // The scripts in tools set these environment variables. Applications need none of them.
 //
-//   HOLDFAST_TESTS=A,B        keeps only these test suites, which shortens their build (tools/test)
+//   HOLDFAST_TESTS=A,B        builds these test suites, or `all`; by default, those that need no heavy package
 //   HOLDFAST_OPTIMIZE         optimizes the core, the journal and the simulator in a debug build (tools/lib/build-tests)
 //   HOLDFAST_CHECKED_ACCESS   checks exclusive access where release programs skip that (tools/simulate)
 //   HOLDFAST_FUZZ             builds Tests/Fuzz as a program instead of a test suite (tools/fuzz)
@@ -33,13 +33,6 @@ let package = Package(
         .executable(name: "holdfast", targets: ["HoldfastBinary"]),
         .executable(name: "holdfast-examples", targets: ["HoldfastExamples"]),
         .executable(name: "holdfast-demo", targets: ["HoldfastDemo"]),
-        // For tools/benchmarks/Parts. Not part of the API.
-        .library(
-            name: "_HoldfastParts",
-            targets: [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastRaft", "HoldfastShards",
-                "HoldfastEngine", "HoldfastJournal",
-            ]),
     ],
     traits: [
         .trait(name: "TLS", description: "Encrypts connections. Without it, a first build need not compile BoringSSL."),
@@ -161,7 +154,7 @@ let package = Package(
             name: "HoldfastStarter", path: "Sources/Programs/Starter", sources: ["Starter.swift"],
             resources: [
                 "Container.txt", "Manifest.txt", "Program.swift", "Readme.txt", "Stock.swift", "StockFaultTests.swift",
-                "StockTests.swift", "compose.yaml", "try.sh",
+                "StockTests.swift", "compose.yaml", "swift.sh", "try.sh",
             ].map { .embedInCode("Package/\($0)") } + [.embedInCode("stock.schema.json")]),
         // The command line, and the programs that use it: `holdfast`, applications and the examples.
         .module(
@@ -250,7 +243,7 @@ let package = Package(
             dependencies: ["Holdfast", "HoldfastPostgreSQL", "HoldfastReadModels", "CHoldfastSQLite"],
             path: "tools/benchmarks/ReadModels"),
 
-        // What all suites share. `tools/test` names those that it leaves to `--all`; the others need no heavy package.
+        // What all suites share.
         .target(name: "TestSupport", path: "Tests/Support/TestSupport"),
         .suite("PrimitivesTests", ["HoldfastPrimitives"]),
         .suite("JSONTests", ["HoldfastJSON"]),
@@ -300,7 +293,7 @@ let package = Package(
             path: "Sources/Programs/Starter/Package",
             exclude: [
                 "Container.txt", "Manifest.txt", "Program.swift", "Readme.txt", "StockFaultTests.swift", "compose.yaml",
-                "try.sh",
+                "swift.sh", "try.sh",
             ],
             sources: ["Stock.swift", "StockTests.swift"]),
         .suite("ReadModelsTests", ["HoldfastReadModels", "HoldfastPostgreSQL"]),
@@ -341,8 +334,16 @@ if Context.environment["HOLDFAST_MACROS"] != nil, let work = package.targets.fir
     work.swiftSettings = [.define("MACROS")]
 }
 
-// `swift build --product holdfastPackageTests` then builds only what these suites need.
-if let suites = Context.environment["HOLDFAST_TESTS"]?.split(separator: ",").map(String.init) {
+/// These need a second BoringSSL, an HTTP client, GRDB or swift-syntax, each of which takes minutes to compile.
+let heavySuites = ["EndToEndTests", "ExamplesTests", "HeavyTests", "MacrosTests", "ReadModelsTests"]
+switch Context.environment["HOLDFAST_TESTS"] {
+case nil:
+    package.targets.removeAll { heavySuites.contains($0.name) }
+case "all":
+    // SwiftPM builds all programs with the tests, but no test starts these.
+    package.targets.removeAll { $0.path?.hasPrefix("tools/") == true }
+case let names?:
+    let suites = names.split(separator: ",").map(String.init)
     package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
 }
 
@@ -364,22 +365,24 @@ for target in package.targets where target.type != .system {
 }
 
 // For tools/system/releases. Compiled as applications are: without package access or the features above.
-for release in Context.environment["HOLDFAST_RELEASES"] == nil ? [] : ["010", "020", "030", "040"] {
+if Context.environment["HOLDFAST_RELEASES"] != nil {
     let products = [
-        "Archive", "Commands", "HTTP", "Macros", "Operations", "PostgreSQL", "ReadModels", "S3", "Testing", "Webhooks",
+        "Archive", "Commands", "HTTP", "Ledger", "Macros", "Operations", "PostgreSQL", "ReadModels", "S3", "Testing",
+        "Webhooks",
     ].map { Target.Dependency.target(name: "Holdfast" + $0) }
-    let api = "API\(release)"
-    package.targets.append(
-        .executableTarget(name: api, dependencies: products, path: "Tests/Releases/\(api)", packageAccess: false))
-    let examples = "Examples\(release)"
+    package.targets += ["API010", "API020", "API030", "API040", "API050"].map {
+        .executableTarget(name: $0, dependencies: products, path: "Tests/Releases/\($0)", packageAccess: false)
+    }
+    let examples = "EarlierExamples"
     let folder = ".build/releases/\(examples)"
-    guard FileManager.default.fileExists(atPath: "\(Context.packageDirectory)/\(folder)") else { continue }
-    package.targets += [
-        .executableTarget(name: examples, dependencies: products, path: folder, packageAccess: false),
-        .testTarget(
-            name: examples + "Tests", dependencies: [.target(name: examples)], path: folder + "Tests",
-            packageAccess: false),
-    ]
+    if FileManager.default.fileExists(atPath: "\(Context.packageDirectory)/\(folder)") {
+        package.targets += [
+            .executableTarget(name: examples, dependencies: products, path: folder, packageAccess: false),
+            .testTarget(
+                name: examples + "Tests", dependencies: [.target(name: examples)], path: folder + "Tests",
+                packageAccess: false),
+        ]
+    }
 }
 
 /// What several targets use of other packages.

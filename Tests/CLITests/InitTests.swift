@@ -19,7 +19,6 @@ import Testing
         }
         #expect(try #require(texts["Package.swift"]).contains(".executable(name: \"\(name)\", targets: [\"App\"])"))
         #expect(try #require(texts["Package.swift"]).contains(#".package(path: "/src/holdfast", "#))
-        #expect(try #require(texts["Dockerfile"]).contains("--traits TLS"))
         #expect(
             try #require(texts["Sources/App/Program.swift"]).contains(
                 "HoldfastProgram(name: \"\(name)\", kinds: [Stock.self])"))

@@ -5,14 +5,13 @@ import TestSupport
 import Testing
 
 extension EndToEnd {
-    /// CI runs the tests marked `.long` here, with `tools/test --long documents`.
     @Suite struct Readme {
-        @Test(.long, arguments: ReadmeScript.everywhere.filter { !$0.usesRedis })
+        @Test(arguments: ReadmeScript.everywhere.filter { !$0.usesRedis })
         func `the commands of the documents do what they say`(_ script: ReadmeScript) async throws {
             try await run(script)
         }
 
-        @Test(.long, .needs("redis-server"), arguments: ReadmeScript.everywhere.filter(\.usesRedis))
+        @Test(.needs("redis-server"), arguments: ReadmeScript.everywhere.filter(\.usesRedis))
         func `the commands of the documents that use Redis do what they say`(_ script: ReadmeScript) async throws {
             try await run(script)
         }
@@ -131,6 +130,7 @@ extension EndToEnd {
                     ln -sf "$(command -v "${built[builds]}")" .build/debug/\(name)
                     builds=$((builds + 1))
                 }
+                tools/swift() { swift && ln -sfn . .build/quick; }
                 """
         }
 

@@ -11,7 +11,7 @@ struct RunElsewhere {
         "tools/demo": Self(file: "Tests/EndToEnd/DemoTests.swift", words: #"["demo", "--folder", folder]"#),
         // Builds, and runs most other tests.
         "tools/test": Self(file: ".ci/run", words: "\ntools/test\n"),
-        // Creates and builds a package, which takes minutes, so it is part of the long run.
+        // Creates and builds a package, which takes minutes, so it is part of the release gate.
         "holdfast init shop": Self(file: "tools/system/starter", words: "init shop --holdfast"),
         // Takes half a minute.
         "holdfast crash-test": Self(

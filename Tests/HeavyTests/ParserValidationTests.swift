@@ -7,6 +7,7 @@ import Testing
 @testable import HoldfastExamples
 
 /// ArgumentParser validates only the command that a debug build runs, and has no public way to validate the others.
+/// In the build of tools/test it validates none; see tools/lib/swift-frontend.
 @Suite(.queued) struct ParserValidationTests {
     @Test func `every command and group of options is declared correctly`() throws {
         let all = Program.$current.withValue(Binary.program) { commands(from: HoldfastCommand.self) }

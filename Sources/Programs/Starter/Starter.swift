@@ -69,6 +69,7 @@ package struct Starter {
             File(path: "README.md", text: text(PackageResources.Readme_txt)),
             File(path: "Dockerfile", text: text(PackageResources.Container_txt)),
             File(path: "compose.yaml", text: text(PackageResources.compose_yaml)),
+            File(path: "tools/swift", text: text(PackageResources.swift_sh), isExecutable: true),
             File(path: "tools/try", text: text(PackageResources.try_sh), isExecutable: true),
             File(path: ".gitignore", text: ".build/\n"),
             File(path: ".dockerignore", text: ".build\n.git\n"),

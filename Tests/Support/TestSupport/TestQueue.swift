@@ -10,6 +10,11 @@ extension Trait where Self == QueuedTrait {
 package struct QueuedTrait: SuiteTrait, TestTrait, TestScoping {
     package var isRecursive: Bool { true }
 
+    package func prepare(for test: Test) async throws {
+        let isLeftOut = try ShortSet.leavesOut(test)
+        try await ConditionTrait.disabled(if: isLeftOut, "slow: needs HOLDFAST_TESTS=all").prepare(for: test)
+    }
+
     /// Around all cases of a test, so that its time limit does not count the wait.
     package func scopeProvider(for test: Test, testCase: Test.Case?) -> Self? {
         test.isSuite || testCase != nil ? nil : self

@@ -338,7 +338,10 @@ private struct SourcePackage: Sendable {
         let file = URL(fileURLWithPath: executable)
         var arguments = ["build", "--package-path", folder, "--product", file.lastPathComponent]
         if file.deletingLastPathComponent().lastPathComponent == "release" { arguments += ["-c", "release"] }
+        // In a package from `init`, this script has the options of the build in .build/quick.
+        let script = folder + "/tools/swift"
+        let isQuick = executable.hasPrefix(folder + "/.build/quick/") && stamp(script) != nil
         return try ChildProcess.start(
-            ChildProcess.Launch(executable: "swift", arguments: arguments, errorFile: errorFile))
+            ChildProcess.Launch(executable: isQuick ? script : "swift", arguments: arguments, errorFile: errorFile))
     }
 }

@@ -4,5 +4,5 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-swift build --product {name}
-exec .build/debug/{name} dev "$@"
+tools/swift build --product "{name}"
+exec ".build/quick/debug/{name}" dev "$@"

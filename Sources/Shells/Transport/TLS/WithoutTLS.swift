@@ -5,7 +5,7 @@
 
     private let refusal = TransportError.certificates(
         "this program was built without TLS, so it cannot use certificates. Build it with Holdfast's trait TLS; "
-            + "in a package from `init`: swift build --traits TLS")
+            + "in a package from `init`, use `swift build` instead of tools/swift")
 
     struct TLSMaterial: Sendable {
         let roots: Set<CertificateSummary>
