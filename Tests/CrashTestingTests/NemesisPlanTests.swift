@@ -12,6 +12,14 @@ import Testing
         return (0..<count).map { _ in plan.next() }
     }
 
+    @Test func `a minimum is read as it is written, and any other text is refused`() throws {
+        let minimum = CrashTestMinimum(faults: 3, commands: 100)
+        #expect(try minimum.environment.values.map { try CrashTestMinimum(parsing: $0) } == [minimum])
+        for text in ["3", "3:", "3:-1", "3:1:1", "kill:1"] {
+            #expect(throws: (any Error).self) { try CrashTestMinimum(parsing: text) }
+        }
+    }
+
     @Test func `the same seed gives the same faults, and another seed different ones`() {
         #expect(steps(3, Fault.allCases, seed: 4) == steps(3, Fault.allCases, seed: 4))
         #expect(steps(3, Fault.allCases, seed: 4) != steps(3, Fault.allCases, seed: 5))

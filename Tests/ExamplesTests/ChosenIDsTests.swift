@@ -1,5 +1,6 @@
 import Foundation
 import Holdfast
+import HoldfastCrashTesting
 import HoldfastTesting
 import TestSupport
 import Testing
@@ -16,8 +17,9 @@ struct ChosenIDsTests {
             let ids = try history.states(of: BankAccount.self).keys.sorted() + history.states(of: Order.self).keys
             return ids == ["alice", "bob"] ? [] : ["the entities are \(ids)"]
         }
-        let summary = try await bank.including(Order.self).crashTest(
-            program: "holdfast-examples", nodes: 1, for: .seconds(2))
+        let summary = try await CrashTestMinimum.$current.withValue(CrashTestMinimum(faults: 1, commands: 50)) {
+            try await bank.including(Order.self).crashTest(program: "holdfast-examples", nodes: 1, for: .seconds(2))
+        }
         #expect(summary.replies > 0)
     }
 }

@@ -13,6 +13,7 @@ package enum TestSwitch: String, CaseIterable, Sendable {
     case clockOffsetFile = "HOLDFAST_CLOCK_OFFSET_FILE"
     case brokenKind = "HOLDFAST_BROKEN_KIND"
     case smallSteps = "HOLDFAST_SMALL_STEPS"
+    case crashTestMinimum = "HOLDFAST_CRASH_TEST_MINIMUM"
 
     /// What the switch does, to follow its name in a sentence.
     package var effect: String {
@@ -21,6 +22,9 @@ package enum TestSwitch: String, CaseIterable, Sendable {
         case .clockOffsetFile: "shifts the wall clock by the milliseconds in that file"
         case .brokenKind: "adds a kind whose commands crash the process or never end"
         case .smallSteps: "makes background work begin after a few events, which slows the node"
+        case .crashTestMinimum:
+            "makes a crash test go on for a number of faults with answered commands between them, given as "
+                + "FAULTS:COMMANDS, and gives nodes a minute for what should take seconds"
         }
     }
 

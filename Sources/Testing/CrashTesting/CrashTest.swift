@@ -14,6 +14,7 @@ package struct CrashTestSettings: Sendable {
     package var nodes = 3
     /// How long faults go on under load.
     package var duration = Duration.seconds(30)
+    var minimum: CrashTestMinimum?
     package var faults: [Fault] = [.kill, .killall]
     /// Divides the undisturbed time between faults.
     package var pace: Int64 = 1
@@ -44,6 +45,9 @@ package struct CrashTestSettings: Sendable {
         self.seed = seed
         self.folder = folder
     }
+
+    /// How long to wait for what a node promises within `promised`. A run with a minimum does not judge speed.
+    func limit(promised: Duration) -> Duration { minimum == nil ? promised : timeout }
 
     /// The most nodes that may be down at a time, so that the others still serve. One or two nodes cannot serve then
     /// anyway.
@@ -81,6 +85,7 @@ package final class CrashTest: Sendable {
     private let clients: [Cluster]
     private let start = ContinuousClock.now
     private let faultsEnded = Atomic<Int64>(.max)
+    private let commandsAnswered = Atomic(0)
     private let findings = Mutex(Findings())
     private let unanswered = Mutex<[String: Int]>([:])
 
@@ -91,6 +96,8 @@ package final class CrashTest: Sendable {
     package static func run(
         _ load: inout some CrashLoad, settings: CrashTestSettings, progress: @escaping @Sendable (String) -> Void
     ) async throws -> CrashTestReport {
+        var settings = settings
+        settings.minimum = try CrashTestMinimum.chosen()
         try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
         let fleet = try await Fleet.make(settings)
         var clients: [Cluster] = []
@@ -149,7 +156,8 @@ package final class CrashTest: Sendable {
     }
 
     private func run(_ load: inout some CrashLoad) async -> CrashTestReport {
-        progress("load and faults for \(settings.duration), seed \(settings.seed)")
+        let minimum = settings.minimum.map { " and at least \(counted($0.faults, "fault"))" } ?? ""
+        progress("load and faults for \(settings.duration)\(minimum), seed \(settings.seed)")
         async let faults = causeFaults()
         await load.runCallers(in: self)
         var report = await faults
@@ -215,12 +223,27 @@ package final class CrashTest: Sendable {
         var attempt = 0
         while now - faultsEnded.load(ordering: .relaxed) < settings.timeout.nanoseconds {
             let response = await send(attempt)
-            guard case .failed(let failure) = response else { return response }
+            guard case .failed(let failure) = response else {
+                commandsAnswered.add(1, ordering: .relaxed)
+                return response
+            }
             count(failure)
             if failure.outcome == .invalid { return response }
             attempt += 1
         }
         return nil
+    }
+
+    /// Waits until `count` more commands are answered.
+    /// - Throws: if the answers stop.
+    func waitForAnswers(_ count: Int) async throws {
+        var answered: Int { commandsAnswered.load(ordering: .relaxed) }
+        let wanted = answered + count
+        while case let before = answered, before < wanted {
+            if await waitUntil(within: settings.timeout, every: .milliseconds(20), { answered > before }) { continue }
+            try await fleet.checkAlive()
+            throw ChildError("no command was answered for \(settings.timeout), although all nodes are up")
+        }
     }
 
     /// Counts an attempt without an answer, by its error.
@@ -272,7 +295,7 @@ package final class CrashTest: Sendable {
     private func waitForCommits(in folders: [String], areLogsStill: Bool) async {
         var difference: String?
         var ends: [UInt32: Int64]?
-        _ = await waitUntil(within: .seconds(10), every: .milliseconds(100)) {
+        _ = await waitUntil(within: settings.limit(promised: .seconds(10)), every: .milliseconds(100)) {
             difference = areLogsStill ? Self.differenceOfCommits(folders) : Self.missingCommit(folders, &ends)
             return difference == nil
         }

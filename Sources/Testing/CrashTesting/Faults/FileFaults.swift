@@ -228,7 +228,7 @@ extension Nemesis {
         case .walDeleted: try files.removeItem(atPath: folder + "/journal.db-wal")
         case .fileTruncated: truncate(folder + "/journal.db", 0)
         }
-        let exit = await fleet.waitForExit(victim, within: Self.noticedWithin)
+        let exit = await fleet.waitForExit(victim, within: settings.limit(promised: Self.noticedWithin))
         if exit != .code(74) {
             let end = exit.map { "ended with \($0)" } ?? "went on for \(Self.noticedWithin)"
             await fail(victim, "\(end) after \(loss)")

@@ -67,12 +67,16 @@ final class Nemesis {
                 begin = test.now
             }
         }
-        while true {
+        let minimum = settings.minimum ?? CrashTestMinimum(faults: 0, commands: 0)
+        for stepsDone in 0... {
             var step = plan.next()
+            if stepsDone <= minimum.faults { try await test.waitForAnswers(minimum.commands) }
             await test.workload?.waitUntilActive(within: settings.duration - .nanoseconds(test.now - begin))
             try await Task.sleep(for: .milliseconds(step.calm))
             try await fleet.checkAlive()
-            if !isFinalized, test.now - begin > settings.duration.nanoseconds / 3 * 2 {
+            if !isFinalized, test.now - begin > settings.duration.nanoseconds / 3 * 2,
+                stepsDone >= minimum.faults * 2 / 3
+            {
                 try await finishUpgrade()
                 isFinalized = true
             }
@@ -80,7 +84,7 @@ final class Nemesis {
                 if !isFinalized { try await finishUpgrade() }
                 return
             }
-            guard test.now - begin < settings.duration.nanoseconds else { return }
+            guard test.now - begin < settings.duration.nanoseconds || stepsDone < minimum.faults else { return }
             guard skipNote(step.fault) == nil, step.fault != .upgrade || !isFinalized else { continue }
             let owners = await owners()
             if step.strikesOwner { aim(&step, owners) }

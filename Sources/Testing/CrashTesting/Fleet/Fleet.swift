@@ -11,6 +11,7 @@ actor Fleet {
     private var launches: [ChildNode.Launch]
     private var nodes: [ChildNode?]
     private let timeout: Duration
+    private let stopTimeout: Duration
     private let programs: (earlier: String?, current: String)
     /// The nodes' addresses for others.
     nonisolated let addresses: [String]
@@ -95,6 +96,7 @@ actor Fleet {
         nodes = Array(repeating: nil, count: settings.nodes)
         replacements = Array(repeating: 0, count: settings.nodes)
         timeout = settings.timeout
+        stopTimeout = settings.limit(promised: .seconds(5))
     }
 
     nonisolated var count: Int { addresses.count }
@@ -145,7 +147,7 @@ actor Fleet {
         guard let node = nodes[position] else { return (.code(0), .zero) }
         let start = ContinuousClock.now
         node.terminate()
-        let exit = await node.waitForExit(timeout: .seconds(5))
+        let exit = await node.waitForExit(timeout: stopTimeout)
         let time = (node.process.exitedAt ?? ContinuousClock.now) - start
         if exit == nil {
             node.kill()
