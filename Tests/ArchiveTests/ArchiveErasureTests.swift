@@ -99,7 +99,7 @@ import Testing
                 else { return nil }
                 inquiry.request = .entries(
                     from: from, through: through - from > 8 ? LogIndex(through.rawValue - 8) : from)
-                return await node.perform(.cluster(.replica(inquiry)), timeout: .seconds(10))
+                return await node.perform(.cluster(.replica(inquiry)), timeout: hangLimit)
             }
             #expect(
                 await failureCode { try await test.archiver(of: oneByOne, to: failing) { $0.pieceBytes = 1 }.round() }

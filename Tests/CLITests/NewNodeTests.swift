@@ -23,14 +23,14 @@ import Testing
     @Test func `a counter's command waits until the node has registered counters`() async throws {
         try await withNode(running: [Counter.self]) { node, cluster in
             // Only a call that has seen the kind missing, and has then waited for it, fails with this reason.
-            try await wait("a call that waits for the kind") {
-                let failure = await #expect(throws: Failure.self) {
-                    try await cluster.counters(timeout: .milliseconds(200))
-                }
-                try #require(failure?.code == .timedOut)
-                return failure?.message.contains("is not registered in the cluster yet") == true
+            let reason = "is not registered in the cluster yet"
+            let failure = try await withGrowingTimeout(from: .milliseconds(200)) { timeout in
+                await #expect(throws: Failure.self) { try await cluster.counters(timeout: timeout) }
+            } until: {
+                $0?.code != .timedOut || $0?.message.contains(reason) == true
             }
-            async let counters = cluster.counters(timeout: .seconds(30))
+            #expect(failure?.code == .timedOut && failure?.message.contains(reason) == true)
+            async let counters = cluster.counters(timeout: hangLimit)
             _ = try await node.entities(Counter.self, shards: 1)
             #expect(try await counters["a"].send(Counter.Increment(by: 2)).reply == 2)
         }
@@ -38,7 +38,7 @@ import Testing
 
     @Test func `it does not wait for a node that runs no counters`() async throws {
         try await withNode(running: []) { _, cluster in
-            let failure = await #expect(throws: Failure.self) { try await cluster.counters(timeout: .seconds(30)) }
+            let failure = await #expect(throws: Failure.self) { try await cluster.counters(timeout: hangLimit) }
             #expect(failure?.code == .unknownKind)
         }
     }

@@ -11,15 +11,11 @@ import Testing
         let program = folder.appendingPathComponent("program")
         try FileManager.default.copyItem(atPath: "/bin/echo", toPath: program.path)
         let writing = try FileHandle(forWritingTo: program)
-        let closing = Thread {
-            Thread.sleep(forTimeInterval: 0.1)
-            try? writing.close()
-        }
-        closing.start()
-        let child = try ChildProcess.start(
-            ChildProcess.Launch(
-                executable: program.path, arguments: ["here"], errorFile: folder.appendingPathComponent("errors").path))
-        #expect(await child.waitForExit(timeout: .seconds(10)) == .code(0))
+        let launch = ChildProcess.Launch(
+            executable: program.path, arguments: ["here"], errorFile: folder.appendingPathComponent("errors").path)
+        let close: @Sendable () -> Void = { try? writing.close() }
+        let child = try ChildProcess.$pauseWhileBusy.withValue(close) { try ChildProcess.start(launch) }
+        #expect(await child.waitForExit(timeout: hangLimit) == .code(0))
         #expect(child.output == "here\n")
     }
 }

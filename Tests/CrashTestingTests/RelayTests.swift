@@ -35,7 +35,7 @@ import Testing
             let hello = [UInt8](repeating: 7, count: 66) + [UInt8(address.count), 0] + address
             try await RelayTests.write(hello, to: dialer)
             var node: Int32?
-            _ = await waitUntil(within: .seconds(5)) {
+            _ = await waitUntil(within: hangLimit) {
                 node = Sockets.accept(listeners[to])
                 return node != nil
             }
@@ -47,14 +47,14 @@ import Testing
     }
 
     private static func write(_ bytes: [UInt8], to file: Int32) async throws {
-        let isWritten = await waitUntil(within: .seconds(5)) {
+        let isWritten = await waitUntil(within: hangLimit) {
             Foundation.write(file, bytes, bytes.count) == bytes.count
         }
         #expect(isWritten)
     }
 
     /// Reads `count` bytes, or fewer if the connection ends.
-    private static func read(_ count: Int, from file: Int32, within limit: Duration = .seconds(5)) async throws
+    private static func read(_ count: Int, from file: Int32, within limit: Duration = hangLimit) async throws
         -> [UInt8]
     {
         var found: [UInt8] = []
@@ -68,7 +68,7 @@ import Testing
     }
 
     private static func isClosed(_ file: Int32) async -> Bool {
-        await waitUntil(within: .seconds(5)) {
+        await waitUntil(within: hangLimit) {
             var byte: UInt8 = 0
             let size = Foundation.read(file, &byte, 1)
             return size == 0 || (size < 0 && errno == ECONNRESET)
@@ -99,7 +99,8 @@ import Testing
         let bench = try Bench()
         let (dialer, node) = try await bench.connect(from: 0, to: 1)
         bench.relay.change { $0.breaking = [Relay.Flow(from: 0, to: 1)] }
-        try await Task.sleep(for: .milliseconds(50))
+        // Once the relay has served a later connection, it applies the rule before it reads this one again.
+        _ = try await bench.connect(from: nil, to: 1)
         try await Self.write([UInt8](repeating: 1, count: 4_000), to: dialer)
         #expect(await Self.isClosed(dialer))
         #expect(try await Self.read(4_000, from: node).count < 4_000)

@@ -129,16 +129,17 @@ import Testing
         let (sending, sent) = AsyncStream<Void>.makeStream()
         let backend = ScriptedBackend { [answer = backend.answer] request in
             for await _ in sending {}
-            // Its loop sees that end only when it runs out of tasks and polls its sockets.
-            try? await Task.sleep(for: .milliseconds(50))
             return await answer(request)
         }
-        try await GatewayStage.run(backend) { address in
+        try await GatewayStage.serve(backend, change: { _ in }) { gateway, address in
             try await HTTPConnection.with(address) { reader, writer in
                 let command = Self.head + "Content-Length: 2\r\n\r\n{}"
                 let requests = command + command + "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n"
                 try await writer.channel.writeAndFlush(ByteBuffer(string: requests))
                 try await writer.channel.close(mode: .output)
+                try await wait("the end of the input") {
+                    try await gateway.mapConnections { $0.isInputClosed } == [true]
+                }
                 sent.finish()
                 try await reader.readToEnd()
                 let text = String(decoding: reader.received, as: UTF8.self)

@@ -3,6 +3,7 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
 import HoldfastProtocol
+import Synchronization
 import TestSupport
 import Testing
 
@@ -110,17 +111,19 @@ import Testing
                     "GET /v1/events/counter?after=now&type=emptied HTTP/1.1\r\nHost: h\r\nAccept: text/event-stream\r\n\r\n"
                 )
                 #expect(try await reader.read(until: "id: "))
+                // They go on until the heartbeat has come, so no pause after them can have caused it.
+                let isHeard = Atomic(false)
                 let others = Task {
-                    for _ in 0..<400 {
+                    while !isHeard.load(ordering: .relaxed) {
                         try await Self.increment("other", at: address)
                         try await Task.sleep(for: .milliseconds(20))
                     }
-                    return ContinuousClock.now
                 }
+                defer { others.cancel() }
                 reader.received = []
                 #expect(try await reader.read(until: "id: "))
-                let heard = ContinuousClock.now
-                #expect(try await heard < others.value)
+                isHeard.store(true, ordering: .relaxed)
+                try await others.value
             }
         }
     }

@@ -4,6 +4,7 @@ import HoldfastNode
 import HoldfastProtocol
 import HoldfastShards
 import Logging
+import NIOCore
 import ServiceLifecycle
 import Testing
 
@@ -84,6 +85,23 @@ enum GatewayStage {
         configuration.seeds = seeds
         configuration.logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         return configuration
+    }
+}
+
+extension Gateway {
+    /// Calls `body` for each open connection, on its event loop.
+    @discardableResult
+    func mapConnections<Value: Sendable>(_ body: @escaping @Sendable (ConnectionHandler) -> Value) async throws
+        -> [Value]
+    {
+        var values: [Value] = []
+        for channel in responder.connections.channels {
+            let result = channel.eventLoop.submit {
+                (try? channel.pipeline.syncOperations.handler(type: ConnectionHandler.self)).map(body)
+            }
+            if let value = try await result.get() { values.append(value) }
+        }
+        return values
     }
 }
 

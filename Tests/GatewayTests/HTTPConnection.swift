@@ -33,18 +33,6 @@ final class HTTPConnection {
 
         func send(_ text: String) async throws { try await outbound.write(ByteBuffer(string: text)) }
         func send(_ bytes: [UInt8]) async throws { try await outbound.write(ByteBuffer(bytes: bytes)) }
-
-        /// Sends the rest one byte at a time. Uses the connection's event loop, as other tests may delay a sleeping
-        /// task beyond the server's time-out.
-        func send(_ text: String, andSlowly rest: String, aByteEvery pause: TimeAmount) async throws {
-            try await channel.writeAndFlush(ByteBuffer(string: text))
-            let writes = rest.utf8.enumerated().map { [channel] number, byte in
-                channel.eventLoop.flatScheduleTask(in: pause * number) {
-                    channel.writeAndFlush(ByteBuffer(bytes: [byte]))
-                }
-            }
-            for write in writes { try await write.futureResult.get() }
-        }
     }
 
     struct Reader {

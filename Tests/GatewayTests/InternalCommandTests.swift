@@ -58,7 +58,7 @@ import Testing
                     let disguised = EntityCommand(
                         kind: "door", entity: Array("inner".utf8), name: "unbolt", payload: [], request: request,
                         caller: "door/")
-                    let response = await access.perform(.command(disguised), timeout: .seconds(10))
+                    let response = await access.perform(.command(disguised), timeout: hangLimit)
                     let failure: Failure? = if case .failed(let failed) = response { failed.failure } else { nil }
                     #expect(failure?.code == code, "\(response)")
                 }

@@ -44,7 +44,7 @@ import Testing
             return .document([])
         }
         let quota = ShardQuota(1, backend)
-        let end = ContinuousClock.now + .seconds(20)
+        let end = ContinuousClock.now + hangLimit
         while lookUps.value.withLock({ $0 }) < 2, ContinuousClock.now < end {
             quota.release(try quota.acquire("cart", Array("a".utf8)))
             try await Task.sleep(for: .milliseconds(1))

@@ -1,6 +1,8 @@
 import HoldfastEntities
+import HoldfastNode
 import HoldfastProtocol
 import NIOCore
+import Synchronization
 import TestSupport
 import Testing
 
@@ -12,14 +14,39 @@ import Testing
         "POST /v1/entities/counter/alice/increment HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
     private let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "at last")) }
 
+    private let clock = ManualClock()
+
+    private final class ManualClock: Sendable {
+        private let time = Mutex(NIODeadline.uptimeNanoseconds(0))
+
+        var now: NIODeadline { time.withLock { $0 } }
+
+        /// Returns once the gateway has checked its limits at the new time.
+        func advance(by amount: TimeAmount, in gateway: Gateway) async throws {
+            time.withLock { $0 = $0 + amount }
+            try await gateway.mapConnections { $0.checkTimeouts(at: self.now) }
+        }
+    }
+
+    private func useManualClock(_ configuration: inout GatewayConfiguration) {
+        configuration.clock = { clock.now }
+        configuration.pauseTimeout = .seconds(30)
+    }
+
     @Test func `a slow body is accepted while it makes progress, and a stalled one times out`() async throws {
-        try await GatewayStage.run(backend, change: { $0.pauseTimeout = .seconds(1) }) { address in
+        try await GatewayStage.serve(backend, change: useManualClock) { gateway, address in
             try await HTTPConnection.with(address) { reader, writer in
-                // Longer than the time-out in total.
-                try await writer.send(
-                    Self.head + "Content-Length: 9\r\n\r\n", andSlowly: #"{"by": 1}"#, aByteEvery: .milliseconds(200))
+                try await writer.send(Self.head + "Content-Length: 9\r\n\r\n")
+                for (offset, byte) in #"{"by": 1"#.utf8.enumerated() {
+                    try await writer.send([byte])
+                    try await wait("the byte's arrival") { gateway.responder.arrivingBytes.used == offset + 1 }
+                    try await clock.advance(by: .seconds(29), in: gateway)
+                }
+                try await writer.send("}")
                 #expect(try await reader.read(until: "at last"))
                 try await writer.send(Self.head + "Content-Length: 9\r\n\r\n{")
+                try await wait("the byte's arrival") { gateway.responder.arrivingBytes.used == 1 }
+                try await clock.advance(by: .seconds(31), in: gateway)
                 #expect(try await reader.read(until: "HTTP/1.1 408"))
             }
         }
@@ -36,32 +63,28 @@ import Testing
 
     @Test func `a client that does not read is disconnected, and its stream's slot is freed`() async throws {
         let change = { @Sendable (configuration: inout GatewayConfiguration) in
-            configuration.pauseTimeout = .milliseconds(500)
+            useManualClock(&configuration)
             configuration.streamsMax = 1
         }
-        try await GatewayStage.runNode(change: change) { address in
+        try await GatewayStage.runNodeAlone { node in
             // A few megabytes of events, which is more than the sockets' buffers hold.
-            let text = String(repeating: "x", count: 500_000)
-            for _ in 0..<24 {
-                let answer = try await HTTPAnswer.to(
-                    "POST", "/v1/entities/note/long/write", body: #"{"text":"\#(text)"}"#, at: address)
-                #expect(answer.status == 200, "\(answer)")
-            }
-            try await HTTPConnection.with(address) { _, writer in
-                try await writer.send(
-                    "GET /v1/entities/note/long/events HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n")
-                let isFree = try await eventually {
-                    try await HTTPConnection.with(address) { reader, writer in
-                        try await writer.send(
-                            "GET /v1/entities/note/short/events HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n"
-                        )
-                        _ = try await reader.read(until: "\r\n\r\n")
-                        return String(decoding: reader.received, as: UTF8.self).contains(" 200 ")
+            let note = try await node.entities(Note.self, timeout: hangLimit)["long"]
+            for _ in 0..<24 { try await note.send(Note.Write(text: String(repeating: "x", count: 500_000))) }
+            try await GatewayStage.serve(node, change: change) { gateway, address in
+                let rest = "HTTP/1.1\r\nHost: a\r\nAccept: text/event-stream\r\n\r\n"
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send("GET /v1/entities/note/long/events " + rest)
+                    try await wait("the stream's start") { gateway.responder.streams.count == 1 }
+                    try await wait("the stream's end") {
+                        try await clock.advance(by: .seconds(31), in: gateway)
+                        return gateway.responder.streams.count == 0
                     }
-                } until: {
-                    $0
+                    try await HTTPConnection.with(address) { reader, writer in
+                        try await writer.send("GET /v1/entities/note/short/events " + rest)
+                        _ = try await reader.read(until: "\r\n\r\n")
+                        #expect(try HTTPAnswer(reader.received).status == 200)
+                    }
                 }
-                #expect(isFree)
             }
         }
     }
@@ -81,23 +104,16 @@ import Testing
     }
 
     @Test func `bodies that are arriving share a bound`() async throws {
-        try await GatewayStage.run(backend, change: { $0.arrivingBytesMax = 1_000 }) { address in
+        try await GatewayStage.serve(backend, change: { $0.arrivingBytesMax = 1_000 }) { gateway, address in
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(Self.head + "Expect: 100-continue\r\nContent-Length: 999\r\n\r\n")
                 #expect(try await reader.read(until: "100 Continue"))
                 try await writer.send(String(repeating: " ", count: 900))
-                // Gives these bytes time to arrive. Otherwise the other request would be complete and never give up its
-                // room.
-                try await Task.sleep(for: .milliseconds(100))
-                let isRefused = try await eventually {
-                    try await HTTPAnswer.to(
-                        Array(
-                            (Self.head + "Connection: close\r\nContent-Length: 200\r\n\r\n"
-                                + String(repeating: " ", count: 198) + "{}").utf8), at: address)
-                } until: {
-                    $0.status == 503 && $0.errorCode == "overloaded"
-                }
-                #expect(isRefused.status == 503, "\(isRefused)")
+                try await wait("the bytes' arrival") { gateway.responder.arrivingBytes.used == 900 }
+                let refusal = try await HTTPAnswer.to(
+                    "POST", "/v1/entities/counter/bob/increment", body: String(repeating: " ", count: 198) + "{}",
+                    at: address)
+                #expect(refusal.status == 503 && refusal.errorCode == "overloaded", "\(refusal)")
                 try await writer.send(String(repeating: " ", count: 97) + "{}")
                 #expect(try await reader.read(until: "at last"))
             }

@@ -186,9 +186,11 @@ import Testing
                     let connection = Connection(
                         id: ConnectionID(rawValue: 1), machine: .dialing(Hello(role: role, identity: identity)),
                         queueBytesMax: 1 << 20,
-                        owner: Witness(identity), handshakeTimeout: .seconds(5), counters: Counters())
+                        owner: Witness(identity), handshakeTimeout: .seconds(hangLimit.components.seconds),
+                        counters: Counters())
                     try await Sockets.dial(
-                        node.address, on: network.loop, timeout: .seconds(2), try stage.make("intruder", use),
+                        node.address, on: network.loop, timeout: .seconds(hangLimit.components.seconds),
+                        try stage.make("intruder", use),
                         connection
                     ).get()
                     try await wait("a rejection") {

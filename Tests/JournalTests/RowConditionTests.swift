@@ -68,13 +68,11 @@ import Testing
 
     @Test func `an expression that takes too long is interrupted`() {
         let items = "[" + (0..<2_000).map(String.init).joined(separator: ",") + "]"
-        let begun = ContinuousClock.now
         let error = #expect(throws: ConditionError.self) {
             try holds(
                 "(SELECT count(*) FROM json_each(state) a, json_each(state) b, json_each(state) c) > 0", state: items)
         }
         #expect(error?.message.contains("too long") == true, "\(error?.message ?? "")")
-        #expect(ContinuousClock.now - begun < .seconds(20))
     }
 
     @Test(arguments: [

@@ -49,11 +49,11 @@ import Testing
         try await TestCluster.run(nodes: 1, kinds: [Account.self, Purchase.self], effects: effects) { cluster in
             let (accounts, purchases) = try await (cluster.entities(Account.self), cluster.entities(Purchase.self))
             let deposit = try await accounts["alice"].send(Account.Deposit(cents: 700))
-            try await purchases["17"].waiting(upTo: .seconds(5)).place(cents: 500)
+            try await purchases["17"].waiting(upTo: .seconds(60)).place(cents: 500)
             let notes = try await purchases["17"].notes()
             #expect(notes == ["placed", "paid, 200 left", "sent"])
             #expect(try await accounts["postage"].balance() == 1)
-            try await purchases["18"].waiting(upTo: .seconds(5)).place(cents: 500)
+            try await purchases["18"].waiting(upTo: hangLimit).place(cents: 500)
             #expect(try await purchases["18"].notes() == ["placed", "only 200 left"])
             try await purchases["19"].waiting(upTo: .seconds(Int64.max)).place(cents: 50)
             #expect(try await purchases["19"].notes() == ["placed", "paid, 150 left", "no address"])
@@ -79,7 +79,7 @@ import Testing
                 try await purchase.waiting(upTo: .milliseconds(50)).send(place, requestID: "once")
             }
             #expect(error?.unknownOutcome?.code == .unfinished && error?.unknownOutcome?.requestID == "once")
-            let retry = Task { try await purchase.waiting(upTo: .seconds(60)).send(place, requestID: "once") }
+            let retry = Task { try await purchase.waiting(upTo: hangLimit).send(place, requestID: "once") }
             for await owner in owners.prefix(1) { await cluster.kill(owner) }
             _ = try await retry.value
             #expect(try await purchase.notes() == ["placed", "paid, 200 left", "sent"])

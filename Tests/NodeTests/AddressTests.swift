@@ -51,7 +51,7 @@ struct AddressTests {
         let port = try NetworkAddress(parsing: node.address).port
         let hasIPv6 = (try? PortReservation(NetworkAddress(host: "::1", port: 0)))?.end() != nil
         for host in ["127.0.0.1", "localhost"] + (hasIPv6 ? ["[::1]"] : []) {
-            let cluster = try await Cluster.connect(to: ["\(host):\(port)"], timeout: .seconds(5))
+            let cluster = try await Cluster.connect(to: ["\(host):\(port)"], timeout: hangLimit)
             await cluster.close()
         }
         await node.stop()

@@ -72,19 +72,19 @@ struct ArchiveLeaseTests {
         #expect(archive.writers.withLock { $0 } == [one.id])
         await one.abandon()
         // The others trim behind checkpoints of their own.
-        let survivors = try await two.entities(Counter.self, timeout: .seconds(30))
+        let survivors = try await two.entities(Counter.self, timeout: hangLimit)
         for _ in 1...30 { try await survivors["c"].send(Counter.Increment(by: 1)) }
         archive.end.withLock { $0 = LogIndex(40) }
         for name in ["two", "three"] { #expect(try await trimmed(on: name, atLeast: 40) == 40) }
         #expect(archive.writers.withLock { $0 } == [two.id])
 
-        let refusal = await #expect(throws: Failure.self) { try await three.stopArchiving(timeout: .seconds(30)) }
+        let refusal = await #expect(throws: Failure.self) { try await three.stopArchiving(timeout: hangLimit) }
         #expect(refusal?.message.hasPrefix("node 2 is archiving") == true)
         await two.stop()
         let again = try await start("two", seed: three, archive: nil)
-        #expect(try await three.stopArchiving(timeout: .seconds(30)) == "/archive")
+        #expect(try await three.stopArchiving(timeout: hangLimit) == "/archive")
         #expect(try await trimmed(on: "three", atLeast: 80) >= 80)
-        #expect(try await three.stopArchiving(timeout: .seconds(30)) == nil)
+        #expect(try await three.stopArchiving(timeout: hangLimit) == nil)
         for node in [again, three] { await node.stop() }
     }
 }

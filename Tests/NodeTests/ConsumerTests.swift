@@ -2,6 +2,8 @@ import Foundation
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import NIOCore
+import NIOEmbedded
 import Synchronization
 import TestSupport
 import Testing
@@ -363,19 +365,30 @@ private final class Seen: Sendable {
             let reader = try await node.consumers().join(
                 "sum", feed: "counter", from: .oldest, every: .milliseconds(20))
             _ = try await reader.renew(behind: nil)
-            let records = EntityCollection<ConsumerRecord>(channel: node, timeout: .seconds(10))
+            let records = EntityCollection<ConsumerRecord>(channel: node, timeout: hangLimit)
             func until() async throws -> Moment? { try await records["sum"].state().state.members?.first?.until }
             let first = try #require(try await until())
+            let loop = NIOAsyncTestingEventLoop()
+            func passInterval() async throws {
+                try await wait("a heartbeat is due") { reader.isDue }
+                await loop.advanceTime(by: .milliseconds(20))
+            }
             do {
-                let presence = reader.presence()
-                while try await until() == first { try await Task.sleep(for: .milliseconds(10)) }
+                let presence = ConsumerPresence(of: reader, every: .milliseconds(20), on: loop)
+                try await passInterval()
+                try await wait("the heartbeat") {
+                    await loop.run()
+                    return try await until() != first
+                }
                 withExtendedLifetime(presence) {}
             }
-            // One more may be on its way.
-            try await Task.sleep(for: .milliseconds(200))
             let last = try await until()
-            try await Task.sleep(for: .milliseconds(200))
+            for _ in 0..<3 { try await passInterval() }
+            // All consumers are in one shard, so a heartbeat would be committed before this is.
+            _ = try await node.consumers().open("other", feed: "counter", from: .oldest)
             #expect(try await until() == last)
+            withExtendedLifetime(reader) {}
+            await loop.shutdownGracefully()
         }
     }
 

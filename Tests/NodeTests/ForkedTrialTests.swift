@@ -7,7 +7,11 @@ import Testing
 @testable import HoldfastNode
 
 @Suite(.queued) struct ForkedTrialTests {
-    private func dryRun(_ count: Int, _ limits: ForkedTrial.Limits = .init(), _ body: @escaping (Int) -> Void) async
+    /// Only processor time counts, however small the fork's share of a core is.
+    private static let patient = ForkedTrial.Limits(
+        silenceMilliseconds: .max, timeoutMilliseconds: Int32(hangLimit / .milliseconds(1)))
+
+    private func dryRun(_ count: Int, _ limits: ForkedTrial.Limits = patient, _ body: @escaping (Int) -> Void) async
         -> TrialEnd
     {
         await withCheckedContinuation { continuation in
@@ -27,7 +31,7 @@ import Testing
     }
 
     @Test func `work that exhausts its processor time is proven to loop`() async {
-        var limits = ForkedTrial.Limits()
+        var limits = Self.patient
         limits.cpuSeconds = 1
         // In a fork, the thread sanitizer delivers a signal only at an atomic operation.
         let looping = Atomic(1)
@@ -36,16 +40,18 @@ import Testing
     }
 
     @Test func `slow work in a batch ends the fork early, and proves nothing`() async {
-        let limits = ForkedTrial.Limits(cpuSeconds: 60, pieceMilliseconds: 50)
+        var limits = Self.patient
+        limits.cpuSeconds = 60
+        limits.pieceMilliseconds = 50
         #expect(
             await dryRun(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: false))
     }
 
     @Test func `a fork that waits without using the processor proves nothing`() async {
-        var limits = ForkedTrial.Limits()
+        var limits = Self.patient
         limits.silenceMilliseconds = 500
-        #expect(
-            await dryRun(3, limits) { number in if number == 1 { sleep(1_000) } } == .ended(after: 1, isProof: false))
+        // The first piece waits, as a fork that gets no turn is silent too. It would survive if silence did not end it.
+        #expect(await dryRun(1, limits) { _ in sleep(100) } == .ended(after: 0, isProof: false))
     }
 
     @Test(arguments: [SIGKILL, SIGTERM])
@@ -61,7 +67,7 @@ import Testing
     }
 
     @Test func `work that exhausts memory crashes only the fork`() async {
-        var limits = ForkedTrial.Limits()
+        var limits = Self.patient
         limits.memory = 64 << 20
         let end = await dryRun(2, limits) { number in
             var pieces: [[UInt8]] = []

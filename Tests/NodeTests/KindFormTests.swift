@@ -69,7 +69,7 @@ struct KindFormTests {
     private func expectSoon<Value: Equatable>(
         _ expected: Value, at place: SourceLocation = #_sourceLocation, _ value: () async throws -> Value
     ) async throws {
-        let end = ContinuousClock.now + .seconds(20)
+        let end = ContinuousClock.now + hangLimit
         while try await value() != expected, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
         let found = try await value()
         #expect(found == expected, sourceLocation: place)
@@ -124,8 +124,12 @@ struct KindFormTests {
             let node = try await start(0, kind, retaining: retained)
             let basket = try await node.entities(Counting.self, shards: 1)["a"]
             if let refusal {
-                let failure = await #expect(throws: Failure.self) {
-                    try await node.entities(Counting.self, timeout: .seconds(1))["a"].state()
+                let failure = try await withGrowingTimeout { timeout in
+                    await #expect(throws: Failure.self) {
+                        try await node.entities(Counting.self, timeout: timeout)["a"].state()
+                    }
+                } until: {
+                    $0?.message.contains(refusal) != false
                 }
                 #expect(failure?.message.contains(refusal) == true, "\(String(describing: failure))")
             } else {

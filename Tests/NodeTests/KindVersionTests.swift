@@ -107,12 +107,16 @@ struct KindVersionTests {
             #expect(shards.map(\.voters.count) == [3, 3])
         }
         try await restart(0, nil)
-        do {
-            _ = try await nodes[0].entities(Basket<First>.self, timeout: .seconds(1))["a"].send(Add())
-            Issue.record("somebody has decided")
-        } catch {
-            #expect("\(error)".contains("no member that can be reached runs a program with the kind"), "\(error)")
+        let reason = "no member that can be reached runs a program with the kind"
+        let refusal = try await withGrowingTimeout { timeout in
+            let error = await #expect(throws: (any Error).self) {
+                try await nodes[0].entities(Basket<First>.self, timeout: timeout)["a"].send(Add())
+            }
+            return String(describing: error)
+        } until: {
+            $0.contains(reason)
         }
+        #expect(refusal.contains(reason), "\(refusal)")
         for number in 0..<3 { try await restart(number, Basket<First>.self) }
         for name in ["a", "b", "c"] {
             #expect(try await nodes[0].entities(Basket<First>.self)[name].state().state.count == 3)
@@ -136,7 +140,7 @@ struct KindVersionTests {
         let baskets = try await new.entities(Basket<Second>.self)
         let reader = try JournalReader(directory: "\(folder)/one")
         defer { reader.close() }
-        let end = ContinuousClock.now + .seconds(60)
+        let end = ContinuousClock.now + hangLimit
         func isTrimmed() throws -> Bool {
             try reader.shards().contains { $0.shard == "basket/0" && $0.firstIndex > LogIndex(100) }
         }
@@ -163,7 +167,7 @@ struct KindVersionTests {
         _ = try await baskets["a"].send(Add())
         _ = try await baskets["b"].send(Add())
 
-        let end = ContinuousClock.now + .seconds(90)
+        let end = ContinuousClock.now + hangLimit
         var failure: Failure?
         while failure == nil, ContinuousClock.now < end {
             do { _ = try await baskets["a"].state() } catch { if error.code == .quarantined { failure = error } }

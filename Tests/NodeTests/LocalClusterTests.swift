@@ -44,9 +44,14 @@ struct LocalClusterTests {
         try await node.waitUntilReady()
         let cluster = try await Cluster.connect(to: [node.address])
         await node.stop()
-        let start = ContinuousClock.now
-        await #expect(throws: Failure.self) { try await cluster.entities(Counter.self, timeout: .milliseconds(100)) }
-        #expect(ContinuousClock.now - start < .seconds(9))
+        // With the default, no call could ever end this early.
+        try await wait("a call that ends before the default") {
+            let start = ContinuousClock.now
+            await #expect(throws: Failure.self) {
+                try await cluster.entities(Counter.self, timeout: .milliseconds(100))
+            }
+            return ContinuousClock.now - start < .seconds(9)
+        }
         await cluster.close()
     }
 

@@ -74,7 +74,7 @@ struct RetentionTests {
         // Each checkpoint trims what the previous one covers. Both wait for a tick.
         let shard = "\(receipt.shard)"
         let clock = ContinuousClock()
-        let end = clock.now + .seconds(20)
+        let end = clock.now + hangLimit
         while clock.now < end, (try logs("one")[shard]?.lowerBound ?? 1) < 50 {
             try await clock.sleep(for: .milliseconds(20))
         }
@@ -180,7 +180,7 @@ struct RetentionTests {
                     (.cluster(.replica(piece)), { _ in }),
                     (.cluster(.shardMap), { continuation.resume(returning: $0) }),
                 ],
-                timeout: .seconds(5))
+                timeout: hangLimit)
         }
         await node.stop()
         #expect(try (response.decoded() as ClusterMap).node == node.id)

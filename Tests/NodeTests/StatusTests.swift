@@ -36,7 +36,7 @@ struct StatusTests {
         func owned() async throws -> [String] { try await one.status().shards.filter { $0.owner != nil }.map(\.shard) }
 
         await two.abandon()
-        let end = ContinuousClock.now + .seconds(15)
+        let end = ContinuousClock.now + hangLimit
         while try await owned().count > 1, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
         // The directory of two members has one voter.
         #expect(try await owned() == ["directory"])
@@ -151,7 +151,7 @@ struct StatusTests {
         configuration.listenAddress = "127.0.0.1:0"
         let node = try await Node.start(configuration, kinds: [Counter.self])
         _ = try await node.entities(Counter.self, shards: 2)
-        let end = try await node.questions(about: Counter.kind, timeout: .seconds(30)).end()
+        let end = try await node.questions(about: Counter.kind, timeout: hangLimit).end()
         var ahead = end
         ahead.cursors = end.cursors.map { $0.map { LogCursor(index: $0.index + 1_000, term: $0.term) } }
         let models = [end, ahead].map {
@@ -159,7 +159,7 @@ struct StatusTests {
                 name: "sums", path: "sums.db", version: 1, positions: [Counter.kind: $0], stops: [], isRebuilding: false
             )
         }
-        let listed = try await ReadModelDocument.list(models, of: node, timeout: .seconds(30))
+        let listed = try await ReadModelDocument.list(models, of: node, timeout: hangLimit)
         #expect(listed.map(\.state) == ["follows", "is of another history"])
         await node.stop()
     }

@@ -23,8 +23,9 @@ import Testing
 
     @Test func `the watchdog detects a stalled loop, and not a running one`() throws {
         let watchdog = watchdog()
+        let begun = ContinuousClock.now
         watchdog.start(nil)
-        #expect(!watchdog.isStill)
+        #expect(!watchdog.isStill || ContinuousClock.now - begun >= limits.silence)
         block("a stall") { watchdog.isStill }
         // If no application code runs on the loop, the process is left alone.
         block("the end of the stall") {

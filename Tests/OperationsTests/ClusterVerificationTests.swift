@@ -38,7 +38,7 @@ struct ClusterVerificationTests {
 
     private func verify(_ node: Node) async throws -> ClusterVerification.Report {
         let cluster = try await Cluster.connect(to: [node.address])
-        let report = try await ClusterVerification(cluster, isQuick: false, limit: .seconds(30)).run()
+        let report = try await ClusterVerification(cluster, isQuick: false, limit: hangLimit).run()
         await cluster.close()
         return report
     }

@@ -59,7 +59,7 @@ import Testing
         let cluster = try await Cluster.connect(to: [node.address])
         var erasure: Task<UInt64, any Error>?
         _ = try await Backups.copy(
-            cluster, into: "\(folder)/backup", within: .seconds(10),
+            cluster, into: "\(folder)/backup", within: hangLimit,
             released: {
                 erasure = erasure ?? Task { try await counter.erase() }
                 block("the overwriting") { (try? times("counter", "c"))?.isEmpty == true }

@@ -78,7 +78,7 @@ import Testing
             try await counters["till-\(name.suffix(2))"].state().state.balance
         }
         func questions(_ kind: String = "payer") async throws -> KindQuestions {
-            try await node.questions(about: kind, timeout: .seconds(10))
+            try await node.questions(about: kind, timeout: hangLimit)
         }
     }
 

@@ -93,7 +93,7 @@ import Testing
         while try shard("one/journal.db").firstIndex == LogIndex(1) { try await Task.sleep(for: .milliseconds(20)) }
         let cluster = try await Cluster.connect(to: [node.address])
         let (manifest, _) = try await Backups.copy(
-            cluster, into: "\(folder)/backup", within: .seconds(10),
+            cluster, into: "\(folder)/backup", within: hangLimit,
             released: {
                 // Several checkpoints, and ticks that would trim behind them.
                 func checkpoint() -> LogIndex { (try? shard("one/journal.db").checkpointIndex) ?? .zero }
@@ -123,7 +123,7 @@ import Testing
         let cluster = try await Cluster.connect(to: [node.address])
         var trims: Set<LogIndex> = []
         while trims.count < 30 {
-            let report = try await ClusterVerification(cluster, isQuick: false, limit: .seconds(10)).run()
+            let report = try await ClusterVerification(cluster, isQuick: false, limit: hangLimit).run()
             try #require(report.problems == [] && report.unchecked == [])
             trims.insert(try shard("one/journal.db").firstIndex)
         }
@@ -169,7 +169,7 @@ import Testing
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await start("one", retaining: nil)
         let pause = try JSON.encode(DirectoryCommand.pauseEffects(handler: "mail"))
-        _ = await node.perform(.cluster(.directory(pause)), timeout: .seconds(10))
+        _ = await node.perform(.cluster(.directory(pause)), timeout: hangLimit)
         await node.stop()
         try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/restored")
         try exportAndImport("one/journal.db", to: "imported")

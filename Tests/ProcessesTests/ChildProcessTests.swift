@@ -34,7 +34,7 @@ import Testing
             let child = try ChildProcess.start(
                 ChildProcess.Launch(
                     executable: "/bin/sh", arguments: ["-c", "echo /proc/$$/fd/*"], errorFile: errors))
-            #expect(await child.waitForExit(timeout: .seconds(20)) == .code(0))
+            #expect(await child.waitForExit(timeout: hangLimit) == .code(0))
             let open = child.output.split(whereSeparator: \.isWhitespace).compactMap {
                 Int32($0.split(separator: "/").last ?? "")
             }

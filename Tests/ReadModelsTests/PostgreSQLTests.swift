@@ -198,10 +198,26 @@ struct PostgreSQLTests {
         }
         let store = try await open("sums", slow)
         let reader = SchemaReader(schema: "sums", address: server.address)
-        #expect(try await reader.read { try $0.sums() } == [:])
+        /// The limits do apply to readers, so the server ends a read that a busy machine delays.
+        func expectSums(_ wanted: [String: Int64]) async throws {
+            try await wait("a read within the limits") {
+                do {
+                    let sums = try await reader.read { try $0.sums() }
+                    #expect(sums == wanted)
+                    return true
+                } catch {
+                    let text = "\(error)"
+                    guard text.contains("statement timeout") || text.contains("idle-in-transaction") else {
+                        throw error
+                    }
+                    return false
+                }
+            }
+        }
+        try await expectSums([:])
         try await feed.write(into: store, by: slow.sources[0])
         // This connection the server has ended meanwhile.
-        #expect(try await reader.read { try $0.sums() } == feed.sums)
+        try await expectSums(feed.sums)
         await #expect(throws: PostgreSQLError.self) { try await reader.read { try $0.rows("SELECT pg_sleep(1)") } }
         store.close()
     }

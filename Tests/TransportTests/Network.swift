@@ -3,6 +3,7 @@ import Logging
 import NIOCore
 import NIOPosix
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import HoldfastTransport
@@ -144,7 +145,7 @@ class Observed {
 
 extension Observed {
     private func giveUp(_ key: Int, _ loop: any EventLoop) {
-        loop.assumeIsolated().scheduleTask(in: .seconds(20)) { [weak self] in
+        loop.assumeIsolated().scheduleTask(in: TimeAmount(hangLimit)) { [weak self] in
             self?.waiting.removeValue(forKey: key)?.continuation.resume(returning: false)
         }
     }

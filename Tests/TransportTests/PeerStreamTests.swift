@@ -118,7 +118,7 @@ import Testing
             let gone = try await network.node(2)
             try await gone.transport.close().get()
             one.setPeers([gone.peer])
-            let end = ContinuousClock.now + .seconds(20)
+            let end = ContinuousClock.now + hangLimit
             while one.transport.statistics.dialsFailed < 3, ContinuousClock.now < end { await Task.yield() }
             #expect(one.transport.statistics.dialsFailed >= 3)
             #expect(one.events == [])
@@ -170,7 +170,7 @@ import Testing
         try await Network.run { network in
             let (one, two) = try await pair(network)
             let copy = try await network.node(2, start: 2)
-            let end = ContinuousClock.now + .seconds(20)
+            let end = ContinuousClock.now + hangLimit
             while !copy.events.contains(.rejected(1, .staleStart)) {
                 one.events = []
                 try #require(ContinuousClock.now < end && two.send([1], to: 1))

@@ -13,7 +13,7 @@ public import ServiceLifecycle
 /// // Both are services: run them in one group, the gateway after the node, so that it ends first.
 /// ```
 public final class Gateway: Service {
-    private let responder: Responder
+    let responder: Responder
     /// The number of event loops. Each request is read, answered and written on its connection's loop.
     ///
     /// Half of the cores, as the node needs the others, and more loops pass it smaller batches.

@@ -1,6 +1,7 @@
 public import HoldfastNode
 internal import HoldfastTransport
 public import Logging
+internal import NIOCore
 public import Tracing
 
 /// Configures a gateway and its limits.
@@ -45,6 +46,8 @@ public struct GatewayConfiguration: Sendable {
     public var routes: [HTTPRoute] = []
     /// The application's own metrics, added to `/metrics`.
     package var telemetry: TelemetryRegistry?
+    /// A test's clock for the connections' time limits; nil for the system's.
+    var clock: (@Sendable () -> NIODeadline)?
     public var logger = Logger(label: "holdfast.gateway")
     /// Creates a span for each request, within the request's trace; nil for none, without overhead.
     public var tracer = bootstrappedTracer()

@@ -276,7 +276,7 @@ enum Spawn {
         // A program that was just written may still be open for writing in other children that are being started, until
         // they run their own program.
         for attempt in 0..<busyAttempts where result == ETXTBSY {
-            if attempt > 0 { usleep(10_000) }
+            if attempt > 0 { pauseWhileBusy() }
             result = posix_spawnp(&pid, arguments[0], &actions, &attributes, argumentPointers, environmentPointers)
         }
         guard result == 0 else { throw ChildError("\(arguments[0]) cannot be started: \(errorText(result))") }
@@ -284,6 +284,8 @@ enum Spawn {
     }
 
     private static let busyAttempts = 100
+    /// A test replaces it, to act between two attempts.
+    @TaskLocal package static var pauseWhileBusy: @Sendable () -> Void = { usleep(10_000) }
 
     /// The system discards exit statuses while SIGCHLD is ignored, which a process inherits from its parent.
     private static func keepExitStatuses() {

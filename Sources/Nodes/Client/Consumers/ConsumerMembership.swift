@@ -27,7 +27,7 @@ package final class ConsumerMembership: ConsumerClaim {
 
     /// Renews the lease as long as the returned object exists. Keep it while reading.
     package func presence() -> ConsumerPresence {
-        ConsumerPresence(of: self, every: part.withLock(\.interval))
+        ConsumerPresence(of: self, every: part.withLock(\.interval), on: MultiThreadedEventLoopGroup.singleton.next())
     }
 
     /// Whether to call `renew` before returning more changes.
@@ -185,8 +185,7 @@ struct ReaderShare: Sendable {
 package final class ConsumerPresence: Sendable {
     private let task: RepeatedTask
 
-    init(of membership: ConsumerMembership, every interval: Duration) {
-        let loop = MultiThreadedEventLoopGroup.singleton.next()
+    init(of membership: ConsumerMembership, every interval: Duration, on loop: any EventLoop) {
         let executor = LoopExecutor(loop)
         let interval = TimeAmount.nanoseconds(interval.span.nanoseconds)
         task = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak membership] _ in

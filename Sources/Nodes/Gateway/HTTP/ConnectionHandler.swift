@@ -45,17 +45,20 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private var hasRead = false
     private var isReadPaused = false
     /// Whether the client has closed its sending side. Requests in `input` are still answered.
-    private var isInputClosed = false
+    private(set) var isInputClosed = false
 
     /// When the current request, idle time or wait for the client's close began.
-    private var waitingSince = NIODeadline.now()
-    private var lastInput = NIODeadline.now()
+    private var waitingSince: NIODeadline
+    private var lastInput: NIODeadline
     /// The number of unsent bytes, and since when it has not changed.
-    private var unsent: (bytes: Int, since: NIODeadline) = (0, .now())
+    private var unsent: (bytes: Int, since: NIODeadline)
 
     init(_ responder: Responder, on loop: GatewayLoop) {
         self.responder = responder
         self.loop = loop
+        waitingSince = loop.now
+        lastInput = waitingSince
+        unsent = (0, waitingSince)
         let configuration = responder.configuration
         parser = RequestParser(
             bytesMax: configuration.headerBytesMax, fieldsMax: configuration.headerFieldsMax,
@@ -119,7 +122,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         guard state != .closing else { return }
         hasRead = true
         var bytes = unwrapInboundIn(data)
-        lastInput = .now()
+        lastInput = loop.now
         if exchange == nil, !parser.isWithinHead(input) { waitingSince = lastInput }
         if input.readableBytes == 0 { input = bytes } else { input.writeBuffer(&bytes) }
         parse()
@@ -206,7 +209,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Called when a request is read and answered completely.
     private func finishExchange() {
         exchange = nil
-        waitingSince = .now()
+        waitingSince = loop.now
         lastInput = waitingSince
         if input.readableBytes > 0 { parse() }
         advance()
@@ -373,7 +376,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         state = .closing
         let isSilent = isInputClosed || input.readableBytes == 0 && exchange?.hasArrived ?? true
         input = ByteBuffer()
-        waitingSince = .now()
+        waitingSince = loop.now
         let sent = context.eventLoop.makePromise(of: Void.self)
         let channel = context.channel
         sent.futureResult.whenComplete { _ in channel.close(mode: isSilent ? .all : .output, promise: nil) }

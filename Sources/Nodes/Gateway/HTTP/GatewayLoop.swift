@@ -14,6 +14,7 @@ final class GatewayLoop: Sendable {
     private let backend: any GatewayBackend
     private let timeout: Duration
     private let isTraced: Bool
+    private let clock: (@Sendable () -> NIODeadline)?
     private static let batchSize = 32
     private let connections: NIOLoopBoundBox<[ObjectIdentifier: ConnectionHandler]>
     private let batch = Mutex<[(request: Request, completion: @Sendable (Response) -> Void)]>([])
@@ -26,6 +27,7 @@ final class GatewayLoop: Sendable {
         backend = responder.backend
         timeout = responder.configuration.requestTimeout
         isTraced = responder.configuration.tracer != nil
+        clock = responder.configuration.clock
         connections = .makeBoxSendingValue([:], eventLoop: loop)
         responses = ResponseQueue(to: loop)
         spareBuffer = .makeBoxSendingValue(nil, eventLoop: loop)
@@ -33,10 +35,12 @@ final class GatewayLoop: Sendable {
 
     // MARK: Connections
 
+    var now: NIODeadline { clock?() ?? .now() }
+
     /// Starts to check the connections' time limits, until the loop ends.
     func startCheckingTimeouts() {
-        _ = loop.scheduleRepeatedTask(initialDelay: Self.checkInterval, delay: Self.checkInterval) { [connections] _ in
-            let now = NIODeadline.now()
+        _ = loop.scheduleRepeatedTask(initialDelay: Self.checkInterval, delay: Self.checkInterval) { [self] _ in
+            let now = now
             for connection in connections.value.values { connection.checkTimeouts(at: now) }
         }
     }
@@ -148,6 +152,7 @@ final class OpenConnections: Sendable {
     private static let interval = Duration.milliseconds(10)
 
     var count: Int { state.withLock { $0.channels.count } }
+    var channels: [any Channel] { state.withLock { Array($0.channels.values) } }
 
     /// False if the gateway has ended.
     func add(_ channel: any Channel) -> Bool {
@@ -191,7 +196,7 @@ final class OpenConnections: Sendable {
         while count > 0, ContinuousClock.now < end {
             guard (try? await Task.sleep(for: Self.interval)) != nil else { break }
         }
-        for channel in state.withLock({ Array($0.channels.values) }) { channel.close(promise: nil) }
+        for channel in channels { channel.close(promise: nil) }
     }
 
     /// Waits until the last work has ended. Call it once; no connections can be added afterwards.
