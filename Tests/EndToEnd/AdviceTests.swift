@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -24,14 +25,15 @@ extension EndToEnd {
                 var launch = try stage.launch("node2", seeds: [first.address], arguments: ["--shards", "1"])
                 launch.executable = baskets
                 let second = try await stage.start(launch)
-                let removal = try await stage.run(["cluster", "remove", "2", "--timeout", "3"], at: first)
+                let removal = try await stage.runToTimeout(
+                    ["cluster", "remove", "2"], at: first, saying: "no other node runs basket")
                 #expect(removal.exit == .code(75), "\(removal)")
                 #expect(removal.errors.hasPrefix("Waiting: no other node runs basket."), "\(removal)")
 
                 launch = try stage.launch("node3", seeds: [first.address])
                 launch.executable = baskets
                 _ = try await stage.start(launch)
-                #expect(await second.waitForExit(timeout: .seconds(30)) == .code(76))
+                #expect(await second.waitForExit(timeout: hangLimit) == .code(76))
             }
         }
 

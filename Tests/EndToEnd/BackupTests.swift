@@ -8,6 +8,7 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 @testable import HoldfastCLI
@@ -43,7 +44,7 @@ extension EndToEnd {
                 let backup = stage.folder + "/backup"
                 let result = try await stage.run(["cluster", "backup", "--to", backup, "--json"], at: nodes[1])
                 #expect(result.exit == .code(0), "\(result)")
-                #expect(await load.waitForExit(timeout: .seconds(30)) == .code(0))
+                #expect(await load.waitForExit(timeout: hangLimit) == .code(0))
                 let manifest = try JSONValue.parse(
                     String(decoding: stage.content(backup + "/manifest.json"), as: UTF8.self))
                 #expect(manifest["shards"]?.array?.count == 10, "\(manifest)")
@@ -64,7 +65,7 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
-                let counters = try await cluster.entities(Counter.self)
+                let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
                 let chains = (0..<24).map { chain in
                     Task {
                         while !Task.isCancelled {
@@ -83,12 +84,12 @@ extension EndToEnd {
                     }
                 }
                 // Holds the shards slowly, one after the other. Without holds, chains would grow meanwhile.
-                let slow = try await ConsistentCut.take(of: cluster, within: .seconds(20), pause: .milliseconds(30))
+                let slow = try await ConsistentCut.take(of: cluster, within: hangLimit, pause: .milliseconds(30))
                 #expect(slow.heldMilliseconds >= 270)
                 for number in 0..<2 {
                     let backup = stage.folder + "/b\(number)"
                     let result = try await stage.run(
-                        ["cluster", "backup", "--to", backup, "--timeout", "20"], at: nodes[number % 3])
+                        ["cluster", "backup", "--to", backup, "--timeout", hangLimit.argument], at: nodes[number % 3])
                     #expect(result.exit == .code(0), "\(result)")
                     judge(try increments(backup + "/shards.db"), "backup \(number)")
                 }
@@ -106,23 +107,34 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 let cluster = try await Cluster.connect(to: [node.address])
-                let counters = try await cluster.entities(Counter.self)
+                let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
                 let receipt = try await counters["a"].send(Counter.Increment(by: 1))
                 let group = GroupID(UInt32(receipt.shard.number) + 1)
-                let point = try await cluster.fence(
-                    group, on: NodeID(1), backup: 7, milliseconds: 2_000, timeout: .seconds(5))
-                #expect(point.index >= receipt.index)
-                let waiting = Task { try await counters["a"].send(Counter.Increment(by: 1)) }
-                for _ in 0..<50 { #expect(try await counters["a"].ask(Counter.Balance()) == 1) }
-                #expect(try await cluster.replicaStatus(of: group, on: NodeID(1)).committed <= point.index)
-                await #expect(throws: Failure.self) {
-                    try await cluster.fence(group, on: NodeID(1), backup: 8, milliseconds: 100, timeout: .seconds(5))
+                var balance: Int64 = 1
+                // The node limits how long a fence holds. Only a release that succeeds shows that it has held throughout.
+                try await wait("a fence that is released before it times out") {
+                    let backup = UInt64(100 + balance)
+                    let point = try await cluster.fence(
+                        group, on: NodeID(1), backup: backup, milliseconds: 2_000, timeout: hangLimit)
+                    #expect(point.index >= receipt.index)
+                    let waiting = Task { try await counters["a"].send(Counter.Increment(by: 1)) }
+                    defer { balance += 1 }
+                    var read: Set<Int64> = []
+                    for _ in 0..<10 { read.insert(try await counters["a"].ask(Counter.Balance())) }
+                    let committed = try await cluster.replicaStatus(of: group, on: NodeID(1)).committed
+                    let rival = try? await cluster.fence(
+                        group, on: NodeID(1), backup: 8, milliseconds: 0, timeout: .seconds(5))
+                    let released = try? await cluster.liftFence(
+                        group, on: NodeID(1), backup: backup, timeout: .seconds(5))
+                    #expect(try await waiting.value.index > point.index)
+                    guard let released else { return false }
+                    #expect(released == point && rival == nil)
+                    #expect(read == [balance] && committed <= point.index)
+                    return true
                 }
-                #expect(try await cluster.liftFence(group, on: NodeID(1), backup: 7, timeout: .seconds(5)) == point)
-                #expect(try await waiting.value.index > point.index)
 
-                _ = try await cluster.fence(group, on: NodeID(1), backup: 9, milliseconds: 1, timeout: .seconds(5))
-                #expect(try await counters["a"].send(Counter.Increment(by: 1)).reply == 3)
+                _ = try await cluster.fence(group, on: NodeID(1), backup: 9, milliseconds: 1, timeout: hangLimit)
+                #expect(try await counters["a"].send(Counter.Increment(by: 1)).reply == balance + 1)
                 await #expect(throws: Failure.self) {
                     try await cluster.liftFence(group, on: NodeID(1), backup: 9, timeout: .seconds(5))
                 }

@@ -5,6 +5,7 @@ import HoldfastEntities
 import HoldfastNode
 import HoldfastProcesses
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -71,7 +72,7 @@ extension EndToEnd {
                 func failure(_ kind: String, _ name: String, _ payload: [UInt8]) async -> String? {
                     let command = EntityCommand(
                         kind: kind, entity: Array("a".utf8), name: name, payload: payload, request: nil)
-                    guard case .failed(let failure) = await cluster.perform(.command(command), timeout: .seconds(10)),
+                    guard case .failed(let failure) = await cluster.perform(.command(command), timeout: hangLimit),
                         failure.outcome == .invalid
                     else { return nil }
                     return failure.failure.code.rawValue
@@ -108,7 +109,7 @@ extension EndToEnd {
             _ stage: Stage, _ launch: ChildNode.Launch, with code: Int32, saying word: String, at line: Int = #line
         ) async throws {
             let node = try stage.begin(launch)
-            let exit = await node.waitForExit(timeout: .seconds(20))
+            let exit = await node.waitForExit(timeout: hangLimit)
             #expect(exit == .code(code), "line \(line): \(node.endOfLog())")
             #expect(node.endOfLog().contains(word), "line \(line): \(node.endOfLog())")
             #expect(!node.isReady)
@@ -228,7 +229,7 @@ extension EndToEnd {
                     ["node", "--data", "x", "--config", "/nowhere.json"], ["nonsense"],
                     ["crash-test", "--faults", "flood"],
                 ] {
-                    let result = try await stage.run(arguments, timeout: .seconds(10))
+                    let result = try await stage.run(arguments)
                     #expect(result.exit == .code(64), "\(arguments): \(result)")
                     #expect(!result.errors.isEmpty)
                 }

@@ -45,7 +45,7 @@ struct Browser {
         async throws
     {
         var found = ""
-        let end = ContinuousClock.now + .seconds(30)
+        let end = ContinuousClock.now + hangLimit
         repeat {
             found = try await value(of: script)
             if found.contains(wanted) { return }
@@ -65,7 +65,7 @@ struct Browser {
         if let session { message["sessionId"] = session }
         try input.write(contentsOf: Data(JSONValue.object(message).serialized() + [0]))
         var answer: JSONValue?
-        _ = await waitUntil(within: .seconds(60), every: .milliseconds(10)) {
+        _ = await waitUntil(within: hangLimit, every: .milliseconds(10)) {
             let beginning = "{\"id\":\(count),"
             answer = process.output.split(separator: "\0").last { $0.hasPrefix(beginning) }.flatMap {
                 try? JSONValue.parse(String($0))

@@ -5,13 +5,14 @@ import HoldfastJSON
 import HoldfastProcesses
 import HoldfastTesting
 import Synchronization
+import TestSupport
 import Testing
 
 @testable import Bank
 
 extension EndToEnd {
     /// The tests that the tutorial's chapter on changing an entity shows.
-    @Suite struct ChangedAccountTests {
+    @Suite(.crashTestMinimum(faults: 6, commands: 50)) struct ChangedAccountTests {
         @Test func `what is stored keeps its form, or has a new version`() throws {
             try EntityTester<BankAccount>.checkSchema()
         }
@@ -84,10 +85,10 @@ extension EndToEnd {
                     }
                 }
                 func waitForState(_ id: String, _ wanted: String) async throws {
-                    var found = ""
-                    for _ in 0..<100 where found != wanted {
-                        found = try await stage.run(["entity", "get", "account", id], at: nodes[0], executable: after)
-                            .line
+                    let found = try await eventually {
+                        try await stage.run(["entity", "get", "account", id], at: nodes[0], executable: after).line
+                    } until: {
+                        $0 == wanted
                     }
                     #expect(found == wanted)
                 }
@@ -128,15 +129,12 @@ extension EndToEnd {
 
                 _ = try await run("entity", "erase", "account", "jane-doe", "--yes", "--wait")
                 for node in nodes {
-                    var traces = ["?"]
-                    for _ in 0..<40 where !traces.isEmpty {
-                        traces = try FileManager.default.contentsOfDirectory(atPath: node.launch.data).filter { file in
+                    try await wait("no file has her name", every: .milliseconds(50)) {
+                        try FileManager.default.contentsOfDirectory(atPath: node.launch.data).allSatisfy { file in
                             FileManager.default.contents(atPath: "\(node.launch.data)/\(file)")?.range(
-                                of: Data("jane-doe".utf8)) != nil
+                                of: Data("jane-doe".utf8)) == nil
                         }
-                        if !traces.isEmpty { try await Task.sleep(for: .milliseconds(50)) }
                     }
-                    #expect(traces.isEmpty)
                 }
                 try await waitForState("jane-doe", #"{"balance":0,"isClosed":false,"inFlight":0,"movements":0}"#)
                 // Every replica's states follow from its events.

@@ -47,7 +47,7 @@ extension EndToEnd {
         /// Every entity's revision and state, after all pending messages.
         private func entities(_ stage: Stage, at node: ChildNode) async throws -> [String] {
             var lines: [String] = []
-            let isSettled = await waitUntil(within: .seconds(30), every: .milliseconds(50)) {
+            let isSettled = await waitUntil(within: hangLimit, every: .milliseconds(50)) {
                 lines = []
                 for kind in ["account", "order"] {
                     lines +=
@@ -109,7 +109,8 @@ extension EndToEnd {
                     nodes.append(try await stage.start(launch("n\(number)", seeds: [nodes[0].address])))
                 }
                 _ = try await command(
-                    ["cluster", "wait", "\(draw.nodes)", "--settled", "--timeout", "60"], stage, at: nodes[0])
+                    ["cluster", "wait", "\(draw.nodes)", "--settled", "--timeout", hangLimit.argument], stage,
+                    at: nodes[0])
                 for round in 1...draw.rounds {
                     let cluster = try await Cluster.connect(to: nodes.map(\.address))
                     try await use(cluster, round: round, &draw.random)

@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastCLI
+import HoldfastCrashTesting
 import HoldfastJSON
 import HoldfastProcesses
 import TestSupport
@@ -8,23 +9,23 @@ import Testing
 extension EndToEnd {
     /// Short runs of `holdfast crash-test`, for what no other end-to-end test covers.
     @Suite struct CrashTestRuns {
-        /// Each occurs once before any occurs again; a slow machine gets through fewer of them. Faults that replace
-        /// a node or run broken code take too long here: `tools/test --long` has them.
+        /// Each occurs once. Faults that replace a node or run broken code take too long here.
         @Test func `faults other than kills neither lose nor duplicate a command`() async throws {
-            try await Stage.run(isAlone: true) { stage in
+            try await Stage.run { stage in
                 let faults = "pause,terminate,point,cut,delay,full,twice,reader,locker,clock"
                 let result = try await stage.run(
                     [
-                        "crash-test", "--seconds", "25", "--pace", "5", "--callers", "8", "--seed", "11", "--json",
+                        "crash-test", "--seconds", "1", "--pace", "5", "--callers", "8", "--seed", "11", "--json",
                         "--faults", faults,
                         "--folder", stage.folder + "/crash-test",
                     ],
-                    timeout: .seconds(150))
+                    environment: CrashTestMinimum(faults: 10, commands: 50).environment)
                 #expect(result.exit == .code(0), "\(result)")
                 let report = try JSONValue.parse(result.output)
                 #expect(report["passed"] == true)
                 #expect(report["entriesCompared"]?.integer ?? 0 > 500, "\(result.output)")
-                #expect(report["faults"]?.object?.count ?? 0 >= 3, "\(result.output)")
+                let possible = result.output.contains("full: skipped") ? 9 : 10
+                #expect(report["faults"]?.object?.count == possible, "\(result.output)")
             }
         }
 
@@ -34,20 +35,20 @@ extension EndToEnd {
             try await Stage.run(isAlone: true) { stage in
                 let result = try await stage.run(
                     [
-                        "crash-test", "--nodes", "3", "--seconds", "5", "--faults", "kill", "--callers", "10000",
+                        "crash-test", "--nodes", "3", "--seconds", "1", "--faults", "kill", "--callers", "10000",
                         "--entities", "2000",
                         "--seed", "30", "--json",
-                    ], timeout: .seconds(180))
+                    ], environment: CrashTestMinimum(faults: 2, commands: 1000).environment)
                 #expect(result.exit == .code(0), "\(result)")
                 #expect(result.output.contains(#""kill":"#), "\(result)")
             }
         }
 
         @Test(.long) func `packet loss between network namespaces loses no answered command`() async throws {
-            try await Stage.run(isAlone: true) { stage in
+            try await Stage.run { stage in
                 let result = try await stage.run(
-                    ["crash-test", "--seconds", "8", "--faults", "netns", "--seed", "5", "--json"],
-                    timeout: .seconds(120))
+                    ["crash-test", "--seconds", "1", "--faults", "netns", "--seed", "5", "--json"],
+                    environment: CrashTestMinimum(faults: 3, commands: 100).environment)
                 #expect(result.exit == .code(0), "\(result)")
                 #expect(result.output.contains(#""netns":"#) || result.output.contains("netns: skipped"), "\(result)")
             }
@@ -59,5 +60,24 @@ extension Trait where Self == ConditionTrait {
     /// For tests that only `tools/test --long` runs.
     static var long: Self {
         .enabled(if: isLongRun, "needs HOLDFAST_LONG=1")
+    }
+}
+
+/// Gives a minimum to the crash tests that a suite runs through the public API, which only takes a time.
+struct CrashTestMinimumTrait: SuiteTrait, TestTrait, TestScoping {
+    let minimum: CrashTestMinimum
+
+    var isRecursive: Bool { true }
+
+    func provideScope(
+        for test: Test, testCase: Test.Case?, performing function: @Sendable () async throws -> Void
+    ) async throws {
+        try await CrashTestMinimum.$current.withValue(minimum) { try await function() }
+    }
+}
+
+extension Trait where Self == CrashTestMinimumTrait {
+    static func crashTestMinimum(faults: Int, commands: Int) -> Self {
+        Self(minimum: CrashTestMinimum(faults: faults, commands: commands))
     }
 }

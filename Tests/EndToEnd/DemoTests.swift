@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastProcesses
 import HoldfastTesting
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -24,7 +25,7 @@ extension EndToEnd {
         @Test func `the demo prints its steps, kills the owner of alice, and loses no increment`() async throws {
             try await Stage.run { stage in
                 let folder = stage.folder + "/demo"
-                let demo = try await stage.run(["demo", "--folder", folder], timeout: .seconds(120))
+                let demo = try await stage.run(["demo", "--folder", folder])
                 #expect(demo.exit == .code(0), "\(demo)")
                 #expect(demo.output.hasPrefix(Self.beginning), "\(demo)")
                 let rest = demo.output.dropFirst(Self.beginning.count)
@@ -47,9 +48,9 @@ extension EndToEnd {
                     ChildProcess.Launch(
                         executable: Stage.executable, arguments: ["demo", "--folder", folder],
                         errorFile: stage.folder + "/demo.err"))
-                _ = await waitUntil(within: .seconds(60)) { demo.output.contains("[carol]") }
+                _ = await waitUntil(within: hangLimit) { demo.output.contains("[carol]") }
                 demo.signal(SIGINT)
-                #expect(await demo.waitForExit(timeout: .seconds(20)) == .code(130))
+                #expect(await demo.waitForExit(timeout: hangLimit) == .code(130))
                 // Their folders are unlocked: a node that was still running would keep the lock.
                 for node in ["node-1", "node-2"] {
                     let log = "\(stage.folder)/\(node).again"
@@ -57,7 +58,7 @@ extension EndToEnd {
                         ChildNode.Launch(
                             executable: Stage.executable, data: "\(folder)/\(node)", port: try FreePorts.pick(1)[0],
                             logFile: log))
-                    let isOpen = await waitUntil(within: .seconds(30)) {
+                    let isOpen = await waitUntil(within: hangLimit) {
                         (try? String(contentsOfFile: log, encoding: .utf8))?.contains("the journal is open") ?? false
                     }
                     #expect(isOpen, "\(node)")
@@ -78,14 +79,14 @@ extension EndToEnd {
 
         /// Checks that no process and no file is left.
         private func expectNothingLeft(_ stage: Stage, _ temporary: String) async throws {
-            let isEmpty = await waitUntil(within: .seconds(10)) {
+            let isEmpty = await waitUntil(within: hangLimit) {
                 (try? FileManager.default.contentsOfDirectory(atPath: temporary))?.isEmpty ?? false
             }
             #expect(isEmpty, "files are left in \(temporary)")
             let list = try ChildProcess.start(
                 ChildProcess.Launch(
                     executable: "/bin/ps", arguments: ["-A", "-o", "args"], errorFile: stage.folder + "/ps.err"))
-            #expect(await list.waitForExit(timeout: .seconds(10)) == .code(0))
+            #expect(await list.waitForExit(timeout: hangLimit) == .code(0))
             #expect(!list.output.contains(temporary), "a node still runs")
         }
 
@@ -94,7 +95,7 @@ extension EndToEnd {
         {
             try await Stage.run { stage in
                 let (demo, temporary) = try examplesDemo(stage)
-                #expect(await demo.waitForExit(timeout: .seconds(120)) == .code(0), "\(demo.output)")
+                #expect(await demo.waitForExit(timeout: hangLimit) == .code(0), "\(demo.output)")
                 #expect(demo.output.contains("kill -9") && demo.output.contains("\n  alice: 400\n"), "\(demo.output)")
                 #expect(demo.output.hasSuffix("\n  revision 1: placed\n  revision 2: expired\n"), "\(demo.output)")
                 try await expectNothingLeft(stage, temporary)
@@ -105,9 +106,9 @@ extension EndToEnd {
         func `an interrupted demo of the examples leaves neither nodes nor files`(signal: Int32) async throws {
             try await Stage.run { stage in
                 let (demo, temporary) = try examplesDemo(stage)
-                _ = await waitUntil(within: .seconds(60)) { demo.output.contains("kill -9") }
+                _ = await waitUntil(within: hangLimit) { demo.output.contains("kill -9") }
                 demo.signal(signal)
-                let exit = await demo.waitForExit(timeout: .seconds(20))
+                let exit = await demo.waitForExit(timeout: hangLimit)
                 #expect(exit == ([SIGINT, SIGTERM].contains(signal) ? .code(128 + signal) : .signal(signal)))
                 try await expectNothingLeft(stage, temporary)
             }

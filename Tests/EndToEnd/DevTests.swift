@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -63,7 +64,7 @@ extension EndToEnd {
 
             @discardableResult
             func wait(for step: String, times: Int = 1) async throws -> String {
-                _ = await waitUntil(within: .seconds(90)) { told(step).count >= times || process.exit != nil }
+                _ = await waitUntil(within: hangLimit) { told(step).count >= times || process.exit != nil }
                 let errors = (try? String(contentsOfFile: stage.folder + "/dev.err", encoding: .utf8)) ?? ""
                 return String(try #require(told(step).dropFirst(times - 1).first, "\(process.output)\n\(errors)"))
             }
@@ -121,7 +122,7 @@ extension EndToEnd {
                 #expect(try await bench.increment() == "\(count + 2)")
 
                 bench.process.signal(SIGINT)
-                #expect(await bench.process.waitForExit(timeout: .seconds(30)) == .code(0))
+                #expect(await bench.process.waitForExit(timeout: hangLimit) == .code(0))
                 #expect(try FileManager.default.contentsOfDirectory(atPath: stage.folder + "/temporary") == [])
                 #expect((0..<3).allSatisfy { FreePorts.isFree(bench.port + $0) })
             }
@@ -138,7 +139,7 @@ extension EndToEnd {
                 try bench.save("slow")
                 let child = stage.folder + "/package/build.child"
                 #expect(
-                    await waitUntil(within: .seconds(30)) {
+                    await waitUntil(within: hangLimit) {
                         (try? String(contentsOfFile: child, encoding: .utf8))?.hasSuffix("\n") ?? false
                     })
                 let sleeper = try #require(Int32(try String(contentsOfFile: child, encoding: .utf8).dropLast()))
@@ -146,9 +147,9 @@ extension EndToEnd {
                 #expect(isThere(sleeper) && isThere(node))
                 bench.process.signal(signal)
                 #expect(
-                    await bench.process.waitForExit(timeout: .seconds(30))
+                    await bench.process.waitForExit(timeout: hangLimit)
                         == (signal == SIGINT ? .code(0) : .signal(SIGKILL)))
-                #expect(await waitUntil(within: .seconds(20)) { !isThere(sleeper) && !isThere(node) })
+                #expect(await waitUntil(within: hangLimit) { !isThere(sleeper) && !isThere(node) })
                 #expect(FileManager.default.fileExists(atPath: data + "/node-1/journal.db"))
             }
         }
@@ -166,7 +167,7 @@ extension EndToEnd {
                 #expect(try await bench.wait(for: "ended").contains("signal 9"))
                 #expect(try await bench.increment() == "2")
                 bench.process.signal(SIGTERM)
-                #expect(await bench.process.waitForExit(timeout: .seconds(30)) == .code(0))
+                #expect(await bench.process.waitForExit(timeout: hangLimit) == .code(0))
             }
         }
     }

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastCLI
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -74,7 +75,7 @@ extension EndToEnd {
                 ChildProcess.Launch(
                     executable: folder + "/" + program, arguments: ["--experimental-dump-help"], errorFile: "/dev/null")
             )
-            #expect(await process.waitForExit(timeout: .seconds(60)) == .code(0))
+            #expect(await process.waitForExit(timeout: hangLimit) == .code(0))
             return try JSONDecoder().decode(Command.Dump.self, from: Data(process.output.utf8)).command
         }
 

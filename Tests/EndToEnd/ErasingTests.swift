@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -19,11 +20,13 @@ extension EndToEnd {
 
         private func expectClean(_ nodes: [ChildNode], _ comment: Comment) async throws {
             for node in nodes {
-                // The receipt promises this within a second.
-                for _ in 0..<40 where !(try traces(in: node.launch.data)).isEmpty {
-                    try await Task.sleep(for: .milliseconds(50))
+                // The last traces go shortly after the receipt.
+                let left = try await eventually(every: .milliseconds(50)) {
+                    try traces(in: node.launch.data)
+                } until: {
+                    $0.isEmpty
                 }
-                #expect(try traces(in: node.launch.data) == [], comment)
+                #expect(left == [], comment)
             }
         }
 
@@ -44,9 +47,9 @@ extension EndToEnd {
                 #expect(receipt["receipt"]?["revision"]?.integer == 31, "\(erased)")
                 #expect(receipt["pending"]?.array?.count == 1, "\(erased)")
                 try await expectClean([nodes[0], nodes[1]], "with a node away")
-                let repeated = try await stage.run(
-                    ["entity", "erase", "counter", "--prefix", Self.name, "--yes", "--wait", "--timeout", "2"],
-                    at: nodes[0])
+                let repeated = try await stage.runToTimeout(
+                    ["entity", "erase", "counter", "--prefix", Self.name, "--yes", "--wait"], at: nodes[0],
+                    saying: "0 erased")
                 #expect(repeated.exit == .code(69) && repeated.output.contains("0 erased"), "\(repeated)")
 
                 nodes[2] = try await stage.restart(nodes[2])

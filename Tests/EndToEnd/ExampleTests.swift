@@ -1,13 +1,20 @@
 import Foundation
 import Holdfast
 import HoldfastCLI
+import HoldfastCrashTesting
 import HoldfastProcesses
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
 
 extension EndToEnd {
+    /// Holds the trait, so that the suite within reads as the tutorial shows it.
+    @Suite(.crashTestMinimum(faults: 2, commands: 100)) struct FirstEntity {}
+}
+
+extension EndToEnd.FirstEntity {
     @Suite struct BankAccountFaultTests {
         let workload = Workload<BankAccount> { random in
             let cents = Int64.random(in: 1...100, using: &random)
@@ -33,10 +40,13 @@ extension EndToEnd {
             #expect(!summary.faults.isEmpty)
         }
     }
+}
 
+extension EndToEnd {
     /// The examples as programs.
-    @Suite struct ExamplePrograms {
-        @Test(.long) func `no article is lost or created when nodes stop, are cut off or die while writing`()
+    @Suite(.crashTestMinimum(faults: 1, commands: 150)) struct ExamplePrograms {
+        @Test(.long, .crashTestMinimum(faults: 5, commands: 100))
+        func `no article is lost or created when nodes stop, are cut off or die while writing`()
             async throws
         {
             let workload = Workload<ShoppingCart> { random in
@@ -56,10 +66,11 @@ extension EndToEnd {
         }
 
         @Test(.long) func `the examples' crash test moves money and lets orders expire under kill -9`() async throws {
-            try await Stage.run(isAlone: true) { stage in
+            try await Stage.run { stage in
                 let run = try await stage.run(
-                    ["crash-test", "--seconds", "6", "--json"], executable: builtProgram("holdfast-examples"),
-                    timeout: .seconds(150))
+                    ["crash-test", "--seconds", "6", "--json"],
+                    environment: CrashTestMinimum(faults: 3, commands: 200).environment,
+                    executable: builtProgram("holdfast-examples"))
                 #expect(run.exit == .code(0), "\(run)")
                 for part in ["transfers", "ordersPaid", "ordersExpired", "entriesCompared"] {
                     #expect(!run.output.contains("\"\(part)\":0"), "\(run)")
@@ -132,7 +143,7 @@ extension EndToEnd {
                         errorFile: "\(stage.folder)/words.err")
                     call.environment = [:]
                     let child = try ChildProcess.start(call)
-                    return (await child.waitForExit(timeout: .seconds(20)), child.output)
+                    return (await child.waitForExit(timeout: hangLimit), child.output)
                 }
                 let order = #"{"items":[{"sku":"tea","quantity":1,"cents":300}],"expiresAfterMilliseconds":900000}"#
                 #expect(try await run("entity", "send", "order", "o1", "place", order).output == "300\n")
@@ -182,9 +193,7 @@ extension EndToEnd {
                 #expect(list.line == #"{"name":"receipt","nodes":[1],"waiting":1,"paused":true}"#)
                 #expect(try await run("outbox", "list", "--json").output.contains(#""attempts":0,"parked":null"#))
                 #expect(try await run("effects", "resume", "receipt").exit == .code(0))
-                var left = "?"
-                for _ in 0..<100 where !left.isEmpty { left = try await run("outbox", "list").output }
-                #expect(left.isEmpty)
+                try await wait("an empty outbox") { try await run("outbox", "list").output.isEmpty }
                 #expect(
                     try await run("effects", "list", "--json").line
                         == #"{"name":"receipt","nodes":[1],"waiting":0,"paused":false}"#)
@@ -196,8 +205,9 @@ extension EndToEnd {
         {
             try await Stage.run { stage in
                 let executable = try builtProgram("holdfast-examples")
-                func start(_ name: String) async throws -> ChildNode {
+                func start(_ name: String, environment: [String: String] = [:]) async throws -> ChildNode {
                     var launch = try stage.launch(name)
+                    launch.environment = environment
                     launch.executable = executable
                     return try await stage.start(launch)
                 }
@@ -205,16 +215,22 @@ extension EndToEnd {
                     try await stage.run(words, at: node, executable: executable)
                 }
                 func wait(for wanted: String, in words: [String], at node: ChildNode) async throws {
-                    var found = ""
-                    for _ in 0..<200 where !found.contains(wanted) {
-                        found = try await stage.run(words, at: node, executable: executable).output
+                    let found = try await eventually {
+                        try await stage.run(words, at: node, executable: executable).output
+                    } until: {
+                        $0.contains(wanted)
                     }
                     #expect(found.contains(wanted), "\(words): \(found)")
                 }
-                let first = try await start("node1")
+                // This node's clock is a day behind, so its timer of an hour is due everywhere else.
+                let offset = stage.folder + "/clock"
+                try withUnsafeBytes(of: Int64(-86_400_000)) { try Data($0).write(to: URL(fileURLWithPath: offset)) }
+                let first = try await start("node1", environment: ["HOLDFAST_CLOCK_OFFSET_FILE": offset])
                 #expect(
-                    try await run("entity", "send", "order", "old", "place", Self.order(expiresAfter: 4_000), at: first)
-                        .line == "300")
+                    try await run(
+                        "entity", "send", "order", "old", "place", Self.order(expiresAfter: 3_600_000), at: first
+                    )
+                    .line == "300")
                 let backup = stage.folder + "/backup.db"
                 #expect(
                     try await run("journal", "backup", "--data", first.launch.data, "--to", backup, at: nil).exit
@@ -222,7 +238,6 @@ extension EndToEnd {
                 #expect(
                     try await run("entity", "get", "order", "old", at: first).output.contains(#""status":"placed""#),
                     "the backup has the timer")
-                try await wait(for: #""status":"expired""#, in: ["entity", "get", "order", "old"], at: first)
                 let data = stage.folder + "/restored"
                 #expect(try await run("journal", "restore", "--from", backup, "--data", data, at: nil).exit == .code(0))
 
@@ -256,7 +271,7 @@ extension EndToEnd {
                 let help = try ChildProcess.start(
                     ChildProcess.Launch(
                         executable: launch.executable, arguments: ["--help"], errorFile: "\(stage.folder)/help.err"))
-                #expect(await help.waitForExit(timeout: .seconds(20)) == .code(0))
+                #expect(await help.waitForExit(timeout: hangLimit) == .code(0))
                 #expect(help.output.contains("USAGE: holdfast-examples <subcommand>"), "\(help.output)")
                 #expect(!help.output.contains("counter"))
             }
@@ -315,17 +330,18 @@ extension EndToEnd {
                         executable: "/bin/sh",
                         arguments: ["-c", "exec '\(launch.executable)' shell --connect \(node.address) < '\(lines)'"],
                         errorFile: "\(stage.folder)/shell.err"))
-                #expect(await shell.waitForExit(timeout: .seconds(20)) == .code(64), "there are no counters here")
+                #expect(await shell.waitForExit(timeout: hangLimit) == .code(64), "there are no counters here")
                 #expect(
                     shell.output.hasPrefix("380\n{\"balance\":380,\"isClosed\":false,\"inFlight\":0}\n")
                         && shell.output.contains(#"withdrawn {"cents":120}"#), "\(shell.output)")
                 // Rebuilds every state of the application's kinds after a checkpoint.
-                var sound = ""
-                for _ in 0..<100 where !sound.contains(", 1 of them compared with their events") {
+                let sound = try await eventually {
                     let verified = try await stage.run(
                         ["journal", "verify", "--data", launch.data], executable: launch.executable)
                     #expect(verified.exit == .code(0), "\(verified)")
-                    sound = verified.output
+                    return verified.output
+                } until: {
+                    $0.contains(", 1 of them compared with their events")
                 }
                 #expect(sound.contains(", 1 of them compared with their events"), "\(sound)")
                 let manual = try await stage.run(["manual"], executable: launch.executable)
@@ -362,10 +378,10 @@ extension EndToEnd {
                     return result.line
                 }
                 func waitFor(_ kind: String, _ id: String, _ wanted: String) async throws {
-                    var found = ""
-                    for _ in 0..<100 where !found.contains(wanted) {
-                        found = try await stage.run(["entity", "get", kind, id], at: nodes[0], executable: executable)
-                            .line
+                    let found = try await eventually {
+                        try await stage.run(["entity", "get", kind, id], at: nodes[0], executable: executable).line
+                    } until: {
+                        $0.contains(wanted)
                     }
                     #expect(found.contains(wanted), "\(kind)/\(id) is \(found)")
                 }

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -115,14 +116,14 @@ extension EndToEnd {
                 func lines() -> [JSONValue] {
                     follower.output.split(separator: "\n").compactMap { try? JSONValue.parse(String($0)) }
                 }
-                #expect(await waitUntil(within: .seconds(10)) { lines().count == 1 }, "\(follower.output)")
+                #expect(await waitUntil(within: hangLimit) { lines().count == 1 }, "\(follower.output)")
                 _ = try await stage.increment("alice", by: 7, requestID: "r3", at: node)
-                #expect(await waitUntil(within: .seconds(10)) { lines().count == 2 }, "\(follower.output)")
+                #expect(await waitUntil(within: hangLimit) { lines().count == 2 }, "\(follower.output)")
                 #expect(lines().map { $0["revision"]?.integer } == [2, 3])
                 #expect(lines().map { $0["data"]?["by"]?.integer } == [5, 7])
                 #expect(lines().last?["requestID"]?.string == "r3")
                 follower.signal(SIGINT)
-                #expect(await follower.waitForExit(timeout: .seconds(10)) == .code(0))
+                #expect(await follower.waitForExit(timeout: hangLimit) == .code(0))
                 let listed = try await stage.run(
                     ["events", "list", "counter", "alice", "--after", "1", "--limit", "1"], at: node)
                 #expect(listed.line.hasSuffix("counter/alice  2  incremented {\"by\":5}"), "\(listed)")
@@ -148,7 +149,7 @@ extension EndToEnd {
                             arguments: [
                                 "-c", "exec '\(Stage.executable)' shell --connect \(node.address) < '\(input)'",
                             ], errorFile: errors))
-                    let exit = await process.waitForExit(timeout: .seconds(20))
+                    let exit = await process.waitForExit(timeout: hangLimit)
                     return (exit, process.output, (try? String(contentsOfFile: errors, encoding: .utf8)) ?? "")
                 }
                 let good = try await shell(
@@ -183,12 +184,11 @@ extension EndToEnd {
                 let wait = try await stage.run(["cluster", "wait", "3", "--settled"], at: first)
                 #expect(wait.exit == .code(0), "\(wait)")
                 _ = try await stage.increment("needle", by: 4_711, at: first)
-                #expect(
-                    try await stage.run(["bench", "--seconds", "1", "--entities", "5"], at: first).exit == .code(0))
+                try await stage.load(counters: 5, times: 100, at: first)
                 let sound = try await stage.run(["journal", "verify", "--connect", first.address])
                 #expect(sound.exit == .code(0) && sound.output.contains(" states, equal on all nodes"), "\(sound)")
                 await victim.stop()
-                let down = try await stage.run(["journal", "verify", "--connect", first.address, "--timeout", "5"])
+                let down = try await stage.runToTimeout(["journal", "verify"], at: first, saying: "node 3")
                 #expect(down.exit == .code(69) && down.output.contains("node 3"), "\(down)")
 
                 let path = victim.launch.data + "/journal.db"

@@ -2,6 +2,7 @@ import Foundation
 import Fragile
 import Holdfast
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -19,9 +20,10 @@ extension EndToEnd {
                 #expect(failure?.code == .fatal, "\(String(describing: failure))")
                 // The process ends at once, without waiting for the Swift runtime's backtrace, and logs what it was
                 // doing.
-                #expect(await waitUntil(within: .seconds(5)) { crashed(nodes).count == 1 })
+                #expect(await waitUntil(within: hangLimit) { crashed(nodes).count == 1 })
                 let log = crashed(nodes).first?.endOfLog(lines: 400) ?? ""
                 #expect(log.contains("it was answering a query: fragile/cup ratio"), "\(log)")
+                #expect(!log.contains("Backtrace took"), "\(log)")
                 // Other clients call every node, without knowing of the crash.
                 for node in nodes where node.process.exit == nil {
                     for consistency in [ReadConsistency.linearizable, .local] {
@@ -63,13 +65,14 @@ extension EndToEnd {
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
                 let cup = try await cluster.entities(Fragile.self, shards: 3)["cup"]
                 _ = try await cup.send(Fragile.Add(1))
-                var failure: Failure?
                 // A call may time out before the trials have a result.
-                for _ in 0..<6 where failure?.code != .fatal {
-                    failure = await self.failure { try await cup.ask(Fragile.Search()) }
+                let failure = try await eventually {
+                    await self.failure { try await cup.ask(Fragile.Search()) }
+                } until: {
+                    $0 == nil || $0?.code == .fatal
                 }
                 #expect(failure?.code == .fatal, "\(String(describing: failure))")
-                #expect(await waitUntil(within: .seconds(60)) { crashed(nodes).count == 1 })
+                #expect(await waitUntil(within: hangLimit) { crashed(nodes).count == 1 })
                 #expect(
                     crashed(nodes).first?.endOfLog(lines: 400).contains("it was answering a query: fragile/cup search")
                         ?? false)
@@ -101,7 +104,7 @@ extension EndToEnd {
                     Issue.record("\(String(describing: last))")
                     return
                 }
-                #expect(await waitUntil(within: .seconds(60)) { crashed(nodes).count == 1 })
+                #expect(await waitUntil(within: hangLimit) { crashed(nodes).count == 1 })
                 #expect(try await cup.ask(Fragile.Sum()) == 1)
                 #expect(crashed(nodes).count == 1, "a second process has ended of one command")
                 await cluster.close()
@@ -120,7 +123,7 @@ extension EndToEnd {
                 let cup = try await cluster.entities(Fragile.self, shards: 3)["cup"]
                 _ = try await cup.send(Fragile.Ring())
                 await cluster.close()
-                #expect(await waitUntil(within: .seconds(60)) { node.process.exit != nil })
+                #expect(await waitUntil(within: hangLimit) { node.process.exit != nil })
 
                 let back = try await stage.start(launch)
                 let pause = try await stage.run(["effects", "pause", "bell"], at: back)
@@ -132,11 +135,9 @@ extension EndToEnd {
                 let repaired = try await stage.start(launch)
                 #expect(try await stage.run(["outbox", "list"], at: repaired).output.contains("fragile/cup\tbell\t"))
                 #expect(try await stage.run(["effects", "resume", "bell"], at: repaired).exit == .code(0))
-                var left = "?"
-                for _ in 0..<200 where !left.isEmpty {
-                    left = try await stage.run(["outbox", "list"], at: repaired).output
+                try await wait("an empty outbox") {
+                    try await stage.run(["outbox", "list"], at: repaired).output.isEmpty
                 }
-                #expect(left.isEmpty)
                 #expect(repaired.process.exit == nil)
             }
         }
@@ -157,7 +158,7 @@ extension EndToEnd {
                     try await entities["cup"].send(Fragile.Break(), requestID: "break-1")
                 }
                 #expect(failure.flatMap(code) == .fatal, "\(String(describing: failure))")
-                #expect(await waitUntil(within: .seconds(30)) { nodes.contains { $0.process.exit != nil } })
+                #expect(await waitUntil(within: hangLimit) { nodes.contains { $0.process.exit != nil } })
 
                 // The shard continues and remembers the command, which is not decided again.
                 #expect(try await entities["cup"].send(Fragile.Add(2)).reply == 7)
@@ -179,7 +180,7 @@ extension EndToEnd {
                 let entities = try await cluster.entities(Fragile.self, shards: 3)
                 _ = try await entities["cup"].send(Fragile.Add(5))
                 let attempt = Task { try await entities["cup"].send(Fragile.Break(), requestID: "break-2") }
-                #expect(await node.waitForExit(timeout: .seconds(20)) != nil)
+                #expect(await node.waitForExit(timeout: hangLimit) != nil)
 
                 let again = try await stage.start(node.launch)
                 #expect(
@@ -238,7 +239,8 @@ extension EndToEnd {
                 nodes.append(
                     try await stage.start(launch(stage, name, backtrace, seeds: [first.address], memory: memory)))
             }
-            let wait = try await stage.run(["cluster", "wait", "3", "--settled", "--timeout", "60"], at: first)
+            let wait = try await stage.run(
+                ["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: first)
             #expect(wait.exit == .code(0), "\(wait)")
             return nodes
         }

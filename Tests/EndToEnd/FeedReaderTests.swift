@@ -37,7 +37,7 @@ extension EndToEnd {
                     _ = try await stage.increment("c\(number % 3)", by: Int64(number), at: node)
                     guard number % 4 == 0 else { continue }
                     reader.signal(SIGKILL)
-                    _ = await reader.waitForExit(timeout: .seconds(20))
+                    _ = await reader.waitForExit(timeout: hangLimit)
                     reader = try read()
                     if number == 8 {
                         node.kill()
@@ -45,12 +45,14 @@ extension EndToEnd {
                         node = try await stage.restart(node)
                     }
                 }
-                for _ in 0..<200 where try await sum(stage) != "(12, 78)" {
-                    try await Task.sleep(for: .milliseconds(100))
+                let found = try await eventually(every: .milliseconds(100)) {
+                    try await sum(stage)
+                } until: {
+                    $0 == "(12, 78)"
                 }
-                #expect(try await sum(stage) == "(12, 78)")
+                #expect(found == "(12, 78)")
                 reader.signal(SIGKILL)
-                _ = await reader.waitForExit(timeout: .seconds(20))
+                _ = await reader.waitForExit(timeout: hangLimit)
             }
         }
     }

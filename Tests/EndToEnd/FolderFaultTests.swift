@@ -2,6 +2,7 @@ import CHoldfastSQLite
 import Foundation
 import HoldfastJournal
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -17,7 +18,7 @@ extension EndToEnd {
                 var launch = try stage.launch("node1")
                 launch.environment["HOLDFAST_KILL_POINT"] = point
                 let dying = try stage.begin(launch)
-                #expect(await dying.waitForExit(timeout: .seconds(20)) == .signal(9), "\(dying.endOfLog())")
+                #expect(await dying.waitForExit(timeout: hangLimit) == .signal(9), "\(dying.endOfLog())")
                 launch.environment = [:]
                 let node = try await stage.start(launch)
                 #expect(try await stage.increment("alice", by: 3, at: node).line == "3")
@@ -39,11 +40,12 @@ extension EndToEnd {
                     while dying.process.exit == nil, number < 100 {
                         number += 1
                         expected += 1
-                        let result = try await stage.run(
-                            [
-                                "counter", "increment", "alice", "--request-id", "r\(position)-\(number)", "--timeout",
-                                "1",
-                            ], at: dying)
+                        let increment = ["counter", "increment", "alice", "--request-id", "r\(position)-\(number)"]
+                        let result = try await withGrowingTimeout { timeout in
+                            try await stage.run(increment + ["--timeout", timeout.argument], at: dying)
+                        } until: {
+                            $0.exit == .code(0) || dying.process.exit != nil
+                        }
                         guard result.exit == .code(0) else { break }
                         #expect(result.line == "\(expected)")
                     }
@@ -70,7 +72,7 @@ extension EndToEnd {
                 let verify = try await stage.run(["journal", "verify", "--data", node.launch.data])
                 #expect(verify.exit == .code(74) && "\(verify)".contains("write-ahead log"), "\(verify)")
                 let damaged = try stage.begin(node.launch)
-                #expect(await damaged.waitForExit(timeout: .seconds(20)) == .code(74))
+                #expect(await damaged.waitForExit(timeout: hangLimit) == .code(74))
                 #expect(damaged.endOfLog().contains("write-ahead log"), "\(damaged.endOfLog())")
                 #expect(!damaged.isReady)
             }
@@ -96,7 +98,7 @@ extension EndToEnd {
                 try FileManager.default.moveItem(atPath: copy, toPath: data)
                 for _ in 0..<starts { try JournalFile.open(directory: data).close() }
                 let clone = try stage.begin(victim.launch)
-                #expect(await clone.waitForExit(timeout: .seconds(20)) == .code(74), "\(clone.endOfLog())")
+                #expect(await clone.waitForExit(timeout: hangLimit) == .code(74), "\(clone.endOfLog())")
                 try FileManager.default.removeItem(atPath: data)
                 var launch = victim.launch
                 launch.name = "node4"
@@ -130,7 +132,7 @@ extension EndToEnd {
                     let result = try await stage.run(["counter", "increment", "alice", "--timeout", "1"], at: node)
                     #expect(result.exit != .code(0), "\(result)")
                 }
-                #expect(await node.waitForExit(timeout: .seconds(20)) == .code(74), "\(node.endOfLog())")
+                #expect(await node.waitForExit(timeout: hangLimit) == .code(74), "\(node.endOfLog())")
                 #expect(node.endOfLog().contains("has changed under the running node"), "\(node.endOfLog())")
                 guard change == "mv" else { return }
                 // The moved folder contains everything that was acknowledged.
@@ -157,7 +159,7 @@ extension EndToEnd {
                 // Longer than the node's time-out for locks.
                 try await Task.sleep(for: .seconds(3))
                 #expect(sqlite3_exec(locker, "ROLLBACK", nil, nil, nil) == SQLITE_OK)
-                #expect(await waiting.waitForExit(timeout: .seconds(30)) != nil)
+                #expect(await waiting.waitForExit(timeout: hangLimit) != nil)
                 #expect(try await stage.increment("alice", by: 1, requestID: "r", at: node).line == "3")
                 sqlite3_close(locker)
                 sqlite3_close(reader)

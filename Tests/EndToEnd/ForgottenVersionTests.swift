@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -42,7 +43,7 @@ extension EndToEnd {
                     { try await run(["kinds"], at: node).output }, { try await run(["doctor"], at: node).output },
                     { node.endOfLog(lines: 100) + other.endOfLog(lines: 100) },
                 ]
-                let end = ContinuousClock.now + .seconds(30)
+                let end = ContinuousClock.now + hangLimit
                 for text in texts {
                     while try await !text().contains("state.additions"), ContinuousClock.now < end {
                         try await Task.sleep(for: .milliseconds(200))

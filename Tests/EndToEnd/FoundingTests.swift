@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -12,7 +13,7 @@ extension EndToEnd {
         }
 
         private func isWaiting(_ node: ChildNode) async -> Bool {
-            _ = await waitUntil(within: .seconds(10)) { node.endOfLog().contains("waiting for the other seeds") }
+            _ = await waitUntil(within: hangLimit) { node.endOfLog().contains("waiting for the other seeds") }
             return !node.isReady && node.process.exit == nil && node.endOfLog().contains("waiting for the other seeds")
         }
 

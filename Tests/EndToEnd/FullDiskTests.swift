@@ -10,16 +10,7 @@ extension EndToEnd {
                 try FileManager.default.createDirectory(atPath: disk, withIntermediateDirectories: true)
                 let node = try await stage.startOne()
                 // More than the small disk can hold, at about 100 bytes an entry.
-                var operations = 0
-                while operations < 10_000 {
-                    let load = try await stage.run(
-                        ["bench", "--json", "--seconds", "1", "--callers", "32", "--entities", "100"], at: node)
-                    try #require(load.exit == .code(0), "\(load)")
-                    let done =
-                        try #require(try JSONSerialization.jsonObject(with: Data(load.output.utf8)) as? [String: Any])[
-                            "operations"] as? Int
-                    operations += try #require(done.flatMap { $0 > 0 ? $0 : nil }, "\(load)")
-                }
+                try await stage.load(counters: 100, times: 100, at: node)
                 try #require(await succeeds("mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", disk))
                 do {
                     for arguments in [

@@ -16,7 +16,7 @@ extension EndToEnd {
                 ChildProcess.Launch(
                     executable: curlPath!, arguments: ["--silent", "--show-error"] + arguments,
                     errorFile: "\(stage.folder)/curl.err"))
-            let exit = try #require(await process.waitForExit(timeout: .seconds(30)))
+            let exit = try #require(await process.waitForExit(timeout: hangLimit))
             #expect(exit == .code(0), "curl \(arguments.joined(separator: " "))")
             return process.output
         }
@@ -73,7 +73,7 @@ extension EndToEnd {
                             // Lets the page's clock run only as fast as its requests are answered.
                             "--virtual-time-budget=5000", "--dump-dom", "http://127.0.0.1:\(node.launch.httpPort!)/",
                         ], errorFile: "\(stage.folder)/browser.err"))
-                let exit = await process.waitForExit(timeout: .seconds(60))
+                let exit = await process.waitForExit(timeout: hangLimit)
                 if exit == nil { process.signal(SIGKILL) }
                 let page = process.output
                 #expect(page.contains("1 of 1 members up"), "\(page.suffix(3_000))")
@@ -96,7 +96,7 @@ extension EndToEnd {
                             "--headless", "--no-sandbox", "--disable-gpu", "--user-data-dir=\(stage.folder)/browser",
                             "--virtual-time-budget=3000", "--dump-dom", "http://127.0.0.1:\(node.launch.httpPort!)/",
                         ], errorFile: "\(stage.folder)/browser.err"))
-                if await process.waitForExit(timeout: .seconds(60)) == nil { process.signal(SIGKILL) }
+                if await process.waitForExit(timeout: hangLimit) == nil { process.signal(SIGKILL) }
                 #expect(
                     process.output.contains(#"<form id="access">"#) && process.output.contains("a token is needed"),
                     "\(process.output.suffix(3_000))")
@@ -105,7 +105,8 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a node ends within five seconds with a stream and a connection open`() async throws {
+        /// curl would fail if the node had waited for its time-out, and then cut the connection.
+        @Test func `a node that stops ends an open stream, and does not wait for its client`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.start(try launch("node1", stage: stage))
                 let base = "http://127.0.0.1:\(node.launch.httpPort!)"
@@ -117,12 +118,12 @@ extension EndToEnd {
                             "\(base)/v1/entities/counter/a/events",
                         ],
                         errorFile: "\(stage.folder)/curl.err"))
-                #expect(await waitUntil(within: .seconds(10)) { stream.output.contains("retry") })
+                #expect(await waitUntil(within: hangLimit) { stream.output.contains("retry") })
                 #expect(try await stage.increment("a", by: 3, at: node).line == "3")
-                #expect(await waitUntil(within: .seconds(10)) { stream.output.contains(#""data":{"by":3}"#) })
+                #expect(await waitUntil(within: hangLimit) { stream.output.contains(#""data":{"by":3}"#) })
                 node.terminate()
-                #expect(await node.waitForExit(timeout: .seconds(5)) == .code(0), "\(node.endOfLog())")
-                #expect(await stream.waitForExit(timeout: .seconds(5)) == .code(0))
+                #expect(await node.waitForExit(timeout: hangLimit) == .code(0), "\(node.endOfLog())")
+                #expect(await stream.waitForExit(timeout: hangLimit) == .code(0))
             }
         }
 

@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -23,7 +24,7 @@ extension EndToEnd {
                 await nodes[0].stop()
                 try FileManager.default.removeItem(atPath: nodes[0].launch.data)
                 let new = try await stage.restart(nodes[0])
-                let isRemoved = await waitUntil(within: .seconds(30)) {
+                let isRemoved = await waitUntil(within: hangLimit) {
                     let members = try? await stage.run(["cluster", "members"], at: new)
                     return members?.output.contains("removed") ?? false
                 }

@@ -5,6 +5,7 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastShards
+import TestSupport
 import Testing
 
 @testable import HoldfastJournal
@@ -23,7 +24,7 @@ extension EndToEnd {
                 let data = ["--data", node.launch.data]
                 // The view may be a second behind.
                 var events: [JSONValue] = []
-                _ = await waitUntil(within: .seconds(5), every: .milliseconds(50)) {
+                _ = await waitUntil(within: hangLimit, every: .milliseconds(50)) {
                     events =
                         (try? await lines(stage.run(["journal", "events", "--entity", "alice", "--json"] + data))) ?? []
                     return events.count == 2
@@ -31,7 +32,7 @@ extension EndToEnd {
                 #expect(events.map { $0["revision"]?.integer } == [1, 2])
                 #expect(events.map { $0["data"]?["by"]?.integer } == [10, 5])
                 var named: [JSONValue] = []
-                _ = await waitUntil(within: .seconds(5), every: .milliseconds(50)) {
+                _ = await waitUntil(within: hangLimit, every: .milliseconds(50)) {
                     named =
                         (try? await lines(stage.run(["journal", "events", "--entity", "counter/bob", "--json"] + data)))
                         ?? []
@@ -164,7 +165,7 @@ extension EndToEnd {
                 let node = try await stage.startOne(arguments: ["--config", settings, "--shards", "1"])
                 for _ in 0..<8 { _ = try await stage.increment("alice", by: 5, at: node) }
                 let path = node.launch.data + "/journal.db"
-                _ = await waitUntil(within: .seconds(10), every: .milliseconds(50)) { (try? Self.row(path)) != nil }
+                _ = await waitUntil(within: hangLimit, every: .milliseconds(50)) { (try? Self.row(path)) != nil }
                 await node.stop()
                 let verify = ["journal", "verify", "--data", node.launch.data]
                 let sound = try await stage.run(verify + ["--json"])

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -17,9 +18,9 @@ extension EndToEnd {
                     executable: Stage.executable,
                     arguments: ["events", "follow", "counter", "--json", "--connect", node.address] + arguments,
                     errorFile: "\(stage.folder)/follow.err"))
-            for _ in 0..<600 where lines(process.output).count < count { try await Task.sleep(for: .milliseconds(50)) }
+            try await wait("\(count) lines", every: .milliseconds(50)) { lines(process.output).count >= count }
             process.signal(SIGTERM)
-            #expect(await process.waitForExit(timeout: .seconds(20)) == .code(0))
+            #expect(await process.waitForExit(timeout: hangLimit) == .code(0))
             return try lines(process.output).map { try JSONValue.parse($0) }
         }
 
@@ -121,16 +122,16 @@ extension EndToEnd {
                 }
                 var process = try start()
                 if isPiped {
-                    #expect(await process.waitForExit(timeout: .seconds(20)) == .code(1), "nobody reads any more")
+                    #expect(await process.waitForExit(timeout: hangLimit) == .code(1), "nobody reads any more")
                     #expect(try done(stage).count == 5)
                     process = try start()
                 }
-                for _ in 0..<600 where try Set(done(stage)).count < 30 { try await Task.sleep(for: .milliseconds(50)) }
+                try await wait("30 events", every: .milliseconds(50)) { try Set(done(stage)).count >= 30 }
                 #expect(Set(try done(stage)) == Set((1...30).map { "c\($0)" }))
                 // The five before the crash were of the same run, or acknowledged.
                 #expect(try done(stage).count == (isPiped ? 30 : 35))
                 process.signal(SIGTERM, isForGroup: true)
-                _ = await process.waitForExit(timeout: .seconds(20))
+                _ = await process.waitForExit(timeout: hangLimit)
                 guard !isPiped else { return }
                 let listed = try await stage.run(["consumer", "list", "--json"], at: node)
                 #expect(try JSONValue.parse(listed.line)["behind"]?.integer == 0, "\(listed)")
@@ -155,7 +156,7 @@ extension EndToEnd {
                 }
                 try await stage.incrementEach("c", 1...20, at: node)
                 let first = try start(1)
-                for _ in 0..<600 where lines(first.output).count < 20 { try await Task.sleep(for: .milliseconds(50)) }
+                try await wait("20 lines", every: .milliseconds(50)) { lines(first.output).count >= 20 }
                 #expect(Set(try ids(first)).count == 20)
 
                 let second = try start(2)
@@ -168,13 +169,13 @@ extension EndToEnd {
                 // Both stop cleanly, and a third one continues after them: no event is missing or printed twice.
                 for process in [first, second] {
                     process.signal(SIGTERM)
-                    #expect(await process.waitForExit(timeout: .seconds(20)) == .code(0))
+                    #expect(await process.waitForExit(timeout: hangLimit) == .code(0))
                 }
                 _ = try await stage.increment("last", by: 1, at: node)
                 let third = try start(3)
-                for _ in 0..<600 where try !ids(third).contains("last") { try await Task.sleep(for: .milliseconds(50)) }
+                try await wait("the last event", every: .milliseconds(50)) { try ids(third).contains("last") }
                 third.signal(SIGTERM)
-                #expect(await third.waitForExit(timeout: .seconds(20)) == .code(0))
+                #expect(await third.waitForExit(timeout: hangLimit) == .code(0))
                 let all = try ids(first) + ids(second) + ids(third)
                 #expect(all.count == 20 * (round + 1) + 1, "\(all.count) events were printed")
             }

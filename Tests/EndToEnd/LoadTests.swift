@@ -2,6 +2,7 @@ import Foundation
 import Holdfast
 import HoldfastOperations
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -48,13 +49,13 @@ extension EndToEnd {
                 let path = try usage(in: stage)
                 let killed = try await startLoading(path, in: stage, at: nodes[0])
                 killed.signal(SIGKILL)
-                _ = await killed.waitForExit(timeout: .seconds(60))
+                _ = await killed.waitForExit(timeout: hangLimit)
 
                 // Lines of the killed loader may still arrive, but only those of its step.
                 let step = min(try await balances(at: nodes[0]).reduce(0, +) / 10_000 + 1, 2)
                 let loader = try await startLoading(path, in: stage, at: nodes[1], beyond: step * 10_000)
                 nodes[1].kill()
-                let exit = await loader.waitForExit(timeout: .seconds(120))
+                let exit = await loader.waitForExit(timeout: hangLimit)
                 let errors = try String(contentsOfFile: stage.folder + "/loader.err", encoding: .utf8)
                 #expect(exit == .code(0), "\(errors)")
                 #expect(try await balances(at: nodes[0]) == Array(repeating: Int64(Self.lines / 100), count: 100))
@@ -69,7 +70,7 @@ extension EndToEnd {
                 let path = try usage(in: stage)
                 let loader = try await startLoading(path, in: stage, at: node)
                 loader.signal(SIGINT)
-                let exit = await loader.waitForExit(timeout: .seconds(60))
+                let exit = await loader.waitForExit(timeout: hangLimit)
                 let done = Int(try await balances(at: node).reduce(0, +))
                 #expect(done.isMultiple(of: 10_000) && exit == .code(done < Self.lines ? 130 : 0))
 

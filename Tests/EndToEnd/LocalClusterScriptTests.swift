@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -18,7 +19,7 @@ extension EndToEnd {
                 "HOLDFAST": Stage.executable, "HOLDFAST_CLUSTER": "\(stage.folder)/cluster", "HOLDFAST_PORT": "\(port)",
             ]
             let child = try ChildProcess.start(launch)
-            let exit = await child.waitForExit(timeout: .seconds(60))
+            let exit = await child.waitForExit(timeout: hangLimit)
             return (exit, (try? String(contentsOfFile: errors, encoding: .utf8)) ?? "")
         }
 

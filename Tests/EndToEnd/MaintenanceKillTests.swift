@@ -1,5 +1,8 @@
 import Foundation
+import HoldfastJournal
+import HoldfastPrimitives
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -12,10 +15,21 @@ extension EndToEnd {
             return ["--config", path]
         }
 
-        private func load(_ stage: Stage, at node: ChildNode) async throws {
-            let bench = try await stage.run(
-                ["bench", "--callers", "16", "--entities", "100", "--seconds", "2"], at: node)
-            #expect(bench.exit == .code(0), "\(bench)")
+        /// Sends commands until all running nodes have trimmed entries of one shard that the absent node lacks.
+        private func load(_ stage: Stage, at running: [ChildNode], beyond absent: ChildNode) async throws {
+            func logs(_ node: ChildNode) throws -> [GroupID: (first: LogIndex, last: LogIndex)] {
+                let reader = try JournalReader(directory: node.launch.data)
+                defer { reader.close() }
+                return try reader.shards().reduce(into: [:]) { $0[$1.group] = ($1.firstIndex, $1.lastIndex) }
+            }
+            let behind = try logs(absent)
+            try await wait("trimmed logs") {
+                try await stage.load(counters: 100, times: 10, at: running[0])
+                let others = try running.map(logs)
+                return behind.contains { group, log in
+                    others.allSatisfy { ($0[group]?.first ?? .zero) > log.last.next }
+                }
+            }
         }
 
         @Test
@@ -27,14 +41,15 @@ extension EndToEnd {
                 #expect(try await stage.increment("alice", by: 3, requestID: "first", at: nodes[0]).line == "3")
                 nodes[2].kill()
                 _ = await nodes[2].waitForExit()
-                try await load(stage, at: nodes[0])
+                try await load(stage, at: [nodes[0], nodes[1]], beyond: nodes[2])
                 #expect(try await stage.increment("alice", by: 4, requestID: "second", at: nodes[0]).line == "7")
                 var launch = nodes[2].launch
                 launch.environment["HOLDFAST_KILL_POINT"] = "install:1"
                 let dying = try stage.begin(launch)
-                #expect(await dying.waitForExit(timeout: .seconds(30)) == .signal(9), "\(dying.endOfLog())")
+                #expect(await dying.waitForExit(timeout: hangLimit) == .signal(9), "\(dying.endOfLog())")
                 let again = try await stage.start(nodes[2].launch)
-                let wait = try await stage.run(["cluster", "wait", "3", "--settled", "--timeout", "60"], at: again)
+                let wait = try await stage.run(
+                    ["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: again)
                 #expect(wait.exit == .code(0), "\(wait)")
                 // Without the first node, answered commands must be on the restarted one.
                 nodes[0].kill()
@@ -62,11 +77,12 @@ extension EndToEnd {
                     ChildProcess.Launch(
                         executable: Stage.executable,
                         arguments: [
-                            "bench", "--callers", "16", "--entities", "100", "--seconds", "20", "--connect",
+                            "bench", "--callers", "16", "--entities", "100", "--seconds", hangLimit.argument,
+                            "--connect",
                             dying.address,
                         ],
                         errorFile: stage.folder + "/load.err"))
-                #expect(await dying.waitForExit(timeout: .seconds(20)) == .signal(9), "\(dying.endOfLog())")
+                #expect(await dying.waitForExit(timeout: hangLimit) == .signal(9), "\(dying.endOfLog())")
                 // Otherwise its clients would wait for the node until they time out.
                 load.signal(SIGKILL)
                 let again = try await stage.start(node.launch)

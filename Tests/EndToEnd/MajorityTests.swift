@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastProcesses
 import HoldfastTesting
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -17,7 +18,7 @@ extension EndToEnd {
                 second.kill()
                 _ = await second.waitForExit()
                 // Before that, the node might only be restarting.
-                let isNamed = await waitUntil(within: .seconds(30), every: .milliseconds(200)) {
+                let isNamed = await waitUntil(within: hangLimit, every: .milliseconds(200)) {
                     guard let result = try? await stage.increment("alice", by: 1, requestID: "one", at: first) else {
                         return false
                     }
@@ -50,7 +51,8 @@ extension EndToEnd {
                 var third = try await restart(nodes[2], as: try builtProgram("holdfast-examples"))
                 for node in [third, nodes[0]] { #expect(try await send("c", at: node).exit == .code(0)) }
                 #expect(try await stage.increment("alice", by: 1, at: third).line == "1")
-                let wait = try await stage.run(["cluster", "wait", "3", "--settled", "--timeout", "40"], at: nodes[0])
+                let wait = try await stage.run(
+                    ["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: nodes[0])
                 #expect(wait.exit == .code(0), "\(wait)")
                 // And back: no node runs carts any more, which is reported, and counters still work.
                 third = try await restart(third, as: Stage.executable)

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -20,7 +21,7 @@ extension EndToEnd {
         {
             var all = ["node", "repair", "--data", node.launch.data, "--listen", node.address] + arguments
             for seed in seeds { all += ["--seed", seed] }
-            return try await stage.run(all, timeout: .seconds(90))
+            return try await stage.run(all)
         }
 
         @Test func `a damaged node is brought back from its peers by one command`() async throws {
@@ -66,13 +67,13 @@ extension EndToEnd {
                         "node", "repair", "--data", copy, "--listen", "127.0.0.1:\(try FreePorts.pick(1)[0])", "--seed",
                         nodes[0].address,
                     ],
-                    timeout: .seconds(60))
+                    timeout: hangLimit)
                 #expect(running.exit == .code(65) && running.errors.contains("runs at"), "\(running)")
                 await second.stop()
                 try FileManager.default.removeItem(atPath: data)
                 try FileManager.default.moveItem(atPath: copy, toPath: data)
                 let stale = try stage.begin(victim.launch)
-                #expect(await stale.waitForExit(timeout: .seconds(20)) == .code(74), "\(stale.endOfLog())")
+                #expect(await stale.waitForExit(timeout: hangLimit) == .code(74), "\(stale.endOfLog())")
                 #expect(stale.endOfLog().contains("holdfast node repair"), "\(stale.endOfLog())")
                 let result = try await repair(stage, victim, seeds: [nodes[0].address])
                 #expect(result.exit == .code(0), "\(result)")

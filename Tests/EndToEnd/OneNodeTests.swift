@@ -1,4 +1,5 @@
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -48,12 +49,12 @@ extension EndToEnd {
             }
         }
 
-        @Test func `SIGTERM ends a node with 0 within five seconds, and nothing is lost`() async throws {
+        @Test func `SIGTERM ends a node with 0 without waiting for a hand-over, and nothing is lost`() async throws {
             try await Stage.run { stage in
-                var node = try await stage.startOne()
+                var node = try await stage.startOne(arguments: ["--hand-over-timeout-seconds", "3600"])
                 #expect(try await stage.increment("alice", by: 7, at: node).line == "7")
                 node.terminate()
-                #expect(await node.waitForExit(timeout: .seconds(5)) == .code(0), "\(node.endOfLog())")
+                #expect(await node.waitForExit(timeout: hangLimit) == .code(0), "\(node.endOfLog())")
                 node = try await stage.restart(node)
                 #expect(try await stage.get("alice", at: node).line == "7")
             }

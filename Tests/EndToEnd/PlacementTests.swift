@@ -2,6 +2,7 @@ import Foundation
 import Holdfast
 import HoldfastProcesses
 import HoldfastTesting
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -18,7 +19,7 @@ extension EndToEnd {
                 var owned: [Substring: [Int]] = [:]
                 var isEven: Bool { owned["lease"] != nil && owned.values.allSatisfy { $0.max()! - $0.min()! <= 1 } }
                 #expect(try await stage.run(["cluster", "wait", "3", "--settled"], at: nodes[0]).exit == .code(0))
-                let end = ContinuousClock.now + .seconds(30)
+                let end = ContinuousClock.now + hangLimit
                 while !isEven, ContinuousClock.now < end {
                     try await Task.sleep(for: .milliseconds(200))
                     owned = [:]

@@ -21,5 +21,5 @@ extension Trait where Self == ConditionTrait {
 func succeeds(_ words: String...) async -> Bool {
     let process = try? ChildProcess.start(
         ChildProcess.Launch(executable: "/usr/bin/env", arguments: words, errorFile: "/dev/null"))
-    return await process?.waitForExit(timeout: .seconds(10)) == .code(0)
+    return await process?.waitForExit(timeout: hangLimit) == .code(0)
 }

@@ -4,6 +4,7 @@ import HoldfastJSON
 import HoldfastProcesses
 import HoldfastReadModels
 import HoldfastTesting
+import TestSupport
 import Testing
 
 @testable import HoldfastExamples
@@ -110,17 +111,31 @@ extension EndToEnd {
                 // A closed account remains, and a transfer to it is returned.
                 _ = try await accounts["a20"].send(BankAccount.Close())
 
+                func waitForOrders() async throws {
+                    var first: Int?
+                    try await wait("all accounts and ten more orders in the files", every: .milliseconds(50)) {
+                        guard let found = try? files(folder) else { return false }
+                        let count = Int(found.orders.values.reduce(0, +))
+                        let before = first ?? count
+                        first = before
+                        return found.balances.count == 21 && count >= before + 10
+                    }
+                }
                 try await withThrowingTaskGroup(of: Void.self) { group in
                     for number in 0..<6 { group.addTask { await trade(number, accounts, orders) } }
                     for _ in 0..<3 {
-                        try await Task.sleep(for: .seconds(1))
+                        try await waitForOrders()
                         // The node that writes the files also owns shards.
-                        let writer = try #require(
-                            Int32(String(contentsOfFile: "\(folder)/balances.db.lock", encoding: .utf8).dropLast()))
-                        let victim = try #require(nodes.firstIndex { $0.pid == writer })
+                        let writer = try await eventually { () -> Int? in
+                            let lock = try String(contentsOfFile: "\(folder)/balances.db.lock", encoding: .utf8)
+                            return nodes.firstIndex { $0.pid == Int32(lock.dropLast()) }
+                        } until: {
+                            $0 != nil
+                        }
+                        let victim = try #require(writer)
                         nodes[victim].kill()
                         _ = await nodes[victim].waitForExit()
-                        try await Task.sleep(for: .seconds(1))
+                        try await waitForOrders()
                         nodes[victim] = try await stage.restart(nodes[victim])
                         try await cluster.waitUntilSettled()
                         let owner = nodes[(victim + 1) % 3]
@@ -133,12 +148,13 @@ extension EndToEnd {
                 }
 
                 var (truth, found) = (Truth(), Truth())
-                for _ in 0..<300 {
+                _ = try await eventually(every: .milliseconds(100)) { () -> Bool in
                     let inFlight = try await accounts.list(where: "state->>'inFlight' > 0", limit: 1).items
                     truth = try Truth(journals: nodes.map { "\($0.launch.data)/journal.db" })
                     found = try files(folder)
-                    if inFlight.isEmpty, found == truth { break }
-                    try await Task.sleep(for: .milliseconds(100))
+                    return inFlight.isEmpty && found == truth
+                } until: {
+                    $0
                 }
                 #expect(found == truth)
                 #expect(found.balances["a20"] == 0 && found.balances.count == 21)
@@ -163,8 +179,11 @@ extension EndToEnd {
                         $0.contains(#""version":1,"behind":0,"isRebuilding":false,"stopped":[]"#)
                     }
                 }
-                var list = try await projection("list", "--json")
-                for _ in 0..<100 where !haveAllCaughtUp(list) { list = try await projection("list", "--json") }
+                let list = try await eventually {
+                    try await projection("list", "--json")
+                } until: {
+                    haveAllCaughtUp($0)
+                }
                 #expect(haveAllCaughtUp(list), "\(list)")
                 #expect(try files(folder) == truth)
             }

@@ -1,6 +1,8 @@
 import Foundation
+import HoldfastProcesses
 import HoldfastTesting
 import Synchronization
+import TestSupport
 
 #if canImport(Glibc)
     import Glibc
@@ -55,14 +57,10 @@ final class Receiver: Sendable {
         }
     }
 
-    /// Both requests; nil if they do not arrive within 30 seconds.
+    /// Both requests; nil if they do not arrive within `hangLimit`.
     func requests() async -> (String, String)? {
-        for _ in 0..<300 {
-            let found = seen.withLock { $0 }
-            if found.count == 2 { return (found[0], found[1]) }
-            try? await Task.sleep(for: .milliseconds(100))
-        }
-        return nil
+        _ = await waitUntil(within: hangLimit) { seen.withLock { $0.count >= 2 } }
+        return seen.withLock { $0.count == 2 ? ($0[0], $0[1]) : nil }
     }
 
     static func id(in request: String) -> String? {

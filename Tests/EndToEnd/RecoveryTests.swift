@@ -4,14 +4,15 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 extension EndToEnd {
     /// `docs/operate/recover.md`, with the checks that its script cannot make.
     @Suite struct Recoveries {
-        @Test func `losing one zone costs under a second, and losing two costs what the recovery reports`() async throws
-        {
-            try await Stage.run(isAlone: true) { stage in
+        /// `InterruptionTests` checks how soon a lost owner is replaced.
+        @Test func `losing one zone fails no command, and losing two costs what the recovery reports`() async throws {
+            try await Stage.run { stage in
                 let first = try await stage.startOne(arguments: ["--zone", "a"])
                 func start(_ number: Int, _ zone: String) async throws -> ChildNode {
                     try await stage.start(
@@ -30,18 +31,15 @@ extension EndToEnd {
                         return answered
                     }
                     defer { load.cancel() }
-                    var answered = await counters.incrementAll()
-                    let pause = await ContinuousClock().measure {
-                        await kill(zoneC)
-                        answered += await counters.incrementAll()
-                    }
-                    print("Every shard served \(pause) after a zone died")
+                    let patient = try await cluster.entities(Counter.self, timeout: hangLimit)
+                    var answered = await patient.incrementAll()
+                    await kill(zoneC)
+                    answered += await patient.incrementAll()
                     #expect(answered.count == 2 * Place.counters && Set(answered.map(\.shard)).count == 10)
-                    #expect(pause < .seconds(1))
 
                     await kill(zoneB)
                     let report = try await stage.recover(["2", "3", "4", "5", "--yes"], at: first)
-                    #expect(await counters.incrementAll().count == Place.counters, "the same client goes on")
+                    #expect(await patient.incrementAll().count == Place.counters, "the same client goes on")
                     load.cancel()
                     answered += await load.value
                     let kept = try await stage.entries(of: [first])

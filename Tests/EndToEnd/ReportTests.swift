@@ -4,6 +4,7 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -33,7 +34,7 @@ extension EndToEnd {
                     return export.output.split(separator: "\n").dropFirst().dropLast()
                         .count { !$0.contains(#""type":"checkpoint""#) }
                 }
-                let end = ContinuousClock.now + .seconds(30)
+                let end = ContinuousClock.now + hangLimit
                 while try await entries(in: ["--data", node.launch.data]) > 30 {
                     try #require(ContinuousClock.now < end, "nothing was trimmed")
                     try await Task.sleep(for: .milliseconds(200))
@@ -47,7 +48,7 @@ extension EndToEnd {
                 let restore = try await stage.run(["journal", "restore", "--from", backup, "--data", launch.data])
                 #expect(restore.output.contains("No longer pinned to a node: counter/0"), "\(restore)")
                 let restored = try await stage.start(launch)
-                let (warning, limit) = ("--name is not used", ContinuousClock.now + .seconds(30))
+                let (warning, limit) = ("--name is not used", ContinuousClock.now + hangLimit)
                 while !restored.endOfLog(lines: 100).contains(warning) {
                     try #require(ContinuousClock.now < limit, "no warning about the name")
                     try await Task.sleep(for: .milliseconds(100))
@@ -65,10 +66,11 @@ extension EndToEnd {
                 let other = nodes[idle % 3]
                 nodes[idle - 1].kill()
                 _ = await nodes[idle - 1].waitForExit()
-                let wait = try await stage.run(["cluster", "wait", "3", "--settled", "--timeout", "2"], at: other)
+                let wait = try await stage.runToTimeout(
+                    ["cluster", "wait", "3", "--settled"], at: other, saying: "node \(idle) does not answer")
                 #expect(wait.exit == .code(69) && wait.errors.contains("node \(idle) does not answer"), "\(wait)")
-                let move = try await stage.run(
-                    ["cluster", "move", "counter/0", "\(idle)", "--timeout", "2"], at: other)
+                let move = try await stage.runToTimeout(
+                    ["cluster", "move", "counter/0", "\(idle)"], at: other, saying: "The move continues")
                 #expect(move.exit == .code(75) && move.errors.contains("The move continues"), "\(move)")
             }
         }
@@ -85,7 +87,7 @@ extension EndToEnd {
                 #expect(report.output.contains("a transfer may be credited and never debited"), "\(report)")
 
                 // This leaves time for one step at most, as a pause of 50 ms follows each.
-                let end = ContinuousClock.now + .seconds(30)
+                let end = ContinuousClock.now + hangLimit
                 var cut: Stage.Result
                 repeat {
                     try #require(ContinuousClock.now < end, "the recovery has not begun")

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastProcesses
 import HoldfastTesting
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -24,7 +25,7 @@ extension EndToEnd {
                     return try await stage.run(["--silent", url] + options, executable: "curl").line
                 }
                 func wait(for text: String, at path: String) async throws {
-                    let end = ContinuousClock.now + .seconds(30)
+                    let end = ContinuousClock.now + hangLimit
                     while try await curl(path) != text, .now < end { try await Task.sleep(for: .milliseconds(50)) }
                     #expect(try await curl(path) == text)
                 }

@@ -3,6 +3,7 @@ import HoldfastEntities
 import HoldfastNode
 import HoldfastProcesses
 import Synchronization
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -11,7 +12,6 @@ extension EndToEnd {
         /// Clients that increment without pause, and their results.
         private final class Load: Sendable {
             private struct State {
-                var latencies: [Duration] = []
                 var failures: [String] = []
                 var sums: [String: Int64] = [:]
                 var isEnding = false
@@ -23,16 +23,15 @@ extension EndToEnd {
             private var isEnding: Bool { state.withLock { $0.isEnding } }
 
             func run(_ cluster: Cluster, callers: Int) async throws {
-                let counters = try await cluster.entities(Counter.self)
+                let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
                 await withTaskGroup(of: Void.self) { group in
                     for caller in 0..<callers {
                         group.addTask {
                             let id = "load-\(caller)"
                             while !self.isEnding {
-                                let start = ContinuousClock.now
                                 do {
                                     _ = try await counters[id].send(Counter.Increment(by: 1))
-                                    self.answered(id, ContinuousClock.now - start)
+                                    self.answered(id)
                                 } catch {
                                     self.failed("\(error)")
                                 }
@@ -42,34 +41,29 @@ extension EndToEnd {
                 }
             }
 
-            private func answered(_ id: String, _ time: Duration) {
-                state.withLock { state in
-                    state.latencies.append(time)
-                    state.sums[id, default: 0] += 1
-                }
-            }
+            private func answered(_ id: String) { state.withLock { $0.sums[id, default: 0] += 1 } }
 
             private func failed(_ error: String) { state.withLock { $0.failures.append(error) } }
 
             var failures: [String] { state.withLock { $0.failures } }
             var sums: [String: Int64] { state.withLock { $0.sums } }
-            var count: Int { state.withLock { $0.latencies.count } }
-            /// The 99th percentile of the increments' latency.
-            var p99: Duration {
-                state.withLock { state in
-                    let sorted = state.latencies.sorted()
-                    return sorted.isEmpty ? .zero : sorted[min(sorted.count - 1, sorted.count * 99 / 100)]
-                }
+
+            func waitForAnswers(_ count: Int64) async throws {
+                let wanted = sums.values.reduce(count, +)
+                try await wait("\(count) more answers") { sums.values.reduce(0, +) >= wanted }
             }
         }
 
+        /// `InterruptionTests` shows that a hand-over waits for no time-out.
         @Test func `a rolling restart of three nodes fails no request`() async throws {
-            try await Stage.run(isAlone: true) { stage in
+            try await Stage.run { stage in
                 var nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
                 let load = Load()
                 let calling = Task { try await load.run(cluster, callers: 8) }
+                defer { load.end() }
                 for position in nodes.indices {
+                    try await load.waitForAnswers(50)
                     nodes[position].terminate()
                     #expect(await nodes[position].waitForExit() == .code(0))
                     nodes[position] = try await stage.restart(nodes[position])
@@ -79,11 +73,8 @@ extension EndToEnd {
                 }
                 load.end()
                 try await calling.value
-                print("A rolling restart: \(load.count) increments, p99 \(load.p99)")
                 #expect(load.failures == [])
-                #expect(load.count > 100)
-                #expect(load.p99 < .seconds(1))
-                let counters = try await cluster.entities(Counter.self)
+                let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
                 for (id, sum) in load.sums { #expect(try await counters[id].ask(Counter.Balance()) == sum) }
                 await cluster.close()
             }
@@ -96,7 +87,7 @@ extension EndToEnd {
                 nodes[2].kill()
                 _ = await nodes[2].waitForExit()
                 let new = try await stage.start(stage.launch("node4", seeds: [nodes[0].address]))
-                let remove = try await stage.run(["cluster", "remove", "3"], at: nodes[0], timeout: .seconds(70))
+                let remove = try await stage.run(["cluster", "remove", "3"], at: nodes[0])
                 #expect(remove.exit == .code(0), "\(remove)")
                 let wait = try await stage.run(["cluster", "wait", "3", "--settled"], at: nodes[0])
                 #expect(wait.exit == .code(0), "\(wait)")
@@ -106,7 +97,7 @@ extension EndToEnd {
                 for number in 0..<10 { #expect(try await stage.get("c\(number)", at: new).line == "7") }
                 // A removed node stays out.
                 let stray = try stage.begin(nodes[2].launch)
-                #expect(await stray.waitForExit(timeout: .seconds(30)) == .code(76), "\(stray.endOfLog())")
+                #expect(await stray.waitForExit(timeout: hangLimit) == .code(76), "\(stray.endOfLog())")
                 #expect(stray.endOfLog().contains("removed"), "\(stray.endOfLog())")
             }
         }

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -61,14 +62,15 @@ extension EndToEnd {
                 #expect(events.output.contains(#""caller":"operator""#), "\(events)")
 
                 // A client without a certificate gets the reason.
-                let stranger = try await stage.run(["counter", "get", "a", "--timeout", "2"], at: first)
+                let stranger = try await stage.runToTimeout(
+                    ["counter", "get", "a"], at: first, saying: "the node speaks TLS")
                 #expect(stranger.exit == .code(69) && stranger.errors.contains("the node speaks TLS"), "\(stranger)")
 
                 // A new certificate is used without a restart.
                 try await keys.make("node", "node3", "--host", "127.0.0.1", "--host", "db3.example.org", "--replace")
                 nodes[2].process.signal(SIGHUP)
                 #expect(
-                    await waitUntil(within: .seconds(10)) { nodes[2].endOfLog().contains("db3.example.org") },
+                    await waitUntil(within: hangLimit) { nodes[2].endOfLog().contains("db3.example.org") },
                     "\(nodes[2].endOfLog())")
 
                 nodes[0].kill()
@@ -106,7 +108,7 @@ extension EndToEnd {
                                 "curl", "--silent", "--cacert", "\(keys.folder)/ca.pem", "--write-out", " %{http_code}",
                             ] + arguments,
                             errorFile: "\(stage.folder)/curl.err"))
-                    _ = await process.waitForExit(timeout: .seconds(30))
+                    _ = await process.waitForExit(timeout: hangLimit)
                     return process.output
                 }
                 let increment = [
@@ -134,7 +136,7 @@ extension EndToEnd {
                 #expect(try await token("revoke", "writer").exit == .code(66))
                 node.process.signal(SIGHUP)
                 #expect(
-                    await waitUntil(within: .seconds(10)) {
+                    await waitUntil(within: hangLimit) {
                         node.endOfLog(lines: 200).contains("tokens have been reloaded")
                     })
                 let after = try await curl(

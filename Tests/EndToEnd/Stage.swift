@@ -23,7 +23,7 @@ final class Stage {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
     }
 
-    /// - Parameter isAlone: for tests that measure time, or whose load would starve the others.
+    /// - Parameter isAlone: for tests that use fixed ports, or whose load would starve the others.
     static func run(isAlone: Bool = false, _ body: (Stage) async throws -> Void) async throws {
         try await TestQueue.run(isAlone: isAlone) {
             let start = ContinuousClock.now
@@ -100,7 +100,7 @@ final class Stage {
         for name in ["node2", "node3"] {
             all.append(try await start(launch(name, seeds: [first.address], arguments: arguments)))
         }
-        let wait = try await run(["cluster", "wait", "3", "--settled", "--timeout", "60"], at: first)
+        let wait = try await run(["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: first)
         #expect(wait.exit == .code(0), "\(wait)")
         return all
     }
@@ -122,7 +122,7 @@ final class Stage {
     func run(
         _ arguments: [String], at node: ChildNode? = nil, through runner: [String] = [],
         environment: [String: String] = [:],
-        executable: String = Stage.executable, timeout: Duration = .seconds(60)
+        executable: String = Stage.executable, timeout: Duration = hangLimit * 3
     ) async throws -> Result {
         commands += 1
         let errorFile = "\(folder)/command\(commands).err"
@@ -139,6 +139,15 @@ final class Stage {
         return Result(exit: exit, output: process.output, errors: errors)
     }
 
+    /// Runs a command that must reach its `--timeout` and then print `reason`. The command may be repeated.
+    func runToTimeout(_ arguments: [String], at node: ChildNode, saying reason: String) async throws -> Result {
+        try await withGrowingTimeout { timeout in
+            try await run(arguments + ["--timeout", timeout.argument], at: node)
+        } until: {
+            $0.exit == .code(0) || ($0.output + $0.errors).contains(reason)
+        }
+    }
+
     func increment(_ id: String, by amount: Int64, requestID: String? = nil, at node: ChildNode) async throws -> Result
     {
         let request = requestID.map { ["--request-id", $0] } ?? []
@@ -149,10 +158,24 @@ final class Stage {
     func incrementEach(_ prefix: String, _ numbers: some Sequence<Int>, at node: ChildNode) async throws {
         let cluster = try await Cluster.connect(to: [node.address])
         try await cluster.closing { cluster in
-            let counters = try await cluster.entities(Counter.self)
+            let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
             for number in numbers {
                 _ = try await counters["\(prefix)\(number)"].send(
                     Counter.Increment(by: 1), requestID: UUID().uuidString)
+            }
+        }
+    }
+
+    /// Increments the counters `load-0`, `load-1` and so on side by side, each `times` times.
+    func load(counters count: Int, times: Int, at node: ChildNode) async throws {
+        try await Cluster.connect(to: [node.address]).closing { cluster in
+            let counters = try await cluster.entities(Counter.self, timeout: hangLimit)
+            try await withThrowingDiscardingTaskGroup { group in
+                for number in 0..<count {
+                    group.addTask {
+                        for _ in 0..<times { _ = try await counters["load-\(number)"].send(Counter.Increment(by: 1)) }
+                    }
+                }
             }
         }
     }
@@ -165,4 +188,19 @@ final class Stage {
 
     /// A file's bytes, to check that they did not change.
     func content(_ path: String) throws -> Data { try Data(contentsOf: URL(fileURLWithPath: path)) }
+}
+
+/// These take the place of the default limits, which are meant for a machine that does nothing else.
+extension ChildNode {
+    func waitUntilReady() async throws { try await waitUntilReady(timeout: hangLimit) }
+
+    func waitForExit() async -> HoldfastProcesses.ExitStatus? { await waitForExit(timeout: hangLimit) }
+
+    @discardableResult
+    func stop() async -> HoldfastProcesses.ExitStatus? { await stop(timeout: hangLimit) }
+}
+
+extension Duration {
+    /// In seconds, for an option of the command line.
+    var argument: String { "\(self / .seconds(1))" }
 }

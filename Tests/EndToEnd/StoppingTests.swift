@@ -1,6 +1,7 @@
 import HoldfastJournal
 import HoldfastPrimitives
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -30,10 +31,10 @@ extension EndToEnd {
                 for node in [first, second] { _ = await node.waitForExit() }
                 let alone = try stage.begin(second.launch)
                 #expect(
-                    await waitUntil(within: .seconds(10)) { alone.endOfLog().contains("cannot reach a node") },
+                    await waitUntil(within: hangLimit) { alone.endOfLog().contains("cannot reach a node") },
                     "\(alone.endOfLog())")
                 alone.terminate()
-                #expect(await alone.waitForExit(timeout: .seconds(8)) == .code(0), "\(alone.endOfLog())")
+                #expect(await alone.waitForExit(timeout: hangLimit) == .code(0), "\(alone.endOfLog())")
             }
         }
     }

@@ -1,4 +1,5 @@
 import HoldfastCLI
+import HoldfastCrashTesting
 import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
@@ -7,26 +8,30 @@ import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
+import TestSupport
 import Testing
 
 extension EndToEnd {
     @Suite struct ThreeNodes {
         @Test func `a node that joins serves at once`() async throws {
             try await Stage.run { stage in
-                let first = try await stage.startOne()
-                let second = try await stage.start(stage.launch("node2", seeds: [first.address]))
-                // If the first message were lost, this would take five seconds. Otherwise it takes less than four, even
-                // under load.
-                #expect(try #require(second.timeToReady) < .seconds(4))
+                // If the first message were lost, it would be sent again after fifty heartbeats, later than `hangLimit`.
+                let arguments = [
+                    "--heartbeat-interval-milliseconds", "5000", "--election-timeout-milliseconds", "30000",
+                ]
+                let first = try await stage.startOne(arguments: arguments)
+                #expect(try await stage.increment("alice", by: 1, at: first).line == "1")
+                let second = try await stage.start(stage.launch("node2", seeds: [first.address], arguments: arguments))
+                #expect(try await stage.get("alice", at: second).line == "1")
             }
         }
 
         @Test func `nodes killed under load neither lose nor duplicate a command`() async throws {
-            try await Stage.run(isAlone: true) { stage in
+            try await Stage.run { stage in
                 let folder = stage.folder + "/crash-test"
                 let result = try await stage.run(
-                    ["crash-test", "--nodes", "3", "--seconds", "15", "--seed", "5", "--json", "--folder", folder],
-                    timeout: .seconds(150))
+                    ["crash-test", "--nodes", "3", "--seconds", "1", "--seed", "5", "--json", "--folder", folder],
+                    environment: CrashTestMinimum(faults: 4, commands: 200).environment)
                 #expect(result.exit == .code(0), "\(result)")
                 let report = try JSONValue.parse(result.output)
                 #expect(report["passed"] == true)
@@ -42,12 +47,12 @@ extension EndToEnd {
         @Test(
             .long, arguments: [["cut", "delay"], ["full", "twice", "reader", "locker", "pause"], ["clock", "kill"]])
         func `faults of network, disk and folder neither lose nor duplicate a command`(faults: [String]) async throws {
-            try await Stage.run(isAlone: true) { stage in
+            try await Stage.run { stage in
                 let folder = stage.folder + "/crash-test"
                 let result = try await stage.run(
-                    ["crash-test", "--seconds", "9", "--seed", "11", "--json", "--folder", folder, "--faults"]
+                    ["crash-test", "--seconds", "1", "--seed", "11", "--json", "--folder", folder, "--faults"]
                         + [faults.joined(separator: ",")],
-                    timeout: .seconds(150))
+                    environment: CrashTestMinimum(faults: 5, commands: 100).environment)
                 #expect(result.exit == .code(0), "\(result)")
                 let report = try JSONValue.parse(result.output)
                 #expect(report["passed"] == true)
@@ -84,7 +89,7 @@ extension EndToEnd {
                 #expect(try await stage.increment("alice", by: 1, at: nodes[0]).line == "1")
                 let owner = try await stage.owner(of: "alice", among: nodes)
                 owner.terminate()
-                #expect(await owner.waitForExit(timeout: .seconds(5)) == .code(0), "\(owner.endOfLog())")
+                #expect(await owner.waitForExit(timeout: hangLimit) == .code(0), "\(owner.endOfLog())")
                 let other = nodes.first { $0 !== owner }!
                 #expect(try await stage.increment("alice", by: 1, at: other).line == "2")
                 let back = try await stage.restart(owner)
@@ -105,8 +110,9 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a paused follower delays no command`() async throws {
-            try await Stage.run(isAlone: true) { stage in
+        /// `InterruptionTests` shows that no command waits for a time-out either.
+        @Test func `no command waits for a paused follower`() async throws {
+            try await Stage.run { stage in
                 let nodes = try await stage.startThree()
                 let cluster = try await Cluster.connect(to: nodes.map(\.address))
                 // Counters in shards that the first two nodes lead.
@@ -116,34 +122,16 @@ extension EndToEnd {
                     let id = "counter-\(number)"
                     if try await stage.owner(of: id, in: cluster) != paused.address { counters.append(id) }
                 }
-                let entities = try await cluster.entities(Counter.self)
+                let entities = try await cluster.entities(Counter.self, timeout: hangLimit)
                 #expect(counters.count == 8)
                 for id in counters { _ = try await entities[id].send(Counter.Increment(by: 1)) }
-                // Measures the longest call on this machine as it is, and then with a follower that does not answer.
-                let usual = try await Self.longestCall(to: entities, counters, for: .seconds(3))
                 paused.pause()
-                let longest = try await Self.longestCall(to: entities, counters, for: .seconds(4))
+                for round: Int64 in 2...50 {
+                    for id in counters { #expect(try await entities[id].send(Counter.Increment(by: 1)).reply == round) }
+                }
                 paused.resume()
-                // If a shard had to wait for a time-out, it would take at least 600 ms.
-                #expect(longest < max(.milliseconds(500), usual * 3), "\(longest), and \(usual) before")
                 await cluster.close()
             }
-        }
-
-        private static func longestCall(
-            to entities: EntityCollection<Counter>, _ counters: [String], for span: Duration
-        ) async throws -> Duration {
-            let clock = ContinuousClock()
-            let start = clock.now
-            var longest = Duration.zero
-            var count = 0
-            while clock.now - start < span {
-                let before = clock.now
-                _ = try await entities[counters[count % counters.count]].send(Counter.Increment(by: 1))
-                longest = max(longest, clock.now - before)
-                count += 1
-            }
-            return longest
         }
     }
 }
@@ -152,7 +140,7 @@ extension Stage {
     /// The address of the node that owns a counter, once the ten shards are spread over three nodes. In a settled
     /// cluster the owners may still move, and a shard has none while it does.
     func owner(of id: String, in cluster: Cluster) async throws -> String? {
-        let end = ContinuousClock.now + .seconds(30)
+        let end = ContinuousClock.now + hangLimit
         var map = try await cluster.clusterMap()
         while (1...3).map({ node in map.owners.count { $0 == UInt32(node) } }).sorted() != [3, 3, 4] {
             try #require(ContinuousClock.now < end, "the owners are not spread: \(map.owners)")

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastProcesses
+import TestSupport
 import Testing
 
 extension EndToEnd {
@@ -11,9 +12,7 @@ extension EndToEnd {
             try Data(#"{"checkpoint-entries": 200, "retain": 10}"#.utf8).write(to: URL(fileURLWithPath: settings))
             let node = try await stage.start(
                 stage.launch("node1", arguments: ["--config", settings, "--shards", "1"]))
-            let load = try await stage.run(
-                ["bench", "--seconds", "3", "--callers", "32", "--entities", "10"], at: node)
-            #expect(load.exit == .code(0), "\(load)")
+            try await stage.load(counters: 30, times: 100, at: node)
             let data = ["--data", node.launch.data]
             func first() async throws -> Int64 {
                 let lines = try await stage.run(["journal", "retention", "--json"] + data).output.split(
@@ -22,7 +21,7 @@ extension EndToEnd {
                     $0["shard"]?.string == "counter/0"
                 }?["first"]?.integer ?? 0
             }
-            _ = await waitUntil(within: .seconds(15), every: .milliseconds(100)) { (try? await first()) ?? 0 > 100 }
+            _ = await waitUntil(within: hangLimit, every: .milliseconds(100)) { (try? await first()) ?? 0 > 100 }
             try #require(try await first() > 100)
             return node
         }
@@ -31,7 +30,7 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let node = try await startTrimmedNode(stage)
                 let data = ["--data", node.launch.data]
-                let sum = try await stage.get("bench-1", at: node).line
+                let sum = try await stage.get("load-1", at: node).line
                 let busy = try await stage.run(["journal", "compact"] + data)
                 #expect(busy.exit == .code(69) && busy.errors.contains("in use"), "\(busy)")
                 await node.stop()
@@ -41,14 +40,14 @@ extension EndToEnd {
                 #expect(report["bytesAfter"]?.integer ?? .max < report["bytesBefore"]?.integer ?? 0, "\(report)")
                 #expect(try await stage.run(["journal", "verify"] + data).exit == .code(0))
                 let back = try await stage.restart(node)
-                #expect(try await stage.get("bench-1", at: back).line == sum)
+                #expect(try await stage.get("load-1", at: back).line == sum)
             }
         }
 
         @Test func `a backup of a trimmed journal can be restored, and its export imported`() async throws {
             try await Stage.run { stage in
                 let node = try await startTrimmedNode(stage)
-                let sum = try await stage.get("bench-1", at: node).line
+                let sum = try await stage.get("load-1", at: node).line
                 try #require(Int(sum) ?? 0 > 0, "\(sum)")
                 let (backup, export) = (stage.folder + "/b", stage.folder + "/e")
                 #expect(try await stage.run(["cluster", "backup", "--to", backup], at: node).exit == .code(0))
@@ -57,7 +56,7 @@ extension EndToEnd {
                     let launch = try stage.launch(name)
                     let made = try await stage.run(["journal", name, "--data", launch.data] + arguments)
                     #expect(made.exit == .code(0), "\(made)")
-                    #expect(try await stage.get("bench-1", at: stage.start(launch)).line == sum)
+                    #expect(try await stage.get("load-1", at: stage.start(launch)).line == sum)
                 }
             }
         }
