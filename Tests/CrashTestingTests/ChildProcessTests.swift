@@ -1,7 +1,8 @@
 import Foundation
-import HoldfastProcesses
 import TestSupport
 import Testing
+
+@testable import HoldfastProcesses
 
 @Suite(.queued) struct ChildProcessTests {
     @Test func `a program that is still open for writing starts once it is closed`() async throws {
@@ -14,7 +15,7 @@ import Testing
         let launch = ChildProcess.Launch(
             executable: program.path, arguments: ["here"], errorFile: folder.appendingPathComponent("errors").path)
         let close: @Sendable () -> Void = { try? writing.close() }
-        let child = try ChildProcess.$pauseWhileBusy.withValue(close) { try ChildProcess.start(launch) }
+        let child = try Spawn.$pauseWhileBusy.withValue(close) { try ChildProcess.start(launch) }
         #expect(await child.waitForExit(timeout: hangLimit) == .code(0))
         #expect(child.output == "here\n")
     }

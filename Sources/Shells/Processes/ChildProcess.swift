@@ -285,7 +285,7 @@ enum Spawn {
 
     private static let busyAttempts = 100
     /// A test replaces it, to act between two attempts.
-    @TaskLocal package static var pauseWhileBusy: @Sendable () -> Void = { usleep(10_000) }
+    @TaskLocal static var pauseWhileBusy: @Sendable () -> Void = { usleep(10_000) }
 
     /// The system discards exit statuses while SIGCHLD is ignored, which a process inherits from its parent.
     private static func keepExitStatuses() {
