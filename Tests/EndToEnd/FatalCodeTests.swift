@@ -23,7 +23,7 @@ extension EndToEnd {
                 #expect(await waitUntil(within: hangLimit) { crashed(nodes).count == 1 })
                 let log = crashed(nodes).first?.endOfLog(lines: 400) ?? ""
                 #expect(log.contains("it was answering a query: fragile/cup ratio"), "\(log)")
-                #expect(!log.contains("Backtrace took"), "\(log)")
+                #expect(!log.contains("Backtracing from"), "\(log)")
                 // Other clients call every node, without knowing of the crash.
                 for node in nodes where node.process.exit == nil {
                     for consistency in [ReadConsistency.linearizable, .local] {

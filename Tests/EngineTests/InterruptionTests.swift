@@ -41,6 +41,11 @@ import Testing
     }
 
     @Test func `a killed owner is replaced within half a second`() throws {
+        // The successor first tries commands in a fork, as they may have ended the old owner.
+        cluster.performs = { engine, outputs in
+            for run in outputs.trials { engine.tried(run, .survived) }
+            return !outputs.trials.isEmpty
+        }
         cluster.kill(try owner().node.rawValue)
         try cluster.pass(.milliseconds(500))
         #expect(try commitsAtOnce())

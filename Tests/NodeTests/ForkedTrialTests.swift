@@ -11,65 +11,67 @@ import Testing
     private static let patient = ForkedTrial.Limits(
         silenceMilliseconds: .max, timeoutMilliseconds: Int32(hangLimit / .milliseconds(1)))
 
-    private func dryRun(_ count: Int, _ limits: ForkedTrial.Limits = patient, _ body: @escaping (Int) -> Void) async
-        -> TrialEnd
+    /// Blocks, because Linux kills the fork when the thread that made it ends, as an idle thread of the pool does.
+    private func dryRun(_ count: Int, _ limits: ForkedTrial.Limits = patient, _ body: @escaping (Int) -> Void)
+        -> TrialEnd?
     {
-        await withCheckedContinuation { continuation in
-            ForkedTrial.run(count, limits: limits, body) { end, _ in continuation.resume(returning: end) }
-        }
+        let result = Mutex<TrialEnd?>(nil)
+        ForkedTrial.run(count, limits: limits, body) { end, _ in result.withLock { $0 = end } }
+        block("the end of the fork") { result.withLock { $0 != nil } }
+        return result.withLock { $0 }
     }
 
-    @Test func `a crash in the fork spares this process, and is reported with its position`() async {
-        #expect(await dryRun(5) { number in if number == 3 { abort() } } == .ended(after: 3, isProof: true))
+    @Test func `a crash in the fork spares this process, and is reported with its position`() {
+        #expect(dryRun(5) { number in if number == 3 { abort() } } == .ended(after: 3, isProof: true))
     }
 
-    @Test func `changes in the fork do not affect this process`() async {
+    @Test func `changes in the fork do not affect this process`() {
         final class Box { var value = 0 }
         let box = Box()
-        #expect(await dryRun(300) { _ in box.value += 1 } == .survived)
+        #expect(dryRun(300) { _ in box.value += 1 } == .survived)
         #expect(box.value == 0)
     }
 
-    @Test func `work that exhausts its processor time is proven to loop`() async {
+    @Test func `work that exhausts its processor time is proven to loop`() {
         var limits = Self.patient
         limits.cpuSeconds = 1
         // In a fork, the thread sanitizer delivers a signal only at an atomic operation.
         let looping = Atomic(1)
-        let end = await dryRun(3, limits) { number in while number == looping.load(ordering: .relaxed) {} }
+        let end = dryRun(3, limits) { number in while number == looping.load(ordering: .relaxed) {} }
         #expect(end == .ended(after: 1, isProof: true))
     }
 
-    @Test func `slow work in a batch ends the fork early, and proves nothing`() async {
+    @Test func `slow work in a batch ends the fork early, and proves nothing`() {
         var limits = Self.patient
         limits.cpuSeconds = 60
         limits.pieceMilliseconds = 50
         #expect(
-            await dryRun(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: false))
+            dryRun(3, limits) { number in while number == 1 { getpid() } } == .ended(after: 1, isProof: false))
     }
 
-    @Test func `a fork that waits without using the processor proves nothing`() async {
+    @Test func `a fork that waits without using the processor proves nothing`() {
         var limits = Self.patient
         limits.silenceMilliseconds = 500
         // The first piece waits, as a fork that gets no turn is silent too. It would survive if silence did not end it.
-        #expect(await dryRun(1, limits) { _ in sleep(100) } == .ended(after: 0, isProof: false))
+        #expect(dryRun(1, limits) { _ in sleep(100) } == .ended(after: 0, isProof: false))
     }
 
     @Test(arguments: [SIGKILL, SIGTERM])
-    func `a fork that is killed from outside proves nothing`(signal: Int32) async {
+    func `a fork that is killed from outside proves nothing`(signal: Int32) {
         #expect(
-            await dryRun(3) { number in if number == 1 { kill(getpid(), signal) } }
+            dryRun(3) { number in if number == 1 { kill(getpid(), signal) } }
                 == .ended(after: 1, isProof: false))
     }
 
     @Test(arguments: [0, 1, 3])
-    func `a fork that exits proves nothing`(code: Int32) async {
-        #expect(await dryRun(3) { number in if number == 2 { _exit(code) } } == .ended(after: 2, isProof: false))
+    func `a fork that exits proves nothing`(code: Int32) {
+        #expect(dryRun(3) { number in if number == 2 { _exit(code) } } == .ended(after: 2, isProof: false))
     }
 
-    @Test func `work that exhausts memory crashes only the fork`() async {
+    @Test func `work that exhausts memory crashes only the fork`() {
         var limits = Self.patient
         limits.memory = 64 << 20
-        let end = await dryRun(2, limits) { number in
+        let end = dryRun(2, limits) { number in
             var pieces: [[UInt8]] = []
             while number == 1, pieces.count < 1_024 { pieces.append([UInt8](repeating: 1, count: 16 << 20)) }
         }
@@ -79,19 +81,19 @@ import Testing
     @Test func `a crash is proven although the process ignores SIGCHLD`() async {
         await #expect(processExitsWith: .success) {
             signal(SIGCHLD, SIG_IGN)
-            let end = await ForkedTrialTests().dryRun(2) { if $0 == 1 { abort() } }
+            let end = ForkedTrialTests().dryRun(2) { if $0 == 1 { abort() } }
             #expect(end == .ended(after: 1, isProof: true))
         }
     }
 
-    @Test func `a stack that overflows is proof`() async {
+    @Test func `a stack that overflows is proof`() {
         func descend(_ depth: Int) -> Int { depth == .max ? 0 : descend(depth + 1) ^ Int(getpid()) }
-        #expect(await dryRun(1) { _ in _ = descend(0) } == .ended(after: 0, isProof: true))
+        #expect(dryRun(1) { _ in _ = descend(0) } == .ended(after: 0, isProof: true))
     }
 
     #if os(Linux)
-        @Test func `the kernel kills the fork first when memory runs out`() async {
-            let end = await dryRun(1) { _ in
+        @Test func `the kernel kills the fork first when memory runs out`() {
+            let end = dryRun(1) { _ in
                 var text = [UInt8](repeating: 0, count: 4)
                 _ = read(open("/proc/self/oom_score_adj", O_RDONLY), &text, 4)
                 if text != Array("1000".utf8) { _exit(1) }
