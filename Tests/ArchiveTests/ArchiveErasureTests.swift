@@ -11,7 +11,7 @@ import Testing
 
 @testable import HoldfastArchive
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct ArchiveErasureTests {
+@Suite(.queued, .endsIfHung) struct ArchiveErasureTests {
     @Test(arguments: [nil, 20])
     func `an erased entity leaves restores and fetches at once, and the objects with the next search`(retained: Int?)
         async throws

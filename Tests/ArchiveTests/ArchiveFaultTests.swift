@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastArchive
 
 /// Archivers that stop or meet, stores that lose objects, and clusters that lose entries.
-@Suite(.queued, .timeLimit(.minutes(3))) struct ArchiveFaultTests {
+@Suite(.queued, .endsIfHung) struct ArchiveFaultTests {
     /// Also a full store, and a put whose answer is lost.
     @Test func `an archiver that is killed at any step leaves an archive that the next one continues`() async throws {
         try await ArchivedNode.run(retaining: 20) { test in

@@ -10,7 +10,7 @@ import Testing
 @testable import HoldfastArchive
 
 /// The real archiver against a store that loses, alters, delays and refuses objects, with pruning and wrong clocks.
-@Suite(.queued, .timeLimit(.minutes(10))) struct ArchiveModelTests {
+@Suite(.queued, .endsIfHung) struct ArchiveModelTests {
     /// `HOLDFAST_LONG` tries more.
     private static let seeds = Array<UInt64>(1...(ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1" ? 40 : 3))
 

@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastArchive
 
 /// What goes wrong with an archive becomes a problem, and is repaired where the nodes still can.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ArchiveRepairTests {
+@Suite(.queued, .endsIfHung) struct ArchiveRepairTests {
     @Test(arguments: ["log/", "parts/", "erasures/", "archive.json"], [false, true])
     func `a running archiver notices an object that is lost or altered, and repairs it`(prefix: String, isLost: Bool)
         async throws

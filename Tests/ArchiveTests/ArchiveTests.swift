@@ -10,7 +10,7 @@ import Testing
 @testable import HoldfastArchive
 
 /// Archiving, restoring and fetching, when nothing fails.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ArchiveTests {
+@Suite(.queued, .endsIfHung) struct ArchiveTests {
     @Test func `a round ships only what is new, and nothing of an idle cluster`() async throws {
         try await ArchivedNode.run { test in
             let store = WatchedStore(test.path)

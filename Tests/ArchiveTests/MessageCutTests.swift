@@ -12,7 +12,7 @@ import Testing
 @testable import HoldfastArchive
 
 /// Messages between entities are neither lost nor doubled, although the archiver never pauses the shards.
-@Suite(.queued, .timeLimit(.minutes(2))) struct MessageCutTests {
+@Suite(.queued, .endsIfHung) struct MessageCutTests {
     /// One id in each shard.
     private let ids = (0..<2).map { shard in
         (0...).lazy.map { "w\($0)" }.first { (try? EntityID($0).shard(of: 2)) == shard }!

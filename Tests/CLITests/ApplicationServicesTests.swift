@@ -10,7 +10,7 @@ import Testing
 @testable import HoldfastCLI
 
 /// An application's services, run beside a node.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ApplicationServicesTests {
+@Suite(.queued, .endsIfHung) struct ApplicationServicesTests {
     /// Increments a counter when it starts and when it is stopped.
     private struct Teller: Service {
         let counters: EntityCollection<Counter>

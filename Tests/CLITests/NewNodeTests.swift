@@ -8,7 +8,7 @@ import Testing
 @testable import HoldfastCLI
 
 /// Commands that reach a new node before it has registered its kinds.
-@Suite(.queued, .timeLimit(.minutes(1))) struct NewNodeTests {
+@Suite(.queued, .endsIfHung) struct NewNodeTests {
     private func withNode(running kinds: [any Entity.Type], _ body: (Node, Cluster) async throws -> Void) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("new-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -7,7 +7,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Tokens for some entities only: which requests are refused, and what lists leave out.
-@Suite(.queued, .timeLimit(.minutes(2))) struct AccessLimitTests {
+@Suite(.queued, .endsIfHung) struct AccessLimitTests {
     /// Runs a gateway with these tokens, by name; “all” has no limits.
     private func run(
         _ limits: [String: AccessLimits], _ body: @escaping @Sendable (_ ask: Bearers) async throws -> Void

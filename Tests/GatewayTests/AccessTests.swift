@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// What HTTP requests may do, depending on their token.
-@Suite(.queued, .timeLimit(.minutes(2))) struct AccessTests {
+@Suite(.queued, .endsIfHung) struct AccessTests {
     /// Runs a gateway that requires tokens, with one for each role.
     private func run(
         _ body:

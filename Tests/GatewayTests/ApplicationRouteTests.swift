@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// An application's own routes.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ApplicationRouteTests {
+@Suite(.queued, .endsIfHung) struct ApplicationRouteTests {
     private struct Secret: Error {}
 
     private let routes: [HTTPRoute] = [

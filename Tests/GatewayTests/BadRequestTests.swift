@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Every invalid request gets an answer that explains the error, and the gateway continues to work.
-@Suite(.queued, .timeLimit(.minutes(2))) struct BadRequestTests {
+@Suite(.queued, .endsIfHung) struct BadRequestTests {
     private static let path = "/v1/entities/counter/alice/increment"
 
     @Test func `each kind of malformed request has its status and its message`() async throws {

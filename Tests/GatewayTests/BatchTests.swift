@@ -9,7 +9,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct BatchTests {
+@Suite(.queued, .endsIfHung) struct BatchTests {
     private func item(_ id: String, _ members: String, kind: String = "counter") -> String {
         #"{"kind":"\#(kind)","id":"\#(id)",\#(members)}"#
     }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct ClusterLogTests {
+@Suite(.queued, .endsIfHung) struct ClusterLogTests {
     @Test func `acts are listed to operators with the token's name, and without entities' ids`() async throws {
         let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString).json")
         defer { try? FileManager.default.removeItem(at: file) }

@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Requests that arrive in parts, pipelined or incomplete.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ConnectionTests {
+@Suite(.queued, .endsIfHung) struct ConnectionTests {
     private static let path = "/v1/entities/counter/alice/increment"
     private static let head = "POST \(path) HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
     private let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "at last")) }

@@ -3,7 +3,7 @@ import HoldfastPrimitives
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct CounterRequestTests {
+@Suite(.queued, .endsIfHung) struct CounterRequestTests {
     private static let path = "/v1/entities/counter/a"
 
     @Test func `sixty-four callers against a quota of 1,000 get 1,000 grants, with one call each`() async throws {

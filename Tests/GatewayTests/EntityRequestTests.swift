@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Requests to entities, over real connections to a real node.
-@Suite(.queued, .timeLimit(.minutes(2))) struct EntityRequestTests {
+@Suite(.queued, .endsIfHung) struct EntityRequestTests {
     private func increment(
         _ id: String, _ body: String, _ fields: [String] = [], at address: String
     ) async throws -> HTTPAnswer {

@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastNode
 
 /// Events that older code has stored, as today's program calls them.
-@Suite(.queued, .timeLimit(.minutes(2))) struct EventFormTests {
+@Suite(.queued, .endsIfHung) struct EventFormTests {
     /// What was stored under "added", "paidAndSent" and "viewed".
     private struct Old: Entity {
         static let kind = "order"

@@ -9,7 +9,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct EventStreamTests {
+@Suite(.queued, .endsIfHung) struct EventStreamTests {
     private static func request(_ id: String, _ fields: String = "", query: String = "") -> String {
         "GET /v1/entities/counter/\(id)/events\(query) HTTP/1.1\r\nHost: h\r\nAccept: text/event-stream\r\n\(fields)\r\n"
     }

@@ -8,7 +8,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// The HTTP status for each failure of a node.
-@Suite(.queued, .timeLimit(.minutes(1))) struct FailureTests {
+@Suite(.queued, .endsIfHung) struct FailureTests {
     private static let path = "/v1/entities/counter/alice/increment"
 
     private func answer(

@@ -10,7 +10,7 @@ import Testing
 @testable import HoldfastNode
 
 /// `/v1/events/{kind}`: the events of all entities of a kind.
-@Suite(.queued, .timeLimit(.minutes(2))) struct FeedTests {
+@Suite(.queued, .endsIfHung) struct FeedTests {
     private func feed(_ query: String = "", at address: String) async throws -> HTTPAnswer {
         try await HTTPAnswer.to("GET", "/v1/events/counter\(query)", at: address)
     }

@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// `If-Match`, `If-None-Match` and the ETags that they refer to.
-@Suite(.queued, .timeLimit(.minutes(2))) struct IfMatchTests {
+@Suite(.queued, .endsIfHung) struct IfMatchTests {
     private func increment(_ by: Int, _ fields: [String], at address: String) async throws -> HTTPAnswer {
         try await HTTPAnswer.to(
             "POST", "/v1/entities/counter/alice/increment", fields, body: "{\"by\": \(by)}", at: address)

@@ -7,7 +7,7 @@ import Testing
 
 @testable import HoldfastShards
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct InternalCommandTests {
+@Suite(.queued, .endsIfHung) struct InternalCommandTests {
     struct Door: Entity {
         static let kind = "door"
         static let commands: Commands<Self> = ["ring": Ring.self, "unbolt": Unbolt.self, "rebolt": Rebolt.self]

@@ -8,7 +8,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct LedgerRequestTests {
+@Suite(.queued, .endsIfHung) struct LedgerRequestTests {
     /// An application's kind with the name of the built-in one, and another meaning of `also`.
     private struct OwnLedger: Entity {
         static let kind = "ledger"

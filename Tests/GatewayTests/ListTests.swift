@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// `GET /v1/entities/{kind}`: a kind's entities.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ListTests {
+@Suite(.queued, .endsIfHung) struct ListTests {
     private func list(_ query: String, at address: String) async throws -> HTTPAnswer {
         try await HTTPAnswer.to("GET", "/v1/entities/counter\(query)", at: address)
     }

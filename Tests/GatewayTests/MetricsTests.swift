@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.queued, .timeLimit(.minutes(1))) struct MetricsTests {
+@Suite(.queued, .endsIfHung) struct MetricsTests {
     @Test func `a scrape counts what was done, by kind and outcome`() async throws {
         let telemetry = TelemetryRegistry()
         telemetry.makeCounter(label: "orders_total", dimensions: []).increment(by: 3)

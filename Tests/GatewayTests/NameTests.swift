@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Kinds and commands may have the names of the gateway's own operations.
-@Suite(.queued, .timeLimit(.minutes(2))) struct NameTests {
+@Suite(.queued, .endsIfHung) struct NameTests {
     struct Visit: Entity {
         static let kind = "visit"
         static let commands: Commands<Self> = ["events": Begin.self, "list": End.self, "state": Pause.self]

@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastGateway
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct OutboxTests {
+@Suite(.queued, .endsIfHung) struct OutboxTests {
     /// Gives up what it is asked for until somebody has brought paper.
     private final class Printer: Sendable {
         private let state = Mutex((hasPaper: false, printed: [String]()))

@@ -8,7 +8,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Queries with parameters in the URL or in a body.
-@Suite(.queued, .timeLimit(.minutes(2))) struct QueryTests {
+@Suite(.queued, .endsIfHung) struct QueryTests {
     @Test func `a query is asked by GET and by POST, and never recorded`() async throws {
         try await GatewayStage.runNode { address in
             _ = try await HTTPAnswer.to(

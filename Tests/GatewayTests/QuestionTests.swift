@@ -5,7 +5,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// Sorted lists, aggregates, states at a time and erasing many entities over HTTP.
-@Suite(.queued, .timeLimit(.minutes(2))) struct QuestionTests {
+@Suite(.queued, .endsIfHung) struct QuestionTests {
     private typealias Ask = (_ method: String, _ path: String) async throws -> HTTPAnswer
 
     /// Runs a node with four counters.

@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastGateway
 
 /// No client can hold a connection, a slot, a stream or memory for an unlimited time.
-@Suite(.queued, .timeLimit(.minutes(2))) struct TimeoutTests {
+@Suite(.queued, .endsIfHung) struct TimeoutTests {
     private static let head =
         "POST /v1/entities/counter/alice/increment HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n"
     private let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "at last")) }

@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastClient
 
 /// Aggregates, sorted lists, states at a time, and erasing many entities, through a client.
-@Suite(.queued, .timeLimit(.minutes(2))) struct QuestionTests {
+@Suite(.queued, .endsIfHung) struct QuestionTests {
     private func code(_ body: () async throws -> Any) async -> Failure.Code? {
         await #expect(throws: Failure.self) { _ = try await body() }?.code
     }

@@ -9,7 +9,7 @@ import Testing
 @testable import HoldfastClient
 
 /// Lists and histories, through a client.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ReadingTests {
+@Suite(.queued, .endsIfHung) struct ReadingTests {
     private func collect<Element>(_ sequence: some AsyncSequence<Element, any Error>) async throws -> [Element] {
         try await sequence.reduce(into: []) { $0.append($1) }
     }

@@ -3,7 +3,7 @@ import HoldfastTesting
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct TestClusterTests {
     @Test func `a cluster goes on without a node that was killed, and takes it back`() async throws {
         try await TestCluster.run(kinds: [Counter.self]) { cluster in

@@ -37,7 +37,7 @@ import Testing
     @OwnCommand func note(text: String) -> Decision<Event, Done> { Decision(.noted(text)) }
 }
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct FlowTests {
+@Suite(.queued, .endsIfHung) struct FlowTests {
     @Test func `follow-ups see the answers, a handler uses the cluster, and the caller waits for the end`() async throws
     {
         var effects = EffectHandlers()

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Runs code that the README and the guides show.
-@Suite(.queued, .timeLimit(.minutes(1))) struct GuideTests {
+@Suite(.queued, .endsIfHung) struct GuideTests {
     private struct Enough: Error {}
 
     private struct Basket: Entity {

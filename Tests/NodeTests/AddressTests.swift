@@ -10,7 +10,7 @@ import TestSupport
 import Testing
 
 /// The addresses that a node listens on and tells others, and how nodes find it again.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct AddressTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 

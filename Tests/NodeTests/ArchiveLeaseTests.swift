@@ -10,7 +10,7 @@ import TestSupport
 import Testing
 
 /// Nodes with `retain`, and an archiver that only reports positions.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct ArchiveLeaseTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID())").path
 

@@ -12,7 +12,7 @@ import Testing
 @testable import HoldfastNode
 
 /// How `changes()` reads batches, and which positions it returns.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ChangesTests {
+@Suite(.queued, .endsIfHung) struct ChangesTests {
     /// The shard, entry and revision of a change.
     private struct Seen: Hashable {
         var shard: Int

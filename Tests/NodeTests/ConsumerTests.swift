@@ -257,7 +257,7 @@ private final class Seen: Sendable {
 }
 
 /// Consumers of a node in this process.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ConsumerTests {
+@Suite(.queued, .endsIfHung) struct ConsumerTests {
     private func run(_ body: (Node, EntityCollection<Counter>) async throws -> Void) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }

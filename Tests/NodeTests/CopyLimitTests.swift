@@ -8,7 +8,7 @@ import HoldfastRaft
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct CopyLimitTests {
+@Suite(.queued, .endsIfHung) struct CopyLimitTests {
     /// Only a lower bound of the time is checked, which a slow machine cannot break.
     @Test(arguments: [false, true])
     func `a new replica gets entries or a checkpoint no faster than the limit`(isTrimmed: Bool) async throws {

@@ -41,7 +41,7 @@ import Testing
         return reports.all[number - 1]
     }
 
-    @Test(.timeLimit(.minutes(1)))
+    @Test(.endsIfHung)
     func `an attempt that hangs fails after a minute, and its late result still counts`()
         async throws
     {
@@ -58,7 +58,7 @@ import Testing
         #expect(await report(2) == .done)
     }
 
-    @Test(.timeLimit(.minutes(1))) func `an attempt that ends when it is cancelled is reported once`() async throws {
+    @Test(.endsIfHung) func `an attempt that ends when it is cancelled is reported once`() async throws {
         let stopped = Reports()
         try await begin { _, _ in
             defer { stopped.add(.done) }
@@ -70,7 +70,7 @@ import Testing
         #expect(reports.all.count == 1)
     }
 
-    @Test(.timeLimit(.minutes(1))) func `the error that a handler throws decides when its effect is retried`()
+    @Test(.endsIfHung) func `the error that a handler throws decides when its effect is retried`()
         async throws
     {
         let ends: [(any Error, EffectEnd)] = [

@@ -12,7 +12,7 @@ import TestSupport
 import Testing
 
 /// Programs that differ in the form of a kind under one version number.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct KindFormTests {
     private struct Basket: Entity {
         static let kind = "basket"

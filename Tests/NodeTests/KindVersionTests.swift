@@ -10,7 +10,7 @@ import TestSupport
 import Testing
 
 /// An unfinished rollout: two nodes run the first version of a kind's code, one runs the second.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct KindVersionTests {
     private protocol Code {
         static var version: UInt32 { get }

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Complete nodes in this process, on loopback, with journals on disk.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct LocalClusterTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 

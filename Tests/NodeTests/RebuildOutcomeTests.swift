@@ -6,7 +6,7 @@ import HoldfastProtocol
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(1))) struct RebuildOutcomeTests {
+@Suite(.queued, .endsIfHung) struct RebuildOutcomeTests {
     /// Loses the answers to rebuilds.
     private struct Lossy: ClusterAccess {
         let node: Node

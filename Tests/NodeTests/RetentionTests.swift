@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastJournal
 
 /// Nodes that keep only a part of their log, and a replica that must start from a checkpoint.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct RetentionTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 

@@ -11,7 +11,7 @@ import Testing
 
 @testable import HoldfastNode
 
-@Suite(.queued, .timeLimit(.minutes(1)))
+@Suite(.queued, .endsIfHung)
 struct StatusTests {
     @Test func `shards that have lost their majority are shown without an owner`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path

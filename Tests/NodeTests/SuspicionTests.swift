@@ -13,7 +13,7 @@ import Testing
 @testable import HoldfastClient
 
 /// A client avoids a node that has not answered.
-@Suite(.queued, .timeLimit(.minutes(1))) struct SuspicionTests {
+@Suite(.queued, .endsIfHung) struct SuspicionTests {
     @Test func `a client returns to an owner that has once left a request unanswered`() async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let nodes = try await loop.submit { NIOLoopBound((1...2).map { FakeNode($0, on: loop) }, eventLoop: loop) }

@@ -9,7 +9,7 @@ import TestSupport
 import Testing
 
 /// `holdfast` has the code of ledgers, and is also used on the data of applications.
-@Suite(.queued, .timeLimit(.minutes(1))) struct ApplicableKindsTests {
+@Suite(.queued, .endsIfHung) struct ApplicableKindsTests {
     private struct OwnLedger: Entity {
         static let kind = "ledger"
         static let commands: Commands<Self> = ["add": Add.self]

@@ -6,7 +6,7 @@ import TestSupport
 import Testing
 
 /// Backups made by a program, without the command line.
-@Suite(.queued, .timeLimit(.minutes(1))) struct BackupsTests {
+@Suite(.queued, .endsIfHung) struct BackupsTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 

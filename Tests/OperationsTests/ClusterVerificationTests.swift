@@ -7,7 +7,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// What `journal verify --connect` reports if replicas have equal logs but different states.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct ClusterVerificationTests {
     private protocol Code { static var factor: Int { get } }
     private enum Sound: Code { static let factor = 1 }

@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// An erasure overwrites old entries, so it also changes the moments before it.
-@Suite(.queued, .timeLimit(.minutes(1))) struct ErasureDuringCopyTests {
+@Suite(.queued, .endsIfHung) struct ErasureDuringCopyTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 

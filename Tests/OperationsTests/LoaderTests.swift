@@ -25,7 +25,7 @@ extension FileLoad.Options {
 }
 
 /// Loads into a node that forgets all but its newest keys at once.
-@Suite(.queued, .timeLimit(.minutes(2))) struct LoaderTests {
+@Suite(.queued, .endsIfHung) struct LoaderTests {
     private struct Fixture: Sendable {
         let cluster: Cluster
         let folder: String

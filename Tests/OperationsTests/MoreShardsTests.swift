@@ -14,7 +14,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// Restores that multiply the shards of a kind.
-@Suite(.queued, .timeLimit(.minutes(3))) final class MoreShardsTests: Sendable {
+@Suite(.queued, .endsIfHung) final class MoreShardsTests: Sendable {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
     /// The keys under which the effects of each payer have run.

@@ -8,7 +8,7 @@ import HoldfastProtocol
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct NodeReplacementTests {
     private let folder = NSTemporaryDirectory() + "/holdfast-\(UUID())"
 

@@ -13,7 +13,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// Backups, restores, exports and imports of a cluster that trims its logs.
-@Suite(.queued, .timeLimit(.minutes(2))) struct RetainedHistoryTests {
+@Suite(.queued, .endsIfHung) struct RetainedHistoryTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 

@@ -4,7 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(1))) struct ChildProcessTests {
+@Suite(.queued, .endsIfHung) struct ChildProcessTests {
     /// The input is larger than a pipe's buffer.
     @Test(arguments: [("exit 3", Int32(3)), ("test $(wc -c) -eq 1048576", 0)])
     func `a shell command ends with its code, whether or not it reads its input`(command: String, code: Int32)

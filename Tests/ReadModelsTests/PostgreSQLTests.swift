@@ -35,7 +35,7 @@ extension PostgreSQLDatabase {
 /// Read models in a PostgreSQL server, if one is installed: `apt-get install postgresql`.
 @Suite(
     .queued,
-    .timeLimit(.minutes(3)), .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
+    .endsIfHung, .enabled(if: PostgreSQLServer.programs != nil, "not installed: postgresql"))
 struct PostgreSQLTests {
     let folder: TestFolder
     let server: PostgreSQLServer

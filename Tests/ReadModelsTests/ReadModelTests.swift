@@ -12,7 +12,7 @@ import Testing
 @testable import HoldfastReadModels
 
 /// Read models and a complete node in this process.
-@Suite(.queued, .timeLimit(.minutes(2))) struct ReadModelTests {
+@Suite(.queued, .endsIfHung) struct ReadModelTests {
     let folder: TestFolder
 
     init() throws { folder = try TestFolder() }

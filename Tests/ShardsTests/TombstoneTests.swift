@@ -5,7 +5,7 @@ import Testing
 
 @testable import HoldfastShards
 
-@Suite(.queued, .timeLimit(.minutes(1))) struct TombstoneTests {
+@Suite(.queued, .endsIfHung) struct TombstoneTests {
     /// Each applied entry calls `forgetKeys`. If that visited all tombstones, this would take hours.
     @Test func `an entry does not visit the tombstones whose keys stay`() async throws {
         let (count, pepper): (UInt64, UniqueID) = (100_000, UniqueID(high: 1, low: 2))

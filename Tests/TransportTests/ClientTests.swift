@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastTransport
 
 /// Clients and other programs that connect to a node, over real sockets.
-@Suite(.queued, .timeLimit(.minutes(1))) struct ClientTests {
+@Suite(.queued, .endsIfHung) struct ClientTests {
     @Test("Frames go both ways between a client and a node, until the client closes")
     func bothWays() async throws {
         try await Network.run { network in

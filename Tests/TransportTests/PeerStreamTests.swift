@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastTransport
 
 /// Streams between nodes, over real sockets.
-@Suite(.queued, .timeLimit(.minutes(1))) struct PeerStreamTests {
+@Suite(.queued, .endsIfHung) struct PeerStreamTests {
     @Test("Two nodes dial each other, and the frames of each arrive at the other in order")
     func bothWays() async throws {
         try await Network.run { network in

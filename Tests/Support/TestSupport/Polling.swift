@@ -4,6 +4,11 @@ package import Testing
 /// The limit of every wait that is expected to end. It only ends a test that would hang, and says nothing about speed.
 package let hangLimit = Duration.seconds(180)
 
+extension Trait where Self == TimeLimitTrait {
+    /// The same for a whole test. It cancels the test before `TestQueue` would end the process.
+    package static var endsIfHung: Self { .timeLimit(.minutes(10)) }
+}
+
 /// Repeats a question until it gets the wanted answer.
 /// - Returns: that answer, or the last one after `hangLimit`, for the test to check.
 package func eventually<Value>(
