@@ -1,11 +1,14 @@
 import Foundation
+import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
+import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 import Logging
 import NIOCore
 import ServiceLifecycle
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
@@ -64,6 +67,8 @@ enum GatewayStage {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var configuration = configuration("a", folder)
         configuration.effects = effects
+        // Otherwise a slow node counts as overloaded, and requests that are sent again lose their order.
+        configuration.engine.backlogPatience = .seconds(hangLimit.components.seconds)
         let node = try await Node.start(configuration)
         do {
             try await node.waitUntilReady()
