@@ -11,7 +11,7 @@ import Testing
 
 @testable import HoldfastArchive
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct ArchiveErasureTests {
+@Suite(.queued, .endsIfHung) struct ArchiveErasureTests {
     @Test(arguments: [nil, 20])
     func `an erased entity leaves restores and fetches at once, and the objects with the next search`(retained: Int?)
         async throws
@@ -99,7 +99,7 @@ import Testing
                 else { return nil }
                 inquiry.request = .entries(
                     from: from, through: through - from > 8 ? LogIndex(through.rawValue - 8) : from)
-                return await node.perform(.cluster(.replica(inquiry)), timeout: .seconds(10))
+                return await node.perform(.cluster(.replica(inquiry)), timeout: hangLimit)
             }
             #expect(
                 await failureCode { try await test.archiver(of: oneByOne, to: failing) { $0.pieceBytes = 1 }.round() }

@@ -1,10 +1,14 @@
 import Foundation
+import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
+import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
 import Logging
+import NIOCore
 import ServiceLifecycle
+import TestSupport
 import Testing
 
 @testable import HoldfastGateway
@@ -63,6 +67,8 @@ enum GatewayStage {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var configuration = configuration("a", folder)
         configuration.effects = effects
+        // Otherwise a slow node counts as overloaded, and requests that are sent again lose their order.
+        configuration.engine.backlogPatience = .seconds(hangLimit.components.seconds)
         let node = try await Node.start(configuration)
         do {
             try await node.waitUntilReady()
@@ -84,6 +90,23 @@ enum GatewayStage {
         configuration.seeds = seeds
         configuration.logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         return configuration
+    }
+}
+
+extension Gateway {
+    /// Calls `body` for each open connection, on its event loop.
+    @discardableResult
+    func mapConnections<Value: Sendable>(_ body: @escaping @Sendable (ConnectionHandler) -> Value) async throws
+        -> [Value]
+    {
+        var values: [Value] = []
+        for channel in responder.connections.channels {
+            let result = channel.eventLoop.submit {
+                (try? channel.pipeline.syncOperations.handler(type: ConnectionHandler.self)).map(body)
+            }
+            if let value = try await result.get() { values.append(value) }
+        }
+        return values
     }
 }
 

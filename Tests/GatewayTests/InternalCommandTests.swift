@@ -7,7 +7,7 @@ import Testing
 
 @testable import HoldfastShards
 
-@Suite(.queued, .timeLimit(.minutes(2))) struct InternalCommandTests {
+@Suite(.queued, .endsIfHung) struct InternalCommandTests {
     struct Door: Entity {
         static let kind = "door"
         static let commands: Commands<Self> = ["ring": Ring.self, "unbolt": Unbolt.self, "rebolt": Rebolt.self]
@@ -58,7 +58,7 @@ import Testing
                     let disguised = EntityCommand(
                         kind: "door", entity: Array("inner".utf8), name: "unbolt", payload: [], request: request,
                         caller: "door/")
-                    let response = await access.perform(.command(disguised), timeout: .seconds(10))
+                    let response = await access.perform(.command(disguised), timeout: hangLimit)
                     let failure: Failure? = if case .failed(let failed) = response { failed.failure } else { nil }
                     #expect(failure?.code == code, "\(response)")
                 }

@@ -10,7 +10,7 @@ import TestSupport
 import Testing
 
 /// The addresses that a node listens on and tells others, and how nodes find it again.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct AddressTests {
     let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)").path
 
@@ -51,7 +51,7 @@ struct AddressTests {
         let port = try NetworkAddress(parsing: node.address).port
         let hasIPv6 = (try? PortReservation(NetworkAddress(host: "::1", port: 0)))?.end() != nil
         for host in ["127.0.0.1", "localhost"] + (hasIPv6 ? ["[::1]"] : []) {
-            let cluster = try await Cluster.connect(to: ["\(host):\(port)"], timeout: .seconds(5))
+            let cluster = try await Cluster.connect(to: ["\(host):\(port)"], timeout: hangLimit)
             await cluster.close()
         }
         await node.stop()

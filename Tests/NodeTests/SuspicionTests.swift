@@ -13,7 +13,7 @@ import Testing
 @testable import HoldfastClient
 
 /// A client avoids a node that has not answered.
-@Suite(.queued, .timeLimit(.minutes(1))) struct SuspicionTests {
+@Suite(.queued, .endsIfHung) struct SuspicionTests {
     @Test func `a client returns to an owner that has once left a request unanswered`() async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let nodes = try await loop.submit { NIOLoopBound((1...2).map { FakeNode($0, on: loop) }, eventLoop: loop) }
@@ -38,7 +38,7 @@ import Testing
         let cluster = try await Cluster.connect(to: [members[0].address.description])
         func answerer() async throws -> [UInt8] {
             let question = ShardQuestion(kind: Counter.kind, shard: 0, topic: .code)
-            return try await cluster.perform(.shard(question), timeout: .seconds(30)).body()
+            return try await cluster.perform(.shard(question), timeout: hangLimit).body()
         }
         #expect(try await answerer() == [2])
         #expect(try await answerer() == [2])

@@ -7,7 +7,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// What `journal verify --connect` reports if replicas have equal logs but different states.
-@Suite(.queued, .timeLimit(.minutes(2)))
+@Suite(.queued, .endsIfHung)
 struct ClusterVerificationTests {
     private protocol Code { static var factor: Int { get } }
     private enum Sound: Code { static let factor = 1 }
@@ -38,7 +38,7 @@ struct ClusterVerificationTests {
 
     private func verify(_ node: Node) async throws -> ClusterVerification.Report {
         let cluster = try await Cluster.connect(to: [node.address])
-        let report = try await ClusterVerification(cluster, isQuick: false, limit: .seconds(30)).run()
+        let report = try await ClusterVerification(cluster, isQuick: false, limit: hangLimit).run()
         await cluster.close()
         return report
     }

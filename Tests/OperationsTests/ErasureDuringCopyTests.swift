@@ -11,7 +11,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// An erasure overwrites old entries, so it also changes the moments before it.
-@Suite(.queued, .timeLimit(.minutes(1))) struct ErasureDuringCopyTests {
+@Suite(.queued, .endsIfHung) struct ErasureDuringCopyTests {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
 
@@ -59,7 +59,7 @@ import Testing
         let cluster = try await Cluster.connect(to: [node.address])
         var erasure: Task<UInt64, any Error>?
         _ = try await Backups.copy(
-            cluster, into: "\(folder)/backup", within: .seconds(10),
+            cluster, into: "\(folder)/backup", within: hangLimit,
             released: {
                 erasure = erasure ?? Task { try await counter.erase() }
                 block("the overwriting") { (try? times("counter", "c"))?.isEmpty == true }

@@ -14,7 +14,7 @@ import Testing
 @testable import HoldfastOperations
 
 /// Restores that multiply the shards of a kind.
-@Suite(.queued, .timeLimit(.minutes(3))) final class MoreShardsTests: Sendable {
+@Suite(.queued, .endsIfHung) final class MoreShardsTests: Sendable {
     private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
         .path
     /// The keys under which the effects of each payer have run.
@@ -78,7 +78,7 @@ import Testing
             try await counters["till-\(name.suffix(2))"].state().state.balance
         }
         func questions(_ kind: String = "payer") async throws -> KindQuestions {
-            try await node.questions(about: kind, timeout: .seconds(10))
+            try await node.questions(about: kind, timeout: hangLimit)
         }
     }
 

@@ -4,7 +4,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@Suite(.queued, .timeLimit(.minutes(1))) struct ChildProcessTests {
+@Suite(.queued, .endsIfHung) struct ChildProcessTests {
     /// The input is larger than a pipe's buffer.
     @Test(arguments: [("exit 3", Int32(3)), ("test $(wc -c) -eq 1048576", 0)])
     func `a shell command ends with its code, whether or not it reads its input`(command: String, code: Int32)
@@ -34,7 +34,7 @@ import Testing
             let child = try ChildProcess.start(
                 ChildProcess.Launch(
                     executable: "/bin/sh", arguments: ["-c", "echo /proc/$$/fd/*"], errorFile: errors))
-            #expect(await child.waitForExit(timeout: .seconds(20)) == .code(0))
+            #expect(await child.waitForExit(timeout: hangLimit) == .code(0))
             let open = child.output.split(whereSeparator: \.isWhitespace).compactMap {
                 Int32($0.split(separator: "/").last ?? "")
             }

@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastTransport
 
 /// Streams between nodes, over real sockets.
-@Suite(.queued, .timeLimit(.minutes(1))) struct PeerStreamTests {
+@Suite(.queued, .endsIfHung) struct PeerStreamTests {
     @Test("Two nodes dial each other, and the frames of each arrive at the other in order")
     func bothWays() async throws {
         try await Network.run { network in
@@ -118,7 +118,7 @@ import Testing
             let gone = try await network.node(2)
             try await gone.transport.close().get()
             one.setPeers([gone.peer])
-            let end = ContinuousClock.now + .seconds(20)
+            let end = ContinuousClock.now + hangLimit
             while one.transport.statistics.dialsFailed < 3, ContinuousClock.now < end { await Task.yield() }
             #expect(one.transport.statistics.dialsFailed >= 3)
             #expect(one.events == [])
@@ -170,7 +170,7 @@ import Testing
         try await Network.run { network in
             let (one, two) = try await pair(network)
             let copy = try await network.node(2, start: 2)
-            let end = ContinuousClock.now + .seconds(20)
+            let end = ContinuousClock.now + hangLimit
             while !copy.events.contains(.rejected(1, .staleStart)) {
                 one.events = []
                 try #require(ContinuousClock.now < end && two.send([1], to: 1))
