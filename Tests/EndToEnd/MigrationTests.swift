@@ -60,7 +60,7 @@ extension EndToEnd {
                 }
                 for node in nodes { try await node.waitUntilReady() }
                 let examples = Examples(stage: stage, node: nodes[0])
-                try await examples.run("cluster", "wait", "3", "--settled", "--timeout", "60")
+                try await examples.run("cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument)
                 let cluster = try await Cluster.connect(to: seeds)
                 #expect(try await cluster.status().format.map { Int($0) } == format)
                 await cluster.close()
