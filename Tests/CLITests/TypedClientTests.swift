@@ -52,7 +52,14 @@ import Testing
         mutating func apply(_ event: Event) {}
     }
 
-    private static let kinds: [any Entity.Type] = [None.self, Request.self, Batch.self]
+    struct Late: Entity {
+        static let kind = "timeout-error"
+        static let commands: Commands<Self> = [:]
+        enum Event: Codable, Sendable { case done }
+        mutating func apply(_ event: Event) {}
+    }
+
+    private static let kinds: [any Entity.Type] = [None.self, Request.self, Batch.self, Late.self]
     private let client = TypedClient(program: "no \"program\"\n", kinds: kinds)
 
     @Test func `the client's own methods are renamed if they clash with a kind or message`() {
@@ -83,6 +90,11 @@ import Testing
             "\nclient = Client('http://localhost')\nprint(client.none('a').import_.__name__, NoneImport.__required_keys__ == {'from', 'a \"kind\"'})\n"
         let result = try runTool("python3", ["-B"], on: source + use, ending: ".py")
         #expect(result.code == 0 && result.output == "import_ True\n", "\(result.output)")
+    }
+
+    @Test func `a type that releases have named differently has both names`() {
+        #expect(client.source(in: .python).contains("\nTimeoutError = TimeoutError_\n"))
+        #expect(client.source(in: .typescript).contains("\nexport { TimeoutError_ as TimeoutError };\n"))
     }
 
     @Test(.needs("mypy")) func `a Python client with difficult names passes strict type checks`() throws {

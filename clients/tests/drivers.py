@@ -53,6 +53,19 @@ class Driver:
             self._process.kill()
 
 
+def javascript(program: str, url: str) -> str:
+    """Runs a program that has `assert`, `url` and a `client`. Returns what it prints, with its warnings."""
+    start = """
+        import assert from "node:assert/strict";
+        import { Client } from "holdfast";
+        const url = process.argv[1];
+        const client = new Client(url);"""
+    command = ["node", "--input-type=module", "--eval", start + program, url]
+    ended = subprocess.run(command, cwd=APPLICATION, capture_output=True, text=True, timeout=ANSWER_SECONDS)
+    assert ended.returncode == 0, ended.stderr
+    return ended.stdout + ended.stderr
+
+
 def client(urls: str | list[str], **options: Any) -> Call:
     return {"call": "client", "urls": urls, "options": options}
 

@@ -30,7 +30,7 @@ def test_every_call(holdfast_node: LocalNode, clients: Clients) -> None:
             (entity("state", a, revision=1), 5),
             (entity("history", a, after=1), [2]),
             (kind("aggregate", sum="balance", prefix=prefix), 7),
-            (kind("aggregate", sum=""), "HoldfastError 400 malformed"),
+            (kind("aggregate", sum="", prefix=prefix), 2),
             (kind("entities", prefix=prefix, order_by="balance", limit=2), [b, a]),
             (kind("entities", prefix=prefix, where="state->>'balance' > 1"), [a]),
             (entity("erase", b), 2),

@@ -48,7 +48,8 @@ struct TypeScriptSource {
                   }
                 """)
         }
-        return (lines + ["}"]).joined(separator: "\n") + "\n"
+        lines += ["}"] + client.aliases.map { "export { \($0)_ as \($0) };" }
+        return lines.joined(separator: "\n") + "\n"
     }
 
     /// The type of each command's refusal, for `isRefused`.

@@ -38,7 +38,8 @@ package struct TypedClient {
     package init(program: String, kinds: [any Entity.Type]) {
         self.program = program
         hasLedgers = kinds.contains { $0 == Ledger.self }
-        var types = TypeCatalog(reserved: Self.reservedTypes.union(hasLedgers ? Self.reservationTypes : []))
+        let reserved = Self.reservedTypes.union(Self.typesWithTwoNames)
+        var types = TypeCatalog(reserved: reserved.union(hasLedgers ? Self.reservationTypes : []))
         self.kinds = kinds.map { Self.kind($0, &types) }
         declarations = types.declarations
     }
@@ -74,8 +75,8 @@ package struct TypedClient {
     static let reservationTypes: Set<String> = ["LedgerEstimate", "LedgerReservation", "LedgerReservationOptions"]
 
     /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it
-    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. A new name
-    /// must be one that no kind is likely to have, as a renamed type breaks the programs that import it.
+    /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. Add none, as a renamed
+    /// type breaks the programs that import it: write `builtins.Name` or `globalThis.Name` in the clients instead.
     static let reservedTypes: Set<String> = [
         // In both languages.
         "Aggregated", "AggregatedGroup", "AskOptions", "Change", "Client", "Cluster", "ClusterOptions", "Entity",
@@ -87,9 +88,19 @@ package struct TypedClient {
         "Number", "Object", "Omit", "Promise", "RangeError", "Record", "Request", "Response", "TextDecoder",
         "TextEncoder", "URL", "Uint8Array",
         // In Python.
-        "Any", "BaseException", "BlockingIOError", "Callable", "Coroutine", "Exception", "False", "Generic",
-        "IndexError", "Iterator", "Literal", "LookupError", "None", "NotImplementedError", "NotRequired", "OSError",
-        "RuntimeError", "Sequence", "StopIteration", "TimeoutError", "True", "TypeVar", "TypedDict", "Unpack",
+        "Any", "BlockingIOError", "Callable", "Exception", "False", "Generic", "IndexError", "Iterator", "Literal",
+        "LookupError", "None", "NotRequired", "OSError", "Sequence", "True", "TypeVar", "TypedDict", "Unpack",
         "ValueError",
     ]
+
+    /// Release 0.4.0 printed types under these names, and 0.5.0 with an underscore. So they get both.
+    private static let typesWithTwoNames: Set<String> = [
+        "BaseException", "Coroutine", "NotImplementedError", "RuntimeError", "StopIteration", "TimeoutError",
+    ]
+
+    /// The second names of this program's types; each stands for the same name with an underscore.
+    var aliases: [String] {
+        let types = kinds.map(\.type) + declarations.map(\.name)
+        return Self.typesWithTwoNames.filter { types.contains($0 + "_") }.sorted()
+    }
 }

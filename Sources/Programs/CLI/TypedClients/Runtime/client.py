@@ -7,12 +7,14 @@ OutcomeUnknown (it may have happened: send it again under the error's key).
 
 from __future__ import annotations
 
-import collections
+import builtins
+import collections.abc
 import contextlib
 import functools
 import http.client
 import io
 import json
+import logging
 import math
 import os
 import random
@@ -21,7 +23,7 @@ import ssl
 import threading
 import time
 import uuid
-from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Generic, Literal, NotRequired, TypedDict, TypeVar, Unpack
@@ -232,7 +234,7 @@ class _Command:
 
     @property
     def identity(self) -> tuple[str, str, str | None]:
-        return self.kind, self.id, self.key
+        return self.kind, self.id, None if self.key is None else str(self.key).strip()
 
 
 class _Failure(Exception):
@@ -334,12 +336,12 @@ class _Attempt:
         self.is_given_up = True
         return self._failure(reason)
 
-    def failure(self, error: BaseException) -> _Failure:
+    def failure(self, error: builtins.BaseException) -> _Failure:
         """What an error of the transport means for the call."""
         if isinstance(error, ssl.SSLCertVerificationError):
             self.is_untrusted = True
             return self._failure(f"{error}. Check the host's name, and pass your CA in `context`")
-        if isinstance(error, TimeoutError):
+        if isinstance(error, builtins.TimeoutError):
             self.node.asked_since = min(self.node.asked_since, self.began)
             return self.give_up("timed out")
         return self._failure(str(error) or type(error).__name__)
@@ -371,7 +373,7 @@ class _Attempts:
         node.attempts.add(attempt)
         try:
             answer = await caller._exchange(attempt)
-        except BaseException as error:
+        except builtins.BaseException as error:
             # The call was cancelled or interrupted.
             if attempt.is_sent and not isinstance(error, _Failure):
                 for command in commands:
@@ -456,11 +458,13 @@ class _Caller:
         """
         listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
         if not listed or not all(map(_is_node_url, listed)):
-            raise ValueError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters")
+            raise ValueError("name nodes by their URLs, as http://127.0.0.1:7480")
+        # What is left until a deadline may be negative. A call then makes one attempt.
+        timeout = max(timeout, 0)
         _require("timeout", timeout, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
-        self._nodes = [_Node(url.rstrip("/")) for url in listed]
+        self._nodes = [_Node(_plain_url(url)) for url in listed]
         self._fields = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
         self._timeout = timeout
         self._patience = min(_PATIENCE_SECONDS, timeout / 8)
@@ -475,14 +479,14 @@ class _Caller:
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
         """Sends the attempt's request, and reads the answer. Raises `_Failure` if there is none."""
-        raise NotImplementedError
+        raise builtins.NotImplementedError
 
     async def _sleep(self, seconds: float) -> None:
-        raise NotImplementedError
+        raise builtins.NotImplementedError
 
     def _start_check(self, node: _Node) -> None:
         """Runs `_check` in the background."""
-        raise NotImplementedError
+        raise builtins.NotImplementedError
 
     def _choose(self, nodes: list[_Node], is_local: bool) -> _Node:
         for node in self._nodes:
@@ -608,8 +612,15 @@ class _Caller:
 
 def _is_node_url(text: str) -> bool:
     url = urlsplit(text)
-    has_extras = "@" in url.netloc or url.query or url.fragment
-    return url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0 and not has_extras
+    return url.scheme in ("http", "https") and bool(url.hostname) and url.port != 0
+
+
+def _plain_url(text: str) -> str:
+    url = urlsplit(text)
+    plain = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path.rstrip('/')}"
+    if "@" in url.netloc or url.query or url.fragment:
+        logging.getLogger("holdfast").warning("%s: a URL's user, password and parameters are not sent", plain)
+    return plain
 
 
 def _require(name: str, value: float, least: float, most: float) -> None:
@@ -671,7 +682,7 @@ def _encoded(document: Any) -> bytes:
 
 
 def _search(choices: dict[str, Any]) -> str:
-    given = {name: value for name, value in choices.items() if value is not None}
+    given = {name: value for name, value in choices.items() if value not in (None, "")}
     return f"?{urlencode(given)}" if given else ""
 
 
@@ -712,6 +723,8 @@ class _EntityRequests:
     def command(self, key: str | None) -> _Command:
         if key is None:
             return _Command(self.kind, self.id, str(uuid.uuid4()))
+        if isinstance(key, (bytes, bytearray)):
+            key = key.decode("latin-1")
         return _Command(self.kind, self.id, None if key == NO_KEY else key)
 
     async def state(self, revision: int | None, at: datetime | str | None, is_local: bool) -> Snapshot[Any]:
@@ -720,7 +733,7 @@ class _EntityRequests:
                 raise ValueError(f"{at} has no time zone: give it one, as with tzinfo=datetime.UTC")
             at = at.isoformat(timespec="milliseconds")
         path = self._path + _search({"revision": revision, "at": at, "consistency": "local" if is_local else None})
-        is_current = revision is None and at is None
+        is_current = revision is None and not at
         answer = await self._caller._perform(_Request("GET", path, "state", is_quick=is_current, is_local=is_local))
         return Snapshot(answer["state"], answer["revision"])
 
@@ -759,10 +772,10 @@ def _key_field(command: _Command) -> dict[str, str]:
         return {}
     if not isinstance(command.key, (str, int)):
         raise TypeError(f"a key is a text, not {command.key!r}")
-    key = str(command.key)
-    # HTTP would drop the spaces around a key, and so merge different keys.
-    if not key or key != key.strip() or not key.isprintable():
-        raise ValueError(f"the key {key!r} is empty, or has white space around it or a control character")
+    # In HTTP, the white space around a value is no part of it.
+    key = str(command.key).strip(" \t\r\n")
+    if not key or not key.isprintable():
+        raise ValueError(f"the key {key!r} is empty, or has a control character")
     return {"Idempotency-Key": key}
 
 
@@ -805,16 +818,15 @@ def _list_page(kind: str, choices: dict[str, Any], limit: int | None) -> _Page |
 def _known(filters: _Filters, function: str) -> dict[str, Any]:
     if unknown := filters.keys() - _Filters.__annotations__.keys():
         raise TypeError(f"{function}() has no filter named {min(unknown)}")
-    # Every id begins with the empty prefix.
-    return {name: value for name, value in filters.items() if (name, value) != ("prefix", "")}
+    return dict(filters)
 
 
 class _Feed:
     """A reader's position in a kind's feed."""
 
     def __init__(self, kind: str, after: str | None, types: Sequence[str]) -> None:
-        if isinstance(types, str):
-            raise TypeError(f"types must be a list, as [{types!r}]")
+        if types and isinstance(types, str):
+            types = [types]
         self._path = f"/v1/events/{kind}"
         self._body = {"after": after, "type": list(types), "limit": 1024}
         self._has_begun = False
@@ -880,7 +892,7 @@ class _Connection(io.RawIOBase):
         )
         try:
             self.http.connect()
-        except BaseException:
+        except builtins.BaseException:
             self.http.close()
             raise
         self.socket = self.http.sock
@@ -917,7 +929,7 @@ class _Connection(io.RawIOBase):
         while True:
             try:
                 count = transfer(buffer)
-            except TimeoutError:
+            except builtins.TimeoutError:
                 self.attempt.watch()
             else:
                 self.attempt.check_time()
@@ -968,14 +980,14 @@ class _Pool:
         return _Pool, (self._url, self._context)
 
 
-def _result_of(call: Coroutine[Any, Any, _Result]) -> _Result:
+def _result_of(call: collections.abc.Coroutine[Any, Any, _Result]) -> _Result:
     """Runs a coroutine of the blocking client. It never suspends, so it needs no event loop."""
     try:
         call.send(None)
-    except StopIteration as end:
+    except builtins.StopIteration as end:
         result: _Result = end.value
         return result
-    raise RuntimeError("a blocking call was suspended")
+    raise builtins.RuntimeError("a blocking call was suspended")
 
 
 class Cluster(_Caller):
@@ -1018,7 +1030,7 @@ class Cluster(_Caller):
 
     def _start_check(self, node: _Node) -> None:
         # A process that is ending can start no thread.
-        with contextlib.suppress(RuntimeError):
+        with contextlib.suppress(builtins.RuntimeError):
             threading.Thread(target=lambda: _result_of(self._check(node)), name="holdfast-check", daemon=True).start()
 
     def _call(self, method: str, path: str, member: str, body: Any = None) -> Any:

@@ -236,7 +236,7 @@ interface _Item {
   result?: unknown;
 }
 
-const identity = (command: _Command) => JSON.stringify([command.kind, command.id, command.key]);
+const identity = (command: _Command) => JSON.stringify([command.kind, `${command.id}`, `${command.key}`.trim()]);
 
 /** How one attempt failed. An error without a code does not say what happened. */
 class _Failure {
@@ -457,7 +457,7 @@ class _Caller {
     }
     this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, "")));
     this.fields = { "Content-Type": "application/json", ...(options.token ? { Authorization: `Bearer ${options.token}` } : {}) };
-    this.timeout = within("timeoutMilliseconds", options.timeoutMilliseconds ?? 30_000, 0, Infinity);
+    this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
     this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
@@ -632,51 +632,61 @@ function within(name: string, value: number, least: number, most: number): numbe
   return Number(value);
 }
 
-const warnedOptions = new globalThis.Set<string>();
+const warnedSubjects = new globalThis.Set<string>();
+
+function warnOnce(subject: string, rest: string): void {
+  if (!warnedSubjects.has(subject)) console.warn(`holdfast: ${subject} ${rest}`);
+  warnedSubjects.add(subject);
+}
 
 /** Without a type checker, a misspelt option is dropped. It is no error, as callers may pass objects with other members. */
 function checkOptions(options: object, known: readonly string[]): void {
   for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || known.includes(name) || warnedOptions.has(name)) continue;
-    warnedOptions.add(name);
-    console.warn(`holdfast: the option “${name}” has no effect; this call takes ${known.join(", ")}`);
+    if (value === undefined || known.includes(name)) continue;
+    warnOnce(`the option “${name}”`, `has no effect; this call takes ${known.join(", ")}`);
   }
 }
 
-/** A missing value must not become the id or key "undefined", which all such calls would share. */
+/** A value without a text of its own must not become an id or key like "undefined", which such calls would share. */
 function requireText(name: string, value: unknown): void {
-  if (typeof value === "string" || typeof value === "bigint" || Number.isFinite(value)) return;
-  throw new TypeError(`${name} is a text, not ${value}`);
+  if (typeof value === "string") return;
+  if (typeof value === "function" || /^(undefined|null|NaN|Invalid Date|\[object .*\])$/.test(`${value}`)) {
+    throw new TypeError(`${name} is a text, not ${value}`);
+  }
 }
 
-/** Refuses the values that `JSON.stringify` would replace or leave out. A member that is undefined counts as absent. */
+/** For JSON, in which an object has the form that its `toJSON` gives it. */
+const textOf = (value: unknown) => (value === undefined || typeof value === "object" ? value : `${value}`);
+
+/** Refuses the values whose meaning `JSON.stringify` would change. An infinite member is sent as null: no limit. */
 function encoded(document: unknown): string {
-  return JSON.stringify(document, function (this: any, name: string, value: unknown) {
+  return JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
     const type = Object.prototype.toString.call(value).slice(8, -1);
+    const isNoLimit = !Array.isArray(this) && ((value === Infinity && name !== "min") || (value === -Infinity && name !== "max"));
     const isLost =
-      (type === "Number" && !Number.isFinite(Number(value))) ||
+      (type === "Number" && !Number.isFinite(Number(value)) && !isNoLimit) ||
       (value === null && this[name] instanceof Date) ||
-      (value === undefined && Array.isArray(this)) ||
-      ["Function", "AsyncFunction", "Symbol", "Map", "Set", "Promise"].includes(type);
-    if (isLost) throw new RangeError(`JSON has no form for the value of “${name}”, ${globalThis.String(this[name])}; nothing was sent`);
+      (type === "Map" && (value as { size: number }).size > 0) ||
+      ["Set", "Promise"].includes(type);
+    if (isLost) throw new RangeError(`JSON has no form for the value of “${name}”, ${this[name]}; nothing was sent`);
+    if (["function", "symbol"].includes(typeof value)) warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
     return value;
   });
 }
 
 function keyField(command: _Command): Record<string, string> {
   if (command.key === undefined) return {};
-  // HTTP would drop the spaces around a key, and so merge different keys.
-  if (/^$|^\s|\s$|[\0-\x1f\x7f]/.test(command.key)) {
-    throw new RangeError(`the key ${JSON.stringify(command.key)} is empty, or has white space around it or a control character`);
-  }
-  return { "Idempotency-Key": command.key };
+  // In HTTP, the white space around a value is no part of it.
+  const key = `${command.key}`.trim();
+  if (/^$|\p{Cc}/u.test(key)) throw new RangeError(`the key ${JSON.stringify(key)} is empty, or has a control character`);
+  return { "Idempotency-Key": key };
 }
 
 /** `crypto.randomUUID` is missing in pages over plain HTTP. */
 const newKey = () => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 function search(choices: Record<string, string | number | undefined>): string {
-  const given = Object.entries(choices).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]));
+  const given = Object.entries(choices).flatMap(([name, value]) => (value === undefined || value === "" ? [] : [`${name}=${encodeURIComponent(value)}`]));
   return given.length > 0 ? `?${given.join("&")}` : "";
 }
 
@@ -724,9 +734,9 @@ export class Entity<State> {
   }
 
   private _command(name: string, options: SendOptions): _Command {
-    if (typeof options !== "object") throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
+    if (options && typeof options !== "object") throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
     checkOptions(options, ["key", "ifRevision", "waitSeconds"]);
-    if (options.ifRevision === null || Number.isNaN(options.ifRevision)) throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
+    if (Number.isNaN(options.ifRevision)) throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
     const key = options.key ?? newKey();
     requireText("a key", key);
     if (key === NO_KEY && isBrowser) throw new RangeError("a browser may send a request twice, so its commands need keys: leave out NO_KEY");
@@ -735,6 +745,7 @@ export class Entity<State> {
 
   protected async _send<Reply>(name: string, body: unknown, options: SendOptions): Promise<Receipt<Reply>> {
     const command = this._command(name, options);
+    if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
     const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
@@ -752,13 +763,13 @@ export class Entity<State> {
 
   protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
     const command = this._command(name, options);
-    if (options.waitSeconds !== undefined) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
-    const _text = encoded({ kind: this._kind, id: `${this._id}`, command: name, payload, key: command.key?.toString(), ifRevision: options.ifRevision });
+    if (options.waitSeconds) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
+    const _text = encoded({ kind: this._kind, id: textOf(this._id), command: name, payload, key: textOf(command.key), ifRevision: options.ifRevision });
     return { key: command.key, _text, _result: receiptOf, _command: command };
   }
 
   protected _prepareQuery<Reply>(query: string, payload: unknown): Prepared<Reply> {
-    return { _text: encoded({ kind: this._kind, id: `${this._id}`, query, payload }), _result: (answer) => answer.reply };
+    return { _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }), _result: (answer) => answer.reply };
   }
 
   protected async *_events(options: { after?: number }): AsyncIterableIterator<any> {
@@ -774,7 +785,7 @@ export class Entity<State> {
 
   protected async _erase(options: SendOptions): Promise<Erased> {
     // Dropping it would erase what the caller has not seen.
-    if (options.ifRevision !== undefined) throw new TypeError("an erasure takes no ifRevision; nothing was sent");
+    if (options.ifRevision !== undefined && options.ifRevision !== null) throw new TypeError("an erasure takes no ifRevision; nothing was sent");
     checkOptions(options, ["key"]);
     const command = this._command("erase", { key: options.key });
     return this._caller.perform({ method: "DELETE", path: this._path, member: "receipt", fields: keyField(command) }, command);
@@ -802,17 +813,16 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
   const scan = (path: string, member: string) => caller.perform({ method: "GET", path, member, answerMilliseconds: Infinity });
   const filters = (options: _Filters) => Object.fromEntries(_filters.map((name) => [name, filter(name, options[name])]));
 
-  function filter(name: string, value: string | undefined): string | undefined {
-    // Every id begins with the empty prefix.
-    if (value === undefined || value === null || (name === "prefix" && value === "")) return undefined;
+  function filter(name: string, value: string | false | undefined): string | undefined {
+    // False comes from `isWanted && "…"`.
+    if (value === undefined || value === null || value === false) return undefined;
     requireText(name, value);
     return value;
   }
 
   function feed(after: string | undefined, options: FeedOptions): _Request {
     checkOptions(options, ["after", "types"]);
-    const type = options.types ?? [];
-    if (!Array.isArray(type)) throw new TypeError(`types must be a list, as ["${type}"]`);
+    const type = [options.types ?? []].flat();
     return { method: "POST", path: `/v1/events/${name}`, body: encoded({ after: after ?? null, type, limit: 1_024 }) };
   }
 
@@ -836,7 +846,8 @@ function kindOf<Item, State, Event>(cluster: Cluster, name: string, entity: new 
     const aggregated = await scan(`/v1/aggregates/${name}${search(choices)}`, "count");
     for (const { sum, key, min, max } of [aggregated, ...(aggregated.groups ?? [])]) {
       if (!Number.isSafeInteger(sum ?? 0)) throw new RangeError(`the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`);
-      const rounded = [key, min, max].find((value) => Number.isInteger(value) && !Number.isSafeInteger(value));
+      // Beyond 2^63, the node has a floating-point number too.
+      const rounded = [key, min, max].find((value) => Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) <= 2 ** 63);
       if (rounded !== undefined) throw new RangeError(`a value is about ${rounded}, and JavaScript rounds integers beyond 2^53`);
     }
     return aggregated;

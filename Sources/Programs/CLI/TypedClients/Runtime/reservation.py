@@ -133,7 +133,7 @@ def _reserve(
     try:
         _result_of(hold._reserve())
         yield hold
-    except BaseException:
+    except builtins.BaseException:
         _result_of(hold._release())
         raise
     _result_of(hold._settle())
