@@ -44,15 +44,16 @@ import Testing
         }
     }
 
-    @Test func `an option that selects entities is refused if its first value would be dropped`() throws {
+    @Test func `any option but a condition can be overridden`() throws {
         func check(_ line: String) throws {
             let words = line.split(separator: " ").map(String.init)
             try Invocation(words).checkRepeatedOptions(of: type(of: try HoldfastCommand.parseAsRoot(words)))
         }
-        for line in ["entity erase counter --where a --where=b --yes", "counter sum --prefix a --prefix b"] {
+        for line in ["entity erase counter --where a --where=b --yes", "counter sum --where a --where b"] {
             #expect(throws: CommandFailure.self, "\(line)") { try check(line) }
         }
-        try check("counter sum --prefix a --prefix a --timeout 1 --timeout 2")
+        try check("counter increment a --by 1 --by 5 --max 1 --max=9")
+        try check("counter sum --where a --where a --prefix a --prefix b --timeout 1 --timeout 2")
         try check("counter load f --column id=a --column by=b")
     }
 

@@ -216,7 +216,7 @@ extension CheckedFile {
         #expect(try read("id,customer,units,request\n1,a,2,k", columns: columns) == [#"a k {"by":2}"#])
         #expect(message { try read("customer,units\na,2", columns: columns) }.contains("no column “request”"))
         #expect(message { try read("", columns: ["bye=x"]) }.contains("only has: id, by, key"))
-        #expect(message { try read("", columns: ["id=a", "ID=b"]) }.contains("twice"))
+        #expect(try read("a,b,by\nx,y,2", columns: ["id=a", "ID=b"]) == [#"y  {"by":2}"#])
         #expect(message { try read(#"{"id":"a","by":1,"k":"1"}"#, columns: ["key=c"]) }.contains("has “c”"))
         #expect(message { try read("", columns: ["by=id"]) }.contains("would both be read"))
         #expect(message { try read("", "counter inc") }.contains("it has: increment"))

@@ -44,8 +44,7 @@ struct LoadTarget: Sendable {
         let key = taken.contains("key") ? "request-id" : "key"
         columns.insert(Column(role: .id, name: id, title: id, isRequired: true), at: 0)
         columns.append(Column(role: .key, name: key, title: key))
-        var renamed: Set<String> = []
-        for title in titles { try rename(title, &renamed) }
+        for title in titles { try rename(title) }
         let shared = Dictionary(grouping: columns) { NearestName.folded($0.title) }.values.first { $0.count > 1 }
         if let shared {
             throw .usage(
@@ -79,13 +78,10 @@ struct LoadTarget: Sendable {
         }
     }
 
-    private mutating func rename(_ option: String, _ renamed: inout Set<String>) throws(OperationFailure) {
+    private mutating func rename(_ option: String) throws(OperationFailure) {
         let parts = option.split(separator: "=", maxSplits: 1).map(String.init)
         guard parts.count == 2 else {
             throw .usage("--column is “\(option)”; write NAME=HEADER, as in --column id=customer")
-        }
-        guard renamed.insert(NearestName.folded(parts[0])).inserted else {
-            throw .usage("--column names “\(parts[0])” twice, but it can be read from only one column")
         }
         if let position = columns.firstIndex(where: { NearestName.folded($0.name) == NearestName.folded(parts[0]) }) {
             // A typing error in the header must not drop the keys or a limit.

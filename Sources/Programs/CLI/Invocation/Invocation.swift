@@ -36,13 +36,8 @@ struct Invocation {
         }
     }
 
-    /// Options that choose entities or numbers. To drop one would give a wrong result.
-    private static let selectingOptions: Set = [
-        "where", "prefix", "select", "order-by", "group-by", "sum", "min", "max", "at", "by", "entity", "handler",
-        "count",
-    ]
-
-    /// The parser keeps the last value of an option. That lets a script override a default, so most only get a note.
+    /// The parser keeps the last value of an option, which lets a script override a default. Only `--where` is refused:
+    /// two conditions read as if both must hold, so dropping one would select, or erase, too much.
     func checkRepeatedOptions(of command: any ParsableCommand.Type) throws {
         let words = Array(arguments.prefix { $0 != "--" })
         var values: [String: Set<Substring>] = [:]
@@ -54,10 +49,9 @@ struct Invocation {
         guard !repeated.isEmpty else { return }
         for option in try CommandHelp.of(command).arguments ?? [] where option.kind == "option" && !option.isRepeating {
             guard let name = option.names?.map(\.name).first(where: repeated.contains) else { continue }
-            guard !Self.selectingOptions.contains(name) else {
-                let advice = name == "where" ? "join the conditions with AND" : "give it once"
+            guard name != "where" else {
                 throw CommandFailure.usage(
-                    "--\(name) is given twice, but takes one value; \(advice). Nothing was done.")
+                    "--where is given twice, but takes one value; join the conditions with AND. Nothing was done.")
             }
             if !wantsJSON { StandardError.line("--\(name) is given twice; the last one counts.") }
         }
