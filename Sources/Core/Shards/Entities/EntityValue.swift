@@ -391,7 +391,9 @@ private func ask<Message>(
 /// A query ignores unknown members, such as a URL's parameter against caches, unless they were meant to change its answer.
 private func refuseMistakes(in json: [UInt8], of type: (some Decodable).Type, named name: String) throws(Failure) {
     let (known, ignored) = JSON.members(of: type, in: json)
-    for member in ignored.prefix(JSON.textsMax) {
+    let values = (try? JSON.decode([String: JSONText].self, from: json)) ?? [:]
+    // An empty member asks for nothing.
+    for member in ignored.prefix(JSON.textsMax) where !["null", "\"\""].contains(values[member]?.description) {
         if let meant = NearestName.misspelt(as: member, among: known.filter { $0 != member }) {
             throw Failure(.unknownMember, "\(name) has no member “\(member)”: did you mean “\(meant)”?")
         }
