@@ -140,6 +140,44 @@ import Testing
         }
     }
 
+    private func ids(where condition: String, members: [String] = ["n", "tip"], _ values: [String] = ["1", "2"]) throws
+        -> String
+    {
+        var selection = EntitySelection(condition: ExpressionText(condition).sql, limit: 9)
+        selection.stateMembers = members
+        var walk = try EntityWalk(selection)
+        for (id, value) in zip(["a", "b"], values) { try walk.take(row(id, value), isHidden: false, StaleStates()) }
+        return walk.page(endingAt: nil).entities.map(\.id).joined()
+    }
+
+    @Test(arguments: [
+        (#""b" = "" OR id = "b""#, "b"), (#""" = "" OR id = """#, "ab"), (#""a-1" = "all" OR n = 1"#, "a"),
+        ("'n' = '' OR id = 'n'", ""), ("state->>'n' != ''", "ab"), ("n IN ('none', 2, '2')", "b"),
+        ("state->>'m' > 1 OR n = 1", "a"), (#"id > '' AND "tip" IS NULL"#, "ab"),
+    ])
+    func `a part that is always true or false is no mistake`(condition: String, expected: String) throws {
+        #expect(try ids(where: condition) == expected)
+    }
+
+    @Test(arguments: [
+        #""m" != 'x'"#, #"id > '' AND "m" NOT BETWEEN 1 AND 9"#, #"id > '' AND "Tip" != 'x'"#,
+        #"id > '' AND "tip.to" != 'x'"#, "id > '' AND 'tip' != 'x'", "n != '2'", "n != '2' AND revision != 2",
+        "id > '' AND state->>'m' > 1", #"n != "tip""#, #"abs(n) != "tip""#, #""n" = "" OR id = "n""#,
+    ])
+    func `a comparison that cannot be right is refused`(condition: String) {
+        #expect(throws: ConditionError.self) { try ids(where: condition) }
+    }
+
+    @Test func `a word in double quotes is also a member that only the state has`() throws {
+        #expect(try ids(where: #"id > '' AND "n" = 'y'"#, members: [], [#""x""#, #""y""#]) == "b")
+    }
+
+    @Test func `a text differs from a number unless it spells one`() throws {
+        #expect(try ids(where: "n = 5", [#""unlimited""#, "5"]) == "b")
+        #expect(try ids(where: "ifnull(n, 0) != 0", ["null", #""5""#]) == "b")
+        #expect(throws: ConditionError.self) { try ids(where: "n != 5", [#""x""#, #""5""#]) }
+    }
+
     @Test func `a value in double quotes is the member`() throws {
         let rows = [row("a", "1"), row("b", "2")]
         #expect(try page(.ranking(order: #""n" desc"#), rows).entities.map(\.id) == ["b", "a"])

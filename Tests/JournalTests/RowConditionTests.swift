@@ -172,6 +172,8 @@ import Testing
         "CASE WHEN balance > 9 THEN revision < 1 ELSE revision > 1 END = 1", "balance BETWEEN 1 AND 9",
         "substr(id, 1, 1) != 1 || 'x'", "substr(id, 1, 1) + 0 = 0", "CAST(substr(id, 2) AS INTEGER) = 0",
         "length(trim(id)) = 5", "id != 2 * length(id)", "id IN ('alice', -5)", "length(id) - 5 != id",
+        "balance = 6 OR 1", #"balance = 6 OR "1""#, "revision != ''", "revision IN (7, '7')", "balance > 1 = 1",
+        "balance = 6 = false", "balance > 9 != revision > 1",
     ])
     func `what only resembles a mistake is evaluated`(expression: String) throws {
         #expect(try holds(expression))

@@ -2,23 +2,34 @@
 ///
 /// SQLite takes an unknown name in double quotes as a text, and every text is greater than every number. So
 /// `"balance" > 100` would hold for all entities. `id = "alice"` relies on the same rule, so it cannot be switched off.
+/// Scripts fill variables into expressions, so a part that is always true or false is no mistake by itself.
 /// - SeeAlso: https://www.sqlite.org/quirks.html#dblquote
 package struct ExpressionText: Sendable {
     /// The expression, with backticks around the words in double quotes that cannot be meant as texts. Backticks always
     /// enclose a name, so an owner of release 0.4 refuses what it would have misread.
-    package let sql: String
+    package private(set) var sql = ""
+    /// Words in double quotes that are members only if the state has them, as the first in `"bob" = "" OR id = "bob"`.
+    private var undecided: [ExpressionToken] = []
     /// Texts that stand where a member was probably meant, if the state has one of that name.
     package private(set) var doubtfulTexts: [String] = []
-    /// Members that are read as in `state->>'name'`, with no test of whether they are there.
+    /// Members that are read as in `state->>'name'`, where nothing allows for their absence.
     package private(set) var requiredMembers: [String] = []
     /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
-    package private(set) var comparedMembers: [(name: String, isWithNumber: Bool)] = []
+    package private(set) var comparedMembers: [ComparedMember] = []
     /// The first part that is valid SQL, but never means what its author wants.
     package private(set) var mistake: Mistake?
     /// Whether a constant stands in place of a comparison, as in `'balance > 100'` or `balance = 5 OR 50`.
     package private(set) var hasLoneConstant = false
     /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
     package private(set) var isJSONPath = false
+
+    package struct ComparedMember: Sendable {
+        package var name: String
+        package var isWithNumber: Bool
+        package var isOrder: Bool
+        /// The other side, if it is a text that rightly differs from every number, unless it was meant as a name.
+        package var word: String?
+    }
 
     package enum Mistake: Sendable {
         /// As `state->'balance' > 100`.
@@ -31,46 +42,81 @@ package struct ExpressionText: Sendable {
         case chainedComparisons
     }
 
+    /// With one of these words, a member that is null need not decide the result.
+    private static let nullHandlers: Set = [
+        "or", "is", "isnull", "notnull", "null", "ifnull", "coalesce", "case", "iif", "typeof",
+    ]
+
     package init(_ text: String) {
         var bytes = Array(text.utf8)
         let tokens = ExpressionTokens(bytes)
-        for term in tokens.terms {
-            var readsEntity = term.contains { tokens.isColumn(at: $0) }
-            var hasQuotedName = term.contains { tokens[$0].type == .name }
-            for position in term where tokens[position].type == .doubleQuoted && !tokens.isColumn(at: position) {
-                let token = tokens[position]
-                if tokens[position - 1].isArrow {
-                    token.requote(in: &bytes, with: "'")
-                } else if tokens.isBesideNumber(position) || (!readsEntity && tokens.mayBeSubject(position)) {
-                    token.requote(in: &bytes, with: "`")
-                    readsEntity = true
-                    hasQuotedName = true
-                } else if hasQuotedName || tokens[position - 1].isNumeric || tokens[position + 1].isNumeric {
-                    doubtfulTexts.append(token.text)
-                }
-            }
-            guard !readsEntity else { continue }
-            doubtfulTexts += term.map { tokens[$0] }.filter { $0.type == .text }.prefix(1).map(\.text)
-            let parts = term.map { tokens[$0] }.filter { !["(", ")", "-"].contains($0.symbol) && $0.keyword != "not" }
-            guard parts.count == 1 else { continue }
-            // Programs that join conditions often begin with 0 or 1.
-            let isStrayNumber =
-                parts[0].type == .number && term.lowerBound > 0 && parts[0].text != "0"
-                && (parts[0].text != "1" || tokens[term.lowerBound - 1].keyword == "or")
-            if parts[0].isText || isStrayNumber { hasLoneConstant = true }
-        }
-        sql = String(decoding: bytes, as: UTF8.self)
+        for term in tokens.terms { read(term, of: tokens, requoting: &bytes) }
         if tokens.hasChainedComparisons { mistake = .chainedComparisons }
-        for position in tokens.all.indices { notePath(at: position, in: tokens) }
+        if !tokens.all.contains(where: { Self.nullHandlers.contains($0.keyword) }) {
+            requiredMembers = tokens.all.indices.compactMap(tokens.memberOfPath)
+        }
         // A longer one is refused later, and its nesting has no bound.
-        guard bytes.count <= EntitySelection.conditionBytesMax else { return }
-        let requoted = ExpressionTokens(bytes)
-        isJSONPath = requoted.type(of: requoted.all.indices) == .json
+        if bytes.count <= EntitySelection.conditionBytesMax { noteTypes(in: ExpressionTokens(bytes)) }
+        undecided.removeAll { word in comparedMembers.contains { $0.name == word.text && $0.isWithNumber } }
+        for word in undecided { word.requote(in: &bytes, with: "\"") }
+        sql = String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// `sql` for a kind whose states declare these members. If they are unknown, any word may be one.
+    package func sql(among members: [String]?) -> String {
+        var bytes = Array(sql.utf8)
+        for word in undecided.reversed() {
+            let name = word.text.prefix { $0 != "." }.lowercased()
+            if members?.contains(where: { $0.lowercased() == name }) ?? true {
+                word.requote(in: &bytes, with: "`")
+            } else {
+                // A type may write members that it does not declare.
+                let path = "'$.\"\(word.text)\"'"
+                bytes.replaceSubrange(
+                    word.range, with: " iif(state->\(path) ISNULL, '\(word.text)', state->>\(path))".utf8)
+            }
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Tells names from texts in one term.
+    private mutating func read(_ term: Range<Int>, of tokens: ExpressionTokens, requoting bytes: inout [UInt8]) {
+        var readsEntity = term.contains(where: tokens.isColumn)
+        var hasQuotedName = term.contains { tokens[$0].type == .name }
+        let parts = term.map { tokens[$0] }.filter { $0.nesting == 0 && $0.symbol != "-" && $0.keyword != "not" }
+        if parts.count == 1, parts[0].isTruthValue { return }
+        for position in term where tokens[position].type == .doubleQuoted && !tokens.isColumn(at: position) {
+            let token = tokens[position]
+            if tokens[position - 1].isArrow {
+                token.requote(in: &bytes, with: "'")
+            } else if tokens.isBesideNumber(position) || (!readsEntity && tokens.mayBeSubject(position)) {
+                token.requote(in: &bytes, with: "`")
+                readsEntity = true
+                hasQuotedName = true
+                // If nothing else reads the entity, a text would select all or none.
+                let mayBeText = parts.count > 1 && tokens.all.indices.contains(where: tokens.isColumn)
+                if mayBeText, !tokens.isBesideNumber(position) { undecided.append(token) }
+            } else if hasQuotedName || tokens[position - 1].isNumeric || tokens[position + 1].isNumeric {
+                doubtfulTexts.append(token.text)
+            }
+        }
+        guard !readsEntity else { return }
+        if let text = parts.first(where: { $0.type == .text })?.text, !tokens.isUsedWithColumn(text) {
+            doubtfulTexts.append(text)
+        }
+        if parts.count == 1, parts[0].isText || (parts[0].type == .number && term.lowerBound > 0) {
+            hasLoneConstant = true
+        }
+    }
+
+    private mutating func noteTypes(in tokens: ExpressionTokens) {
+        isJSONPath = tokens.type(of: tokens.all.indices) == .json
         // A subquery has columns of its own.
         guard !tokens.all.contains(where: { $0.keyword == "select" }) else { return }
-        for comparison in requoted.comparisons {
+        let comparisons = tokens.comparisons
+        for comparison in comparisons where !tokens.isRightForAnyType(comparison, among: comparisons) {
             for sides in [comparison.sides, comparison.sides.reversed()] {
-                note(sides[0], beside: sides[1], isOrder: comparison.isOrder, in: requoted)
+                note(sides[0], beside: sides[1], isOrder: comparison.isOrder, in: tokens)
             }
         }
     }
@@ -78,9 +124,14 @@ package struct ExpressionText: Sendable {
     /// Finds comparisons of a text with a number, whose result does not depend on their values.
     private mutating func note(_ side: Range<Int>, beside other: Range<Int>, isOrder: Bool, in tokens: ExpressionTokens)
     {
+        func word(_ part: Range<Int>) -> String? {
+            let text = tokens[part.lowerBound].text
+            return isOrder || part.count > 1 || Self.spellsNumber(text) ? nil : text
+        }
         switch (tokens.type(of: side), tokens.type(of: other)) {
         case (.json, .number): mistake = mistake ?? .jsonWithNumber
-        case (.text, .number): mistake = mistake ?? .textWithNumber
+        case (.text, .number):
+            if let word = word(side) { doubtfulTexts.append(word) } else { mistake = mistake ?? .textWithNumber }
         case (.id, .number):
             // SQLite turns the number into a text, but `007` into “7”.
             let isConstant = !other.contains(where: tokens.isColumn)
@@ -88,20 +139,19 @@ package struct ExpressionText: Sendable {
             if isOrder || (isConstant && Int64(number).map(String.init) != number) {
                 mistake = mistake ?? .idWithNumber
             }
-        case (.member(let name), .number): comparedMembers.append((name, true))
-        case (.member(let name), .text): comparedMembers.append((name, false))
+        case (.member(let name), .number):
+            comparedMembers.append(ComparedMember(name: name, isWithNumber: true, isOrder: isOrder))
+        case (.member(let name), .text):
+            // In `"balance" = "" OR id = "balance"`, the name itself may be meant as a text.
+            let text = undecided.contains { $0.text == name } ? nil : word(other)
+            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder, word: text))
         default: break
         }
     }
 
-    private mutating func notePath(at position: Int, in tokens: ExpressionTokens) {
-        let isCall = tokens[position - 2].keyword == "json_extract" && tokens[position + 3].symbol == ")"
-        let path = tokens[position + 2]
-        guard tokens[position].keyword == "state", isCall || tokens[position + 1].isArrow, path.isText else { return }
-        let (first, last) = isCall ? (position - 2, position + 3) : (position, position + 2)
-        let isTested = ["is", "isnull", "notnull"].contains(tokens[last + 1].keyword)
-        let hasDefault = ["ifnull", "coalesce"].contains(tokens[first - 2].keyword)
-        if !isTested, !hasDefault, Self.isName(path.memberName) { requiredMembers.append(path.memberName) }
+    /// Whether a reader would expect the text to equal a number.
+    package static func spellsNumber(_ text: some StringProtocol) -> Bool {
+        text.contains(where: \.isNumber) && text.allSatisfy { $0.isNumber || "+-.,eE ".contains($0) }
     }
 
     /// Whether it can be a member's name without further quotes in a JSON path.

@@ -21,6 +21,8 @@ struct ExpressionToken {
     /// A JSON path without the `$.` before it.
     var memberName: String { text.hasPrefix("$.") ? String(text.dropFirst(2)) : text }
     var isText: Bool { type == .text || type == .doubleQuoted }
+    /// As a script writes a switch, with or without quotes.
+    var isTruthValue: Bool { ["", "0", "1"].contains(text) || ["true", "false"].contains(keyword) }
     var nesting: Int { symbol == "(" ? 1 : symbol == ")" ? -1 : 0 }
     var isArrow: Bool { symbol == "->" || symbol == "->>" }
     var isComparison: Bool { ["=", "==", "!=", "<>", "<", "<=", ">", ">="].contains(symbol) }
@@ -146,22 +148,43 @@ struct ExpressionTokens {
         }
     }
 
-    /// SQLite compares the 0 or 1 of the first comparison with what follows.
+    /// Whether a term that depends on the entity has this text.
+    func isUsedWithColumn(_ text: String) -> Bool {
+        terms.contains { $0.contains { all[$0].isText && all[$0].text == text } && $0.contains(where: isColumn) }
+    }
+
+    /// The name in `state->>'name'` or `json_extract(state, '$.name')`, if this is the position of `state`.
+    func memberOfPath(at position: Int) -> String? {
+        let isCall = self[position - 2].keyword == "json_extract" && self[position + 3].symbol == ")"
+        let path = self[position + 2]
+        guard self[position].keyword == "state", isCall || self[position + 1].isArrow, path.isText else { return nil }
+        return ExpressionText.isName(path.memberName) ? path.memberName : nil
+    }
+
+    /// SQLite compares the 0 or 1 of the first comparison with what follows. That is right if a truth value follows, as
+    /// in `a = 5 = false` or `a > 1 != b > 1`.
     var hasChainedComparisons: Bool {
-        var hasCompared = [false]
-        for token in all {
+        // For each depth of parentheses.
+        var previous: [Int?] = [nil]
+        for (position, token) in all.enumerated() {
             if token.nesting > 0 {
-                hasCompared.append(false)
-            } else if token.nesting < 0, hasCompared.count > 1 {
-                hasCompared.removeLast()
+                previous.append(nil)
+            } else if token.nesting < 0, previous.count > 1 {
+                previous.removeLast()
             } else if token.isComparison {
-                if hasCompared[hasCompared.count - 1] { return true }
-                hasCompared[hasCompared.count - 1] = true
+                if let first = previous[previous.count - 1], !comparesTruths(first, position) { return true }
+                previous[previous.count - 1] = position
             } else if token.symbol == "," || Self.separators.contains(token.keyword) {
-                hasCompared[hasCompared.count - 1] = false
+                previous[previous.count - 1] = nil
             }
         }
         return false
+    }
+
+    private func comparesTruths(_ first: Int, _ second: Int) -> Bool {
+        guard !all[first..<second].contains(where: { ["||", "|", "&"].contains($0.symbol) }) else { return false }
+        return all[first].isNumeric != all[second].isNumeric
+            || (!all[second].isNumeric && self[second + 1].isTruthValue)
     }
 
     /// Whether the token could be what its term is about.

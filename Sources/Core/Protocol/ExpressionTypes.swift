@@ -41,6 +41,25 @@ extension ExpressionTokens {
         }
     }
 
+    /// Whether it tests equality with a constant whose type cannot mislead: the default in `ifnull(a, 0) = 0`, or
+    /// one that is given in both types, as in `a IN (5, '5')`.
+    func isRightForAnyType(_ comparison: Comparison, among others: [Comparison]) -> Bool {
+        guard !comparison.isOrder else { return false }
+        func spelling(_ comparison: Comparison) -> [String] { comparison.sides.map { all[$0].map(\.text).joined() } }
+        return zip(comparison.sides, comparison.sides.reversed()).contains { side, other in
+            guard side.count == 1, !isColumn(at: side.lowerBound) else { return false }
+            let constant = all[side.lowerBound]
+            let last = self[other.upperBound - 2]
+            let hasDefault = ["ifnull", "coalesce"].contains(self[other.lowerBound].keyword)
+            if hasDefault, last.type == constant.type, last.text == constant.text { return true }
+            return others.contains { twin in
+                let token = self[twin.sides[1].lowerBound]
+                return side == comparison.sides[1] && !twin.isOrder && token.text == constant.text
+                    && token.isText != constant.isText && spelling(twin) == spelling(comparison)
+            }
+        }
+    }
+
     func type(of part: Range<Int>) -> ExpressionType {
         var depth = 0
         let outer = part.filter { position in
