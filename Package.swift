@@ -172,8 +172,8 @@ let package = Package(
                 "HoldfastLedger", "HoldfastLinearizability",
                 "HoldfastSimulator", .argumentParser, .product(name: "Yams", package: "Yams"), .coreMetrics, .logging,
                 .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle")),
-            resources: ["client.py", "client.ts", "reservation.py", "reservation.ts"].map {
-                .embedInCode("TypedClients/Runtime/\($0)")
+            resources: ["client.py", "client.ts", "reservations.py", "reservations.ts"].map {
+                .embedInCode("TypedClients/Runtime/\($0).txt")
             }),
 
         .executableTarget(

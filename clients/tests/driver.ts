@@ -1,6 +1,6 @@
 // Performs the calls of `drivers.py` with the npm package.
 
-import { Client, HoldfastError, NO_KEY, OutcomeUnknown, isRefused, type Prepared, type Receipt } from "holdfast";
+import { Client, HoldfastError, isRefused, NO_KEY, OutcomeUnknown, type Prepared, type Receipt } from "holdfast";
 
 declare const process: { stdin: AsyncIterable<Uint8Array> };
 
@@ -28,7 +28,8 @@ function optionsOf({ options = {} }: any): any {
 function describeError(thrown: HoldfastError): string {
   // Every error goes the way to a worker.
   const error = HoldfastError.from(structuredClone({ ...thrown }));
-  if (error.message !== thrown.message || isRefused(error, "counter", "increment")) throw new Error("it is another error");
+  if (error.message !== thrown.message || isRefused(error, "counter", "increment"))
+    throw new Error("it is another error");
   if (error instanceof OutcomeUnknown) errorKey = error.key;
   if (!isRefused(error, "counter", "add")) return `${error.name} ${error.status} ${error.code}`;
   // @ts-expect-error: the refusal has a type.
@@ -83,7 +84,8 @@ async function perform(call: any): Promise<unknown> {
     case "follow":
       return members(client.counter.follow(options), "id", 2);
     case "batch":
-      if (call.commands.length > 0) prepared = call.commands.map((each: any) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
+      if (call.commands.length > 0)
+        prepared = call.commands.map((each: any) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
       return (await client.batch(prepared)).map(describe);
     case "start":
       isCounting = true;
@@ -91,7 +93,8 @@ async function perform(call: any): Promise<unknown> {
       callers = Array.from({ length: call.callers }, () => count(call.prefix));
       return null;
     case "answered":
-      for (const wanted = counted.length + call.count; counted.length < wanted; ) await new Promise((resume) => setTimeout(resume, 20));
+      for (const wanted = counted.length + call.count; counted.length < wanted; )
+        await new Promise((resume) => setTimeout(resume, 20));
       return null;
     case "stop":
       isCounting = false;

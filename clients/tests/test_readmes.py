@@ -35,6 +35,6 @@ def test_the_test(holdfast_cluster: object) -> None:
     exec(examples("python")[-1] + "test_a_silent_node_loses_nothing(cluster)", {"cluster": holdfast_cluster})
 
 
-def test_the_printed_client_needs_no_package() -> None:
-    printed = Path(__file__).parents[1] / "python/src/holdfast/_printed.py"
-    subprocess.run([sys.executable, "-I", "-S", printed], check=True, timeout=120)
+def test_the_printed_client_needs_no_package(pytestconfig: pytest.Config) -> None:
+    printed = subprocess.check_output([pytestconfig.getoption("--holdfast-program"), "client", "python"])
+    subprocess.run([sys.executable, "-I", "-S", "-"], input=printed, check=True, timeout=120)

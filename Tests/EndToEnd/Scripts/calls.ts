@@ -24,20 +24,30 @@ const order = client.order("tea");
 await order.place({ items: [{ sku: "tea", quantity: 1, cents: 3 }], expiresAfterMilliseconds: 600_000 });
 const paid = await order.pay({ cents: 3 }, { waitSeconds: 0 });
 show(!sent.unfinished, await client.account("bob").balance(), !paid.unfinished, paid.revision);
-show((await alice.state({ at: then })).state.balance, (await all(alice.events({ after: 1 }))).map((event) => event.type));
+show(
+  (await alice.state({ at: then })).state.balance,
+  (await all(alice.events({ after: 1 }))).map((event) => event.type),
+);
 
 const mixed = await client.batch([
-  alice.prepare.deposit({ cents: 500 }, { key: "once" }), alice.prepare.withdraw({ cents: 999 }),
-  alice.prepare.deposit({ cents: 1 }, { ifRevision: 1 }), alice.prepare.deposit({ cents: 1 }, { ifRevision: 3 }),
+  alice.prepare.deposit({ cents: 500 }, { key: "once" }),
+  alice.prepare.withdraw({ cents: 999 }),
+  alice.prepare.deposit({ cents: 1 }, { ifRevision: 1 }),
+  alice.prepare.deposit({ cents: 1 }, { ifRevision: 3 }),
 ]);
 show(...mixed.map((each) => (each instanceof HoldfastError ? each.name : [each.reply, !!each.replayed])));
-show(await client.batch(["alice", "bob", "nobody"].map((id) => client.account(id).prepare.balance())), await client.batch([]));
+show(
+  await client.batch(["alice", "bob", "nobody"].map((id) => client.account(id).prepare.balance())),
+  await client.batch([]),
+);
 
 const many = await client.batch(numbers.map((cents) => client.account(`n${cents}`).prepare.deposit({ cents })));
 show(`${many.map((each) => (each instanceof HoldfastError ? each : each.reply))}` === `${numbers}`);
 await client.batch(numbers.map(() => client.account("long").prepare.deposit({ cents: 1 })));
 show(`${(await all(client.account("long").events())).map((event) => event.revision)}` === `${numbers}`);
-const large = await client.batch([600_000, 600_000, 1 << 20].map((size) => alice.prepare.transfer({ cents: 1, to: "x".repeat(size) })));
+const large = await client.batch(
+  [600_000, 600_000, 1 << 20].map((size) => alice.prepare.transfer({ cents: 1, to: "x".repeat(size) })),
+);
 show(...large.map((each) => each instanceof HoldfastError && each.status));
 
 const totals = await client.account.aggregate({ sum: "balance", min: "balance", max: "balance", prefix: "n" });
@@ -45,15 +55,22 @@ show(totals.count, totals.sum, totals.min, totals.max);
 const { groups } = await client.account.aggregate({ sum: "balance", groupBy: "substr(id, 1, 1)", prefix: "n" });
 if (groups?.length !== 1 || groups[0].key !== "n" || groups[0].sum !== totals.sum) throw new Error("wrong groups");
 show((await all(client.account.entities({ prefix: "n", orderBy: "balance desc", limit: 2 }))).map((each) => each.id));
-show(...(await Promise.all([undefined, 1030, 0].map(async (limit) => (await all(client.account.entities({ prefix: "n", limit }))).length))));
+show(
+  ...(await Promise.all(
+    [undefined, 1030, 0].map(async (limit) => (await all(client.account.entities({ prefix: "n", limit }))).length),
+  )),
+);
 show((await all(client.account.select("balance", { where: "id = 'bob'" }))).map((each) => each.state));
 
 const erased = await client.account("bob").erase({ key: "forget" });
-if ((await client.account("bob").erase({ key: "forget" })).receipt.index !== erased.receipt.index) throw new Error("erased twice");
+if ((await client.account("bob").erase({ key: "forget" })).receipt.index !== erased.receipt.index)
+  throw new Error("erased twice");
 show(erased.receipt.revision, await client.account("bob").balance());
 const rounded = await client.account.aggregate({ sum: "9007199254740993", prefix: "alice" }).catch((error) => error);
 if (!(rounded instanceof RangeError)) throw new Error("a sum was rounded");
 for (const name of ["min", "max", "groupBy"]) {
-  const found = await client.account.aggregate({ [name]: "9007199254740992 + revision", prefix: "alice" }).catch((error) => error);
+  const found = await client.account
+    .aggregate({ [name]: "9007199254740992 + revision", prefix: "alice" })
+    .catch((error) => error);
   if (!(found instanceof RangeError)) throw new Error(`${name} was rounded`);
 }

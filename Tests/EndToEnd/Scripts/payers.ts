@@ -10,7 +10,9 @@ let cents = 0;
 async function pay(caller: number) {
   while (!(await client.account("stop").balance())) {
     await client.account(`p${caller}`).deposit({ cents: 1 });
-    const results = await client.batch(Array.from({ length: 30 }, (_, number) => client.account(`p${number % 10}`).prepare.deposit({ cents: 1 })));
+    const results = await client.batch(
+      Array.from({ length: 30 }, (_, number) => client.account(`p${number % 10}`).prepare.deposit({ cents: 1 })),
+    );
     for (const each of results) if (each instanceof HoldfastError) throw each;
     cents += 31;
     console.log("round");

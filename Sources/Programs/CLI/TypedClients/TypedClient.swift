@@ -6,7 +6,7 @@ internal import HoldfastSchemas
 /// The source text of a client for a program's kinds in another language.
 ///
 /// Its types are those of `/openapi.json`. The files in `Runtime` send, retry and follow, and are equal for every
-/// program. The same program gives the same bytes.
+/// program; `clients/print` makes them from the packages in `clients`. The same program gives the same bytes.
 package struct TypedClient {
     package enum Language: String, CaseIterable, Sendable { case typescript, python }
 
@@ -71,7 +71,7 @@ package struct TypedClient {
             })
     }
 
-    /// Further names that `Runtime/reservation.*` declare or use.
+    /// Further names that `Runtime/reservations.*` declare or use.
     static let reservationTypes: Set<String> = ["LedgerEstimate", "LedgerReservation", "LedgerReservationOptions"]
 
     /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it

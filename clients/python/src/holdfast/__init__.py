@@ -1,11 +1,9 @@
 """Clients for Holdfast's built-in kinds: `Client` blocks, and `AsyncClient` is for asyncio."""
 
 from ._async import AsyncClient, AsyncCounter, AsyncKind, AsyncLedger, key_of
+from ._entities import Kind
+from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._printed import (
-    NO_KEY,
-    Aggregated,
-    AggregatedGroup,
-    Change,
     Client,
     Counter,
     CounterAdd,
@@ -16,9 +14,6 @@ from ._printed import (
     CounterRefusal,
     CounterSet,
     CounterState,
-    Erased,
-    HoldfastError,
-    Kind,
     Ledger,
     LedgerAdd,
     LedgerAdded,
@@ -26,7 +21,6 @@ from ._printed import (
     LedgerAlso,
     LedgerBalanceReply,
     LedgerChange,
-    LedgerEstimate,
     LedgerEvent,
     LedgerEventExpired,
     LedgerEventUndelivered,
@@ -40,7 +34,6 @@ from ._printed import (
     LedgerRelease,
     LedgerReleased,
     LedgerReleaseReply,
-    LedgerReservation,
     LedgerReserve,
     LedgerReserved,
     LedgerReserveReply,
@@ -53,15 +46,10 @@ from ._printed import (
     LedgerUndelivered,
     LedgerUndeliveredReply,
     LedgerUndeliveredReplyUndelivered,
-    Listed,
-    NotCommitted,
-    OutcomeUnknown,
-    Prepared,
-    Receipt,
-    Recorded,
-    Refused,
-    Snapshot,
 )
+from ._requests import NO_KEY
+from ._reservations import LedgerEstimate, LedgerReservation
+from ._results import Aggregated, AggregatedGroup, Change, Erased, Listed, Prepared, Receipt, Recorded, Snapshot
 
 __all__ = [
     "NO_KEY",

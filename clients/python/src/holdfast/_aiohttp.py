@@ -1,4 +1,4 @@
-"""Carries the attempts of the printed client's retry logic over aiohttp."""
+"""Carries the attempts of the asynchronous client over aiohttp."""
 
 from __future__ import annotations
 
@@ -7,14 +7,15 @@ import contextlib
 import ssl
 from collections.abc import AsyncGenerator, Coroutine
 from types import SimpleNamespace
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import aiohttp
 import yarl
 
-from ._printed import _IDLE_SECONDS, _Answer, _Attempt, _Caller, _Failure, _Node
-
-_Result = TypeVar("_Result")
+from ._attempts import _Answer, _Attempt, _Failure, _Node
+from ._results import _Result
+from ._retries import _Caller
+from ._transport import _IDLE_SECONDS
 
 
 class Connections:

@@ -1,4 +1,4 @@
-"""The calls of the printed client, for asyncio. A test compares their signatures."""
+"""The calls of the blocking client, for asyncio. A test compares their signatures."""
 
 from __future__ import annotations
 
@@ -6,24 +6,27 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Any, Generic, Literal, TypeVar, Unpack
+from typing import Any, Generic, Literal, Unpack
 
 from ._aiohttp import AsyncCluster
+from ._arguments import _known, _search
+from ._attempts import _Command
+from ._batches import _perform_batch
+from ._entities import _Entity, _Event
+from ._errors import HoldfastError
+from ._feeds import _Feed
+from ._filters import _Filters
 from ._printed import (
-    Aggregated,
     CounterAdd,
     CounterEvent,
     CounterIncrement,
     CounterIncremented,
     CounterSet,
     CounterState,
-    Erased,
-    HoldfastError,
     LedgerAdd,
     LedgerAdded,
     LedgerAddReply,
     LedgerBalanceReply,
-    LedgerEstimate,
     LedgerEvent,
     LedgerEventExpired,
     LedgerEventUndelivered,
@@ -34,7 +37,6 @@ from ._printed import (
     LedgerRelease,
     LedgerReleased,
     LedgerReleaseReply,
-    LedgerReservation,
     LedgerReserve,
     LedgerReserved,
     LedgerReserveReply,
@@ -44,27 +46,13 @@ from ._printed import (
     LedgerState,
     LedgerUndelivered,
     LedgerUndeliveredReply,
-    Listed,
-    Prepared,
-    Receipt,
-    Recorded,
-    Snapshot,
-    _Command,
     _CounterPreparer,
-    _EntityRequests,
-    _Feed,
-    _Filters,
-    _known,
     _LedgerPreparer,
-    _list_page,
-    _Page,
-    _search,
 )
+from ._requests import _EntityRequests, _list_page, _Page
+from ._reservations import LedgerEstimate, LedgerReservation
+from ._results import Aggregated, Erased, Listed, Prepared, Receipt, Recorded, Snapshot, _Result, _State
 
-_Result = TypeVar("_Result")
-_State = TypeVar("_State")
-_Entity = TypeVar("_Entity")
-_Event = TypeVar("_Event")
 _LedgerRecorded = (
     Recorded[Literal["added"], LedgerAdded]
     | Recorded[Literal["reserved"], LedgerReserved]
@@ -295,7 +283,7 @@ class AsyncClient(AsyncCluster):
 
         A batch is not atomic. If it is cancelled, pass the same objects again: they have the keys.
         """
-        return await self._perform_batch(requests)
+        return await _perform_batch(self, requests)
 
     @contextlib.asynccontextmanager
     async def reserve(

@@ -1,0 +1,193 @@
+"""One request to one node: when it is given up, and what its answer means."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import json
+import math
+import ssl
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ._retries import _Caller
+
+
+# A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
+_ANSWER_SECONDS = 12.0
+_SILENCE_SECONDS = 45.0
+# After so long without an answer, the node is asked whether it is ready. It has as long again to say so.
+_PATIENCE_SECONDS = 0.5
+_STREAM_PATIENCE_SECONDS = 2.0
+
+
+@dataclass(frozen=True)
+class _Request:
+    method: str
+    path: str
+    # A document without this member is not from a node. None asks for an event stream.
+    member: str | None
+    content: bytes | None = None
+    fields: dict[str, str] = field(default_factory=dict)
+    # How long a node that is ready may take, apart from `wait`.
+    answer_seconds: float = _ANSWER_SECONDS
+    wait: float = 0
+    # Whether it normally takes milliseconds.
+    is_quick: bool = False
+    is_local: bool = False
+
+
+@dataclass(frozen=True)
+class _Answer:
+    status: int
+    header: Callable[[str], str | None]
+    text: bytes = b""
+    # An event stream that is still open, in the form that the transport needs.
+    stream: Any = None
+
+
+@dataclass
+class _Command:
+    kind: str
+    id: str
+    key: str | None
+    may_have_happened: bool = False
+
+    @property
+    def identity(self) -> tuple[str, str, str | None]:
+        return self.kind, self.id, None if self.key is None else str(self.key).strip()
+
+
+class _Failure(Exception):
+    """How one attempt failed. An error without a code does not say what happened."""
+
+    def __init__(self, status: int, details: dict[str, Any], *, is_sent: bool = True, retry_after: str = "") -> None:
+        code = details.get("code")
+        is_doubtful = status == 504 or code in (None, "session-expired", "already-acknowledged", "unreadable-reply")
+        self.status = status
+        self.details = details
+        self.retry_after = float(retry_after) if retry_after.isdecimal() else None
+        self.is_temporary = status in (0, 429, 502, 503, 504)
+        self.may_have_happened = is_sent and is_doubtful
+        # Other errors say nothing about earlier attempts.
+        self.answers_key = code in ("refused", "revision-mismatch", "request-id-conflict", "erased")
+
+
+class _Node:
+    """What a client knows about a node. Threads share it without a lock: a lost update only misdirects one attempt."""
+
+    def __init__(self, url: str) -> None:
+        self.url = url
+        self.attempts: set[_Attempt] = set()
+        self.avoided_until = 0.0
+        # What its last check said.
+        self.is_ready = True
+        # Since when it owes an answer to a check; infinite if it owes none.
+        self.asked_since = math.inf
+        # When its last check ended; in the future while one is under way.
+        self.checked_at = -math.inf
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _Node, (self.url,)
+
+    def is_silent(self, seconds: float) -> bool:
+        return time.monotonic() - self.asked_since > seconds
+
+    def is_down(self, seconds: float) -> bool:
+        return not self.is_ready or self.is_silent(seconds)
+
+    @property
+    def is_well(self) -> bool:
+        return self.is_ready and self.asked_since == math.inf
+
+    def note_answer(self) -> None:
+        now = time.monotonic()
+        self.asked_since = now if self.checked_at > now else math.inf
+
+
+class _Attempt:
+    """One request to one node. While the transport waits for it, it calls `watch` every `tick` seconds."""
+
+    def __init__(self, caller: _Caller, node: _Node, request: _Request, seconds: float, patience: float) -> None:
+        self.node = node
+        self.request = request
+        self.fields = caller._fields | request.fields
+        self.tick = max(0.01, caller._patience / 5)
+        self.began = time.monotonic()
+        # For a transport that cannot call `watch` while it connects.
+        self.connect_seconds = min(seconds, 2 * patience, _ANSWER_SECONDS)
+        self.is_sent = False
+        self.is_given_up = False
+        self.is_untrusted = False
+        self._caller = caller
+        self._end = self.began + seconds
+        self._patience = patience
+        self._quiet_since = self.began
+        self._was_lost = False
+
+    def watch(self) -> None:
+        """Raises if the time is up, or if the node is down while another is well. A slow answer alone is no reason."""
+        self.check_time()
+        if time.monotonic() < self._quiet_since + self._patience:
+            return
+        nodes = self._caller._nodes
+        is_lost = self.node.is_down(self._patience) and any(node.is_well for node in nodes)
+        # If this process was stalled, an answer may be waiting. So it takes two ticks in a row.
+        if is_lost and self._was_lost:
+            raise self.give_up("it does not answer" if self.node.is_ready else "it is not ready")
+        self._was_lost = is_lost
+        for node in nodes if self.node.is_down(self._patience / 2) else [self.node]:
+            self._caller._check_soon(node, self._patience)
+
+    def check_time(self) -> None:
+        if time.monotonic() >= self._end:
+            raise self.give_up("timed out")
+
+    def expect_events(self) -> None:
+        """Starts the wait for the next bytes of an event stream."""
+        self._quiet_since = time.monotonic()
+        self._end = self._quiet_since + _SILENCE_SECONDS
+        self._patience = max(self._patience, _STREAM_PATIENCE_SECONDS)
+        self._was_lost = False
+
+    def is_stream(self, status: int, content_type: str) -> bool:
+        return self.request.member is None and status == 200 and content_type.startswith("text/event-stream")
+
+    def give_up(self, reason: str) -> _Failure:
+        self.is_given_up = True
+        return self._failure(reason)
+
+    def failure(self, error: builtins.BaseException) -> _Failure:
+        """What an error of the transport means for the call."""
+        if isinstance(error, ssl.SSLCertVerificationError):
+            self.is_untrusted = True
+            return self._failure(f"{error}. Check the host's name, and pass your CA in `context`")
+        if isinstance(error, builtins.TimeoutError):
+            self.node.asked_since = min(self.node.asked_since, self.began)
+            return self.give_up("timed out")
+        return self._failure(str(error) or type(error).__name__)
+
+    def _failure(self, reason: str) -> _Failure:
+        return _Failure(0, {"message": f"{self.node.url}: {reason}"}, is_sent=self.is_sent)
+
+
+def _document(answer: _Answer, member: str | None) -> Any:
+    """A node's document. Raises `_Failure` for its error, and for anything from a proxy."""
+    is_success = answer.status in (200, 202)
+    retry_after = answer.header("Retry-After") or ""
+    with contextlib.suppress(ValueError, TypeError, LookupError):
+        document = json.loads(answer.text)
+        if is_success and isinstance(document, dict) and member in document:
+            is_replayed = answer.header("Idempotent-Replayed") == "true" and "reply" in document
+            return document | {"replayed": True} if is_replayed else document
+        details = document["error"]
+        if not is_success and isinstance(details["code"], str) and isinstance(details["requestID"], str):
+            raise _Failure(answer.status, details, retry_after=retry_after)
+    details = {"message": f"HTTP status {answer.status}, not from a node: {answer.text[:200].decode(errors='replace')}"}
+    # A proxy gives these two instead of forwarding a request. Any other status may follow a commit.
+    if code := {413: "too-large", 429: "overloaded"}.get(answer.status):
+        details["code"] = code
+    raise _Failure(0 if is_success else answer.status, details, retry_after=retry_after)

@@ -1,0 +1,95 @@
+"""Sends a batch in parts, and repeats the requests that have no final answer."""
+
+from __future__ import annotations
+
+import collections
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import Any
+
+from ._attempts import _Failure, _Request
+from ._errors import HoldfastError
+from ._results import Prepared, _Result
+from ._retries import _Attempts, _Caller
+
+
+class _Item:
+    """A request of a batch, and its latest result."""
+
+    def __init__(self, prepared: Prepared[Any]) -> None:
+        command = prepared._command
+        self.prepared = prepared
+        # Without a key, it is a new command each time.
+        self.command = replace(command, may_have_happened=False) if command and command.key is None else command
+        self.result: Any = None
+
+
+async def _perform_batch(caller: _Caller, requests: Iterable[Prepared[_Result]]) -> list[_Result | HoldfastError]:
+    items = [_Item(request) for request in requests]
+    waiting = collections.deque(items)
+    bytes_max = caller._batch_bytes_max
+    while waiting:
+        part = _take_part(waiting, caller._batch_count_max, bytes_max)
+        if too_large := await _perform_part(caller, part):
+            waiting.extendleft(reversed(too_large))
+            bytes_max = len(_batch_body(too_large)) // 2
+        elif all(isinstance(item.result, HoldfastError) and item.result.status == 0 for item in part):
+            # Each further part would wait for the whole time-out, too.
+            break
+    unsent = _Failure(0, {"message": "not sent, as no node answered earlier requests of the batch"}, is_sent=False)
+    for item in waiting:
+        item.result, _ = caller._note_failure(item.command, unsent)
+    return [item.result for item in items]
+
+
+async def _perform_part(caller: _Caller, items: list[_Item]) -> list[_Item]:
+    """Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts."""
+    attempts = _Attempts(caller)
+    while True:
+        request = _Request("POST", "/v1/batch", "results", _batch_body(items))
+        try:
+            document = await attempts.make(request, [item.command for item in items if item.command])
+            outcomes = _outcomes(document["results"], len(items))
+        except _Failure as failure:
+            if failure.status == 413 and len(items) > 1:
+                return items
+            outcomes = [failure] * len(items)
+        unsettled: list[tuple[_Item, _Failure]] = []
+        for item, outcome in zip(items, outcomes, strict=True):
+            if isinstance(outcome, _Failure):
+                item.result, may_repeat = caller._note_failure(item.command, outcome)
+                if may_repeat:
+                    unsettled.append((item, outcome))
+            else:
+                caller._note_receipt(item.command)
+                item.result = item.prepared._result(outcome)
+        if not unsettled or not await attempts.go_on(unsettled[0][1]):
+            return []
+        items = [item for item, _ in unsettled]
+
+
+def _outcomes(results: Any, count: int) -> list[Any]:
+    """For each request of a batch, its document or its `_Failure`."""
+    if not isinstance(results, list) or len(results) != count:
+        raise _Failure(0, {"message": "HTTP status 200, not from a node: the results do not match the batch"})
+    return [
+        result["body"] | {"replayed": result.get("replayed", False)}
+        if result["status"] == 200
+        else _Failure(result["status"], result["body"]["error"])
+        for result in results
+    ]
+
+
+def _batch_body(items: Iterable[_Item]) -> bytes:
+    return b'{"requests":[' + b",".join(item.prepared._text for item in items) + b"]}"
+
+
+def _take_part(waiting: collections.deque[_Item], count_max: int, bytes_max: int) -> list[_Item]:
+    part = [waiting.popleft()]
+    size = len(_batch_body(part))
+    while waiting and len(part) < count_max:
+        size += 1 + len(waiting[0].prepared._text)
+        if size > bytes_max:
+            break
+        part.append(waiting.popleft())
+    return part

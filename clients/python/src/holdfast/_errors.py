@@ -1,0 +1,50 @@
+"""How a call can fail.
+
+A command is sent under one Idempotency-Key, repeated until a node answers or the time is up, and takes effect once.
+It ends in one of four ways: with a receipt, or with Refused (the entity refused), NotCommitted (nothing happened), or
+OutcomeUnknown (it may have happened: send it again under the error's key).
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+
+class HoldfastError(Exception):
+    """Any error. `status` is the HTTP status, or 0 if no node answered; `details` is the answer's `error`."""
+
+    def __init__(self, status: int, details: dict[str, Any]) -> None:
+        super().__init__(details.get("message") or f"HTTP status {status}")
+        self.status = status
+        self.details = details
+        self.code: str = details.get("code", "unavailable")
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Avoids `__init__`, whose arguments differ between subclasses."""
+        return Exception.__new__, (type(self), *self.args), self.__dict__
+
+
+class Refused(HoldfastError):
+    """The entity refused the command, for the reason in `refusal`. Nothing happened."""
+
+    @property
+    def refusal(self) -> Any:
+        return self.details.get("refusal")
+
+
+class NotCommitted(HoldfastError):
+    """Nothing happened, and nothing will: no node could execute the command in time.
+
+    It says nothing about what another client or process has sent under the same key.
+    """
+
+
+class OutcomeUnknown(HoldfastError):
+    """The command may have taken effect, or may do so later. Send it again under `key` to find out.
+
+    After NO_KEY, `key` is empty: read the entity instead.
+    """
+
+    def __init__(self, status: int, details: dict[str, Any], key: str) -> None:
+        super().__init__(status, details)
+        self.key = key

@@ -1,0 +1,142 @@
+"""The requests for entities and lists, and their results."""
+
+from __future__ import annotations
+
+import math
+import uuid
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+from urllib.parse import quote
+
+from ._arguments import _encoded, _require, _search
+from ._attempts import _Command, _Request
+from ._results import Erased, Prepared, Receipt, Snapshot
+from ._retries import _Caller
+
+# As a command's `key`: send none. Nodes then store no refusal, but a command whose answer is lost cannot be retried.
+NO_KEY = "\0no key"
+
+
+def _receipt(answer: Any) -> Receipt[Any]:
+    place = {name: answer["receipt"][name] for name in ("shard", "index", "term", "revision")}
+    replayed = answer.get("replayed", False)
+    return Receipt(answer["reply"], **place, replayed=replayed, unfinished=answer.get("unfinished"))
+
+
+def _reply(answer: Any) -> Any:
+    return answer["reply"]
+
+
+@dataclass(frozen=True)
+class _Page:
+    """How to get a page. `turn` takes its document, and returns its items and the next page."""
+
+    method: str
+    path: str
+    member: str
+    body: Any
+    turn: Callable[[Any], tuple[list[Any], _Page | None]]
+
+
+class _EntityRequests:
+    def __init__(self, caller: _Caller, kind: str, id: str) -> None:
+        self.kind = kind
+        self.id = id
+        self._caller = caller
+        self._path = f"/v1/entities/{kind}/{quote(id, safe='')}"
+
+    def command(self, key: str | None) -> _Command:
+        if key is None:
+            return _Command(self.kind, self.id, str(uuid.uuid4()))
+        if isinstance(key, (bytes, bytearray)):
+            key = key.decode("latin-1")
+        return _Command(self.kind, self.id, None if key == NO_KEY else key)
+
+    async def state(self, revision: int | None, at: datetime | str | None, is_local: bool) -> Snapshot[Any]:
+        if isinstance(at, datetime):
+            if at.utcoffset() is None:
+                raise ValueError(f"{at} has no time zone: give it one, as with tzinfo=datetime.UTC")
+            at = at.isoformat(timespec="milliseconds")
+        path = self._path + _search({"revision": revision, "at": at, "consistency": "local" if is_local else None})
+        is_current = revision is None and not at
+        answer = await self._caller._perform(_Request("GET", path, "state", is_quick=is_current, is_local=is_local))
+        return Snapshot(answer["state"], answer["revision"])
+
+    async def send(
+        self, name: str, body: Any, command: _Command, if_revision: int | None, wait: int | None
+    ) -> Receipt[Any]:
+        _require("wait", wait or 0, 0, math.inf)
+        fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
+        path = f"{self._path}/{name}{_search({'wait': wait})}"
+        content = _encoded({} if body is None else body)
+        request = _Request("POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait)
+        return _receipt(await self._caller._perform(request, command))
+
+    async def ask(self, name: str, body: Any, is_local: bool) -> Any:
+        path = f"{self._path}/{name}" + ("?consistency=local" if is_local else "")
+        content = _encoded({} if body is None else body)
+        request = _Request("POST", path, "reply", content, is_quick=True, is_local=is_local)
+        return _reply(await self._caller._perform(request))
+
+    async def erase(self, command: _Command) -> Erased:
+        request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
+        erased: Erased = await self._caller._perform(request, command)
+        return erased
+
+    def events(self, after: int) -> _Page:
+        def turn(page: Any) -> tuple[list[Any], _Page | None]:
+            # A page is empty if the program's upcasts drop all of its events.
+            last = page["events"][-1]["revision"] if page["events"] else after + 1
+            return page["events"], self.events(last) if page["more"] else None
+
+        return _Page("GET", f"{self._path}/events{_search({'after': after, 'limit': 1024})}", "events", None, turn)
+
+
+def _key_field(command: _Command) -> dict[str, str]:
+    if command.key is None:
+        return {}
+    if not isinstance(command.key, (str, int)):
+        raise TypeError(f"a key is a text, not {command.key!r}")
+    # In HTTP, the white space around a value is no part of it.
+    key = str(command.key).strip(" \t\r\n")
+    if not key or not key.isprintable():
+        raise ValueError(f"the key {key!r} is empty, or has a control character")
+    return {"Idempotency-Key": key}
+
+
+class _Preparer:
+    """Has the commands and queries of an entity, and returns them for a batch instead of sending them."""
+
+    def __init__(self, requests: _EntityRequests) -> None:
+        self._requests = requests
+        self._target = {"kind": requests.kind, "id": requests.id}
+
+    def _send(self, name: str, body: Any, key: str | None, if_revision: int | None) -> Prepared[Receipt[Any]]:
+        command = self._requests.command(key)
+        sent_key = str(command.key) if isinstance(command.key, int) else command.key
+        options = {"key": sent_key, "ifRevision": if_revision}
+        request = {**self._target, "command": name, "payload": {} if body is None else body}
+        request |= {option: value for option, value in options.items() if value is not None}
+        return Prepared(command.key, _encoded(request), _receipt, command)
+
+    def _ask(self, name: str, body: Any) -> Prepared[Any]:
+        request = {**self._target, "query": name, "payload": {} if body is None else body}
+        return Prepared(None, _encoded(request), _reply)
+
+
+def _list_page(kind: str, choices: dict[str, Any], limit: int | None) -> _Page | None:
+    if choices["order-by"] and limit is None:
+        raise ValueError("order_by needs a limit, of at most 1,024")
+    _require("limit", limit or 0, 0, math.inf)
+    if limit == 0:
+        return None
+
+    def turn(page: Any) -> tuple[list[Any], _Page | None]:
+        entities = page["entities"][:limit]
+        left = None if limit is None else limit - len(entities)
+        return entities, None if page["next"] is None else _list_page(kind, choices | {"after": page["next"]}, left)
+
+    size = limit if choices["order-by"] else min(limit or 1024, 1024)
+    return _Page("GET", f"/v1/entities/{kind}{_search(choices | {'limit': size})}", "entities", None, turn)

@@ -1,0 +1,244 @@
+"""Chooses nodes and retries. It has no I/O of its own, and is written as coroutines, so that all clients share it."""
+
+from __future__ import annotations
+
+import builtins
+import collections
+import contextlib
+import math
+import random
+import re
+import ssl
+import time
+from collections.abc import Sequence
+from typing import Any
+
+from ._arguments import _encoded, _is_node_url, _plain_url, _require
+from ._attempts import (
+    _ANSWER_SECONDS,
+    _PATIENCE_SECONDS,
+    _Answer,
+    _Attempt,
+    _Command,
+    _document,
+    _Failure,
+    _Node,
+    _Request,
+)
+from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+
+# When such a check is given up, so that the next can begin.
+_CHECK_SECONDS = 2.0
+
+# What a node takes in one request.
+_BATCH_COUNT_MAX = 1_000
+_BATCH_BYTES_MAX = 1 << 20
+# How many keys of unknown outcome a client remembers.
+_DOUBTS_MAX = 100_000
+
+
+class _Attempts:
+    """The attempts of one call. Each round tries the nodes once, the best first, and ends with a pause."""
+
+    def __init__(self, caller: _Caller, wait: float = 0) -> None:
+        self._caller = caller
+        self._deadline = time.monotonic() + caller._timeout + wait
+        self._local = caller._local
+        self._last: _Attempt | None = None
+        self._untried = list(caller._nodes)
+        self._untrusted: set[_Node] = set()
+        self._has_answer = False
+        self._rounds = 0
+        self._given_up = 0
+
+    async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
+        """Returns a node's document, or its open event stream."""
+        caller = self._caller
+        node = caller._choose(self._untried, request.is_local)
+        attempt = self._attempt(node, request, all(command.key is not None for command in commands))
+        self._last = attempt
+        node.attempts.add(attempt)
+        try:
+            answer = await caller._exchange(attempt)
+        except builtins.BaseException as error:
+            # The call was cancelled or interrupted.
+            if attempt.is_sent and not isinstance(error, _Failure):
+                for command in commands:
+                    caller._note_doubt(command)
+            raise
+        finally:
+            node.attempts.discard(attempt)
+        node.note_answer()
+        self._has_answer = True
+        document = answer.stream or _document(answer, request.member)
+        node.avoided_until = 0.0
+        if request.is_local and caller._local is self._local:
+            caller._local = node
+        return document
+
+    def _attempt(self, node: _Node, request: _Request, is_repeatable: bool) -> _Attempt:
+        caller = self._caller
+        # Limits grow, or a slow cluster would get new attempts faster than it can answer them.
+        growth = 2 ** min(self._given_up, 4)
+        seconds = request.answer_seconds * growth + request.wait
+        # A connection can be dead although its node is ready.
+        has_choice = any(other.is_well for other in self._untried if other is not node)
+        if request.is_quick and is_repeatable and has_choice and not self._given_up:
+            seconds = 4 * caller._patience
+        # A command without a key has no second chance.
+        patience = caller._patience * growth * (1 if is_repeatable else 2) if len(caller._nodes) > 1 else math.inf
+        return _Attempt(caller, node, request, max(0.1, min(seconds, self._deadline - time.monotonic())), patience)
+
+    async def go_on(self, failure: _Failure) -> bool:
+        """Gets ready for the next attempt, unless the time is up or no node's certificate is trusted."""
+        assert self._last
+        caller, node, now = self._caller, self._last.node, time.monotonic()
+        # A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
+        if not node.is_down(caller._patience):
+            node.avoided_until = now + 1 + 10 * min(now - self._last.began, _ANSWER_SECONDS)
+        self._given_up += self._last.is_given_up
+        if self._last.is_untrusted:
+            self._untrusted.add(node)
+        self._untried.remove(node)
+        pause = 0.0
+        # It is faster to ask a node that answers again than to wait for a silent one.
+        if all(self._has_answer and other.is_silent(caller._patience) for other in self._untried):
+            self._untried = list(caller._nodes)
+            self._has_answer = False
+            self._rounds += 1
+            pause = min(1.0, 0.05 * 2 ** min(self._rounds, 5)) if failure.retry_after is None else failure.retry_after
+        if now + pause >= self._deadline or len(self._untrusted) == len(caller._nodes):
+            return False
+        await caller._sleep(pause)
+        return True
+
+
+class _Caller:
+    """Chooses nodes, retries, and remembers what is in doubt. A subclass supplies the transport."""
+
+    def __init__(
+        self,
+        urls: str | Sequence[str],
+        *,
+        token: str | None = None,
+        timeout: float = 30.0,
+        context: ssl.SSLContext | None = None,
+        batch_count_max: int = _BATCH_COUNT_MAX,
+        batch_bytes_max: int = _BATCH_BYTES_MAX,
+    ) -> None:
+        """`urls`: a list, or one text with commas between them.
+
+        `timeout`: seconds for a call with all its attempts.
+        `context`: TLS settings; by default the system's CAs are trusted.
+        `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
+        """
+        listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
+        if not listed or not all(map(_is_node_url, listed)):
+            raise ValueError("name nodes by their URLs, as http://127.0.0.1:7480")
+        # What is left until a deadline may be negative. A call then makes one attempt.
+        timeout = max(timeout, 0)
+        _require("timeout", timeout, 0, math.inf)
+        _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
+        _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
+        self._nodes = [_Node(_plain_url(url)) for url in listed]
+        self._fields = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        self._timeout = timeout
+        self._patience = min(_PATIENCE_SECONDS, timeout / 8)
+        self._context = context
+        self._batch_count_max = batch_count_max
+        self._batch_bytes_max = batch_bytes_max
+        # Programs that make a single call must not all choose the first node.
+        self._turn = random.SystemRandom().randrange(len(self._nodes))
+        # Local reads stay with one node, as another replica may be behind it.
+        self._local = self._nodes[0]
+        self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
+
+    async def _exchange(self, attempt: _Attempt) -> _Answer:
+        """Sends the attempt's request, and reads the answer. Raises `_Failure` if there is none."""
+        raise builtins.NotImplementedError
+
+    async def _sleep(self, seconds: float) -> None:
+        raise builtins.NotImplementedError
+
+    def _start_check(self, node: _Node) -> None:
+        """Runs `_check` in the background."""
+        raise builtins.NotImplementedError
+
+    def _choose(self, nodes: list[_Node], is_local: bool) -> _Node:
+        for node in self._nodes:
+            if node.is_down(self._patience) and len(self._nodes) > 1:
+                self._check_soon(node, self._patience)
+        if is_local:
+            return min(nodes, key=lambda node: (node.is_silent(self._patience), node is not self._local))
+        now = time.monotonic()
+        well = [node for node in nodes if node.is_well and node.avoided_until <= now]
+        if not well:
+            return min(nodes, key=lambda node: (node.is_silent(self._patience), not node.is_well, node.avoided_until))
+        self._turn += 1
+        first = self._turn % len(well)
+        return min(well[first:] + well[:first], key=lambda node: len(node.attempts))
+
+    def _check_soon(self, node: _Node, interval: float) -> None:
+        now = time.monotonic()
+        if now >= node.checked_at + interval:
+            node.checked_at = now + _CHECK_SECONDS
+            node.asked_since = min(node.asked_since, now)
+            self._start_check(node)
+
+    async def _check(self, node: _Node) -> None:
+        """Asks a node whether it is ready. One that is cut off from the others is not."""
+        attempt = _Attempt(self, node, _Request("GET", "/readyz", "status"), _CHECK_SECONDS, math.inf)
+        with contextlib.suppress(_Failure):
+            answer = await self._exchange(attempt)
+            node.is_ready = answer.status not in (502, 503, 504)
+            node.asked_since = math.inf
+        node.checked_at = time.monotonic()
+
+    def _note_doubt(self, command: _Command) -> None:
+        command.may_have_happened = True
+        if command.key is not None:
+            self._doubts[command.identity] = None
+            if len(self._doubts) > _DOUBTS_MAX:
+                self._doubts.popitem(last=False)
+
+    def _note_receipt(self, command: _Command | None) -> None:
+        if command:
+            command.may_have_happened = True
+            self._doubts.pop(command.identity, None)
+
+    def _note_failure(self, command: _Command | None, failure: _Failure) -> tuple[HoldfastError, bool]:
+        """Returns what the caller gets if this is the last attempt, and whether another may follow."""
+        if command and failure.answers_key:
+            self._doubts.pop(command.identity, None)
+        elif command:
+            if failure.may_have_happened:
+                self._note_doubt(command)
+            if command.may_have_happened or command.identity in self._doubts:
+                command.may_have_happened = True
+                unknown = OutcomeUnknown(failure.status, failure.details, command.key or "")
+                return unknown, failure.is_temporary and command.key is not None
+        if failure.details.get("code") == "refused":
+            return Refused(failure.status, failure.details), False
+        error = (NotCommitted if failure.is_temporary else HoldfastError)(failure.status, failure.details)
+        return error, failure.is_temporary
+
+    async def _perform(self, request: _Request, command: _Command | None = None) -> Any:
+        """Tries the nodes until one answers."""
+        attempts = _Attempts(self, request.wait)
+        while True:
+            try:
+                document = await attempts.make(request, [command] if command else [])
+            except _Failure as failure:
+                error, may_repeat = self._note_failure(command, failure)
+                if not may_repeat or not await attempts.go_on(failure):
+                    raise error from None
+            else:
+                self._note_receipt(command)
+                return document
+
+    async def _read(self, method: str, path: str, member: str, body: Any = None) -> Any:
+        """Gets a page or an aggregate."""
+        content = None if body is None else _encoded(body)
+        # A list or an aggregate may have to visit every entity.
+        seconds = math.inf if member in ("entities", "count") else _ANSWER_SECONDS
+        return await self._perform(_Request(method, path, member, content, answer_seconds=seconds))

@@ -1,0 +1,151 @@
+// A cluster, and the calls that every entity has.
+
+import { checkOptions, keyField, newKey, requireText, search, within } from "./arguments.js";
+import { performBatch } from "./batches.js";
+import type { HoldfastError } from "./errors.js";
+import { encoded, textOf } from "./json.js";
+import { type _PrepareOptions, type AskOptions, type ClusterOptions, NO_KEY, type SendOptions } from "./options.js";
+import type { Erased, Prepared, Receipt, Snapshot } from "./results.js";
+import { _Caller } from "./retries.js";
+import { type _Command, isBrowser } from "./transport.js";
+
+/** A cluster's nodes, which share the calls: each can answer for any entity. `fetch` keeps the connections open. */
+export class Cluster {
+  /** @internal */
+  readonly _caller: _Caller;
+
+  /** `urls`: a list, or one text with commas between them. */
+  constructor(urls: string | string[], options: ClusterOptions = {}) {
+    checkOptions(options, ["token", "timeoutMilliseconds", "batchCountMax", "batchBytesMax"]);
+    this._caller = new _Caller(urls, options);
+  }
+
+  protected _batch<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
+    return performBatch(this._caller, requests);
+  }
+}
+
+function receiptOf({ receipt, ...rest }: any, isReplayed = false): Receipt<any> {
+  return { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) };
+}
+
+/** An entity, for commands and queries. */
+export class Entity<State> {
+  private readonly _caller: _Caller;
+  private readonly _path: string;
+
+  constructor(
+    cluster: Cluster,
+    private readonly _kind: string,
+    private readonly _id: string,
+  ) {
+    requireText("an id", _id);
+    if (_id === "." || _id === "..")
+      throw new RangeError(`in a URL “${_id}” is no name: this entity cannot be reached with fetch`);
+    this._caller = cluster._caller;
+    this._path = `/v1/entities/${_kind}/${encodeURIComponent(_id)}`;
+  }
+
+  /** Its current state, or that at an earlier revision or time. */
+  state(options: AskOptions & { revision?: number; at?: Date | string } = {}): Promise<Snapshot<State>> {
+    checkOptions(options, ["revision", "at", "isLocal"]);
+    const { revision, isLocal } = options;
+    const at = options.at instanceof Date ? options.at.toISOString() : options.at;
+    const path = this._path + search({ revision, at, consistency: isLocal ? "local" : undefined });
+    return this._caller.perform({
+      method: "GET",
+      path,
+      member: "state",
+      isQuick: revision === undefined && at === undefined,
+      isLocal,
+    });
+  }
+
+  private _command(name: string, options: SendOptions): _Command {
+    if (options && typeof options !== "object")
+      throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds"]);
+    if (Number.isNaN(options.ifRevision)) throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
+    const key = options.key ?? newKey();
+    requireText("a key", key);
+    if (key === NO_KEY && isBrowser)
+      throw new RangeError("a browser may send a request twice, so its commands need keys: leave out NO_KEY");
+    return { kind: this._kind, id: this._id, name, key: key === NO_KEY ? undefined : key, mayHaveHappened: false };
+  }
+
+  protected async _send<Reply>(name: string, body: unknown, options: SendOptions): Promise<Receipt<Reply>> {
+    const command = this._command(name, options);
+    if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
+    const fields = keyField(command);
+    if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
+    const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
+    const path = `${this._path}/${name}${search({ wait: options.waitSeconds })}`;
+    const request = {
+      method: "POST",
+      path,
+      member: "receipt",
+      body: encoded(body),
+      fields,
+      waitMilliseconds,
+      isQuick: waitMilliseconds === 0,
+    };
+    return receiptOf(await this._caller.perform(request, command));
+  }
+
+  protected async _ask<Reply>(name: string, body: unknown, options: AskOptions): Promise<Reply> {
+    checkOptions(options, ["isLocal"]);
+    const { isLocal } = options;
+    const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
+    return (
+      await this._caller.perform({ method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal })
+    ).reply;
+  }
+
+  protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
+    const command = this._command(name, options);
+    if (options.waitSeconds) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
+    const _text = encoded({
+      kind: this._kind,
+      id: textOf(this._id),
+      command: name,
+      payload,
+      key: textOf(command.key),
+      ifRevision: options.ifRevision,
+    });
+    return { key: command.key, _text, _result: receiptOf, _command: command };
+  }
+
+  protected _prepareQuery<Reply>(query: string, payload: unknown): Prepared<Reply> {
+    return {
+      _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }),
+      _result: (answer) => answer.reply,
+    };
+  }
+
+  protected async *_events(options: { after?: number }): AsyncIterableIterator<any> {
+    checkOptions(options, ["after"]);
+    for (let { after = 0 } = options; ; ) {
+      const page = await this._caller.perform({
+        method: "GET",
+        path: `${this._path}/events${search({ after, limit: 1_024 })}`,
+        member: "events",
+      });
+      yield* page.events;
+      if (!page.more) return;
+      // A page is empty if the program's upcasts drop all of its events.
+      after = page.events.at(-1)?.revision ?? after + 1;
+    }
+  }
+
+  protected async _erase(options: SendOptions): Promise<Erased> {
+    // Dropping it would erase what the caller has not seen.
+    if (options.ifRevision !== undefined && options.ifRevision !== null)
+      throw new TypeError("an erasure takes no ifRevision; nothing was sent");
+    checkOptions(options, ["key"]);
+    const command = this._command("erase", { key: options.key });
+    return this._caller.perform(
+      { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command) },
+      command,
+    );
+  }
+}

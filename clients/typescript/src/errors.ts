@@ -1,0 +1,84 @@
+// How a call can fail.
+//
+// A command is sent under one Idempotency-Key, repeated until a node answers or the time is up, and takes effect once.
+// It ends in one of four ways: with a receipt, or with Refused (the entity refused), NotCommitted (nothing happened),
+// or OutcomeUnknown (it may have happened: send it again under the error's key).
+
+import type { _Refusals } from "./printed.js";
+
+/** The `error` of an answer. */
+export interface ErrorDetails {
+  code?: string;
+  message?: string;
+  requestID?: string;
+  refusal?: unknown;
+  oldestPosition?: string;
+  /** From `reserve` with several ledgers: the one that failed. */
+  id?: string;
+}
+
+/** Any error. `status` is the HTTP status, or 0 if no node answered. */
+export class HoldfastError extends Error {
+  readonly code: string;
+  constructor(
+    readonly status: number,
+    readonly details: ErrorDetails,
+  ) {
+    super(details.message ?? `HTTP status ${status}`);
+    this.name = new.target.name;
+    this.code = details.code ?? "unavailable";
+  }
+
+  /** Restores an error from its JSON, or from `{ ...error }`, which another process or a worker has sent. */
+  static from(sent: {
+    name: string;
+    status: number;
+    details: ErrorDetails;
+    key?: string;
+    kind?: string;
+    command?: string;
+  }): HoldfastError {
+    if (sent.name === Refused.name) return new Refused(sent.status, sent.details, sent.kind, sent.command);
+    if (sent.name === OutcomeUnknown.name) return new OutcomeUnknown(sent.status, sent.details, sent.key ?? "");
+    return new (sent.name === NotCommitted.name ? NotCommitted : HoldfastError)(sent.status, sent.details);
+  }
+}
+
+/** The entity refused the command, for the reason in `refusal`. Nothing happened. */
+export class Refused extends HoldfastError {
+  constructor(
+    status: number,
+    details: ErrorDetails,
+    readonly kind?: string,
+    readonly command?: string,
+  ) {
+    super(status, details);
+  }
+
+  get refusal(): unknown {
+    return this.details.refusal;
+  }
+}
+
+/** Whether an entity of this kind has refused this command. If so, `error.refusal` has the command's type of refusal. */
+export function isRefused<_Kind extends keyof _Refusals, _Name extends keyof _Refusals[_Kind]>(
+  error: unknown,
+  kind: _Kind,
+  command: _Name,
+): error is Refused & { readonly refusal: _Refusals[_Kind][_Name] } {
+  return error instanceof Refused && error.kind === kind && error.command === command;
+}
+
+/** Nothing happened, and nothing will: no node could execute the command in time. Another client may still have sent the same key. */
+export class NotCommitted extends HoldfastError {}
+
+/** The command may have taken effect, or may do so later. Send it again under `key` to find out; after NO_KEY that is empty. */
+export class OutcomeUnknown extends HoldfastError {
+  constructor(
+    status: number,
+    details: ErrorDetails,
+    readonly key: string,
+  ) {
+    super(status, details);
+  }
+}

@@ -1,0 +1,63 @@
+// Reads a kind's events, in pages or as a stream.
+
+import { checkOptions } from "./arguments.js";
+import { NotCommitted } from "./errors.js";
+import { encoded } from "./json.js";
+import type { FeedOptions } from "./options.js";
+import type { _Caller } from "./retries.js";
+import { type _Request, pause } from "./transport.js";
+
+function feedRequest(name: string, after: string | undefined, options: FeedOptions): _Request {
+  checkOptions(options, ["after", "types"]);
+  const type = [options.types ?? []].flat();
+  return { method: "POST", path: `/v1/events/${name}`, body: encoded({ after: after ?? null, type, limit: 1_024 }) };
+}
+
+export async function* feedEvents<Event>(
+  caller: _Caller,
+  name: string,
+  options: FeedOptions = {},
+): AsyncIterableIterator<Event> {
+  for (let after = options.after; ; ) {
+    const page = await caller.perform({ ...feedRequest(name, after, options), member: "position" });
+    after = page.position;
+    yield* withPosition(page.events, page.position);
+    if (!page.more) return;
+  }
+}
+
+export async function* followFeed<Event>(
+  caller: _Caller,
+  name: string,
+  options: FeedOptions = {},
+): AsyncIterableIterator<Event> {
+  let after = options.after;
+  for (let hasBegun = false; ; await pause(1_000)) {
+    let lines: AsyncIterableIterator<string>;
+    try {
+      lines = await caller.perform({ ...feedRequest(name, after, options), fields: { Accept: "text/event-stream" } });
+    } catch (error) {
+      if (hasBegun && error instanceof NotCommitted) continue;
+      throw error;
+    }
+    hasBegun = true;
+    let arrived: any[] = [];
+    let position = "";
+    for await (const line of lines) {
+      if (line.startsWith("data: ")) arrived.push(JSON.parse(line.slice(6)));
+      else if (line.startsWith("id: ")) position = line.slice(4);
+      else if (line === "" && position) {
+        // A batch is complete when its position has arrived. An incomplete one is sent again.
+        after = position;
+        yield* withPosition(arrived, position);
+        arrived = [];
+        position = "";
+      }
+    }
+  }
+}
+
+function withPosition(events: any[], position: string): any[] {
+  if (events.length > 0) events[events.length - 1].position = position;
+  return events;
+}

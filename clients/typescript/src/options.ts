@@ -1,0 +1,45 @@
+// The options of a client and of its calls.
+
+import type { _Filters } from "./filters.js";
+
+export interface ClusterOptions {
+  token?: string;
+  /** The time-out for a call with all its attempts; 30,000 by default. */
+  timeoutMilliseconds?: number;
+  /** The most requests in one part of a batch; 1,000 by default. */
+  batchCountMax?: number;
+  /** The most bytes in one part of a batch; 1 MiB by default. */
+  batchBytesMax?: number;
+}
+
+/** As a command's `key`: send none. Nodes then store no refusal, but a command whose answer is lost cannot be retried. */
+export const NO_KEY = "\0no key";
+
+export interface SendOptions {
+  /** The Idempotency-Key, or NO_KEY; by default generated for each call. */
+  key?: string;
+  /** Only execute the command if the entity has this revision. */
+  ifRevision?: number;
+  /** Wait up to so many seconds, at most 60, for the end of the command's messages and effects. */
+  waitSeconds?: number;
+}
+
+/** The commands of a batch do not wait. */
+export type _PrepareOptions = SendOptions & { waitSeconds?: undefined };
+
+export type _ListOptions = _Filters & {
+  /** As "balance desc"; needs a limit of at most 1,024. */
+  orderBy?: string;
+  limit?: number;
+};
+
+export interface AskOptions {
+  /** Ask one replica, which may be a moment behind. */
+  isLocal?: boolean;
+}
+
+export interface FeedOptions {
+  /** A position; by default the feed begins with the oldest event. */
+  after?: string;
+  types?: string[];
+}

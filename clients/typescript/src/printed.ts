@@ -1,0 +1,385 @@
+// Written by clients/print from the output of `holdfast client`: do not edit it.
+
+import { Cluster, Entity } from "./entities.js";
+import type { HoldfastError } from "./errors.js";
+import { kindOf } from "./kinds.js";
+import type { _PrepareOptions, AskOptions, SendOptions } from "./options.js";
+import { type _Estimates, LedgerReservation, type LedgerReservationOptions } from "./reservations.js";
+import type { Change, Erased, Prepared, Receipt, Recorded } from "./results.js";
+
+export interface CounterState {
+  balance: number;
+}
+
+export interface CounterIncremented {
+  by: number;
+}
+
+export type CounterEvent = Change<"incremented", CounterIncremented>;
+
+export interface CounterIncrement {
+  by: number;
+}
+
+export interface CounterRefusal {
+  balance: number;
+  by: number;
+}
+
+export interface CounterAdd {
+  by: number;
+  min?: number | null;
+  max?: number | null;
+  expiresIn?: number | null;
+}
+
+export interface CounterAddRefusal {
+  balance: number;
+  by: number;
+  min?: number | null;
+  max?: number | null;
+  expiresAt?: number | null;
+}
+
+export interface CounterSet {
+  to: number;
+}
+
+export interface LedgerStateHold {
+  by: number;
+  until: number;
+}
+
+export interface LedgerExpired {
+  by: number;
+  until: number;
+}
+
+export interface LedgerChange {
+  kind?: "ledger" | "counter" | null;
+  id: string;
+  by: number;
+  hold?: string | null;
+}
+
+export interface LedgerStateUndelivered {
+  revision: number;
+  change: LedgerChange;
+  reason: string;
+}
+
+export interface LedgerState {
+  balance: number;
+  held: number;
+  available: number;
+  holds: Record<string, LedgerStateHold>;
+  expired: Record<string, LedgerExpired>;
+  undelivered: Array<LedgerStateUndelivered>;
+  unlistedThrough?: number | null;
+}
+
+export interface LedgerAlso {
+  kind?: "ledger" | "counter" | null;
+  id: string;
+  by: number;
+  hold?: string | null;
+}
+
+export interface LedgerAdded {
+  by: number;
+  balance: number;
+  note?: string | null;
+  from?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerReserved {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+  until: number;
+  note?: string | null;
+}
+
+export interface LedgerExtended {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+  until: number;
+  note?: string | null;
+}
+
+export interface LedgerSettled {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+  late?: boolean | null;
+  note?: string | null;
+  from?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerReleased {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+}
+
+export interface LedgerEventExpired {
+  by: number;
+  balance: number;
+  hold: string;
+  estimate: number;
+}
+
+export interface LedgerForgotten {
+  by: number;
+  balance: number;
+  through: number;
+}
+
+export interface LedgerEventUndelivered {
+  by: number;
+  balance: number;
+  revision: number;
+  change: LedgerChange;
+  reason: string;
+}
+
+export type LedgerEvent =
+  | Change<"added", LedgerAdded>
+  | Change<"reserved", LedgerReserved>
+  | Change<"extended", LedgerExtended>
+  | Change<"settled", LedgerSettled>
+  | Change<"released", LedgerReleased>
+  | Change<"expired", LedgerEventExpired>
+  | Change<"forgotten", LedgerForgotten>
+  | Change<"undelivered", LedgerEventUndelivered>;
+
+export interface LedgerAdd {
+  by: number;
+  min?: number | null;
+  max?: number | null;
+  note?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerAddReply {
+  balance: number;
+  held: number;
+  available: number;
+}
+
+export interface LedgerRefusal {
+  reason: "limit" | "unknown-hold" | "hold-differs" | "wrong-sign" | "too-many-holds" | "overflow";
+  balance: number;
+  held: number;
+  available: number;
+  by?: number | null;
+  min?: number | null;
+  max?: number | null;
+  hold?: string | null;
+  estimate?: number | null;
+}
+
+export interface LedgerReserve {
+  hold: string;
+  by: number;
+  min?: number | null;
+  max?: number | null;
+  releaseIn?: number | null;
+  note?: string | null;
+}
+
+export interface LedgerReserveReply {
+  balance: number;
+  held: number;
+  available: number;
+  until: number;
+}
+
+export interface LedgerSettle {
+  hold: string;
+  by: number;
+  note?: string | null;
+  also?: Array<LedgerAlso> | null;
+}
+
+export interface LedgerSettleReply {
+  balance: number;
+  held: number;
+  available: number;
+  overrun: number;
+  late: boolean;
+}
+
+export interface LedgerRelease {
+  hold: string;
+}
+
+export interface LedgerReleaseReply {
+  balance: number;
+  held: number;
+  available: number;
+}
+
+export interface LedgerBalanceReply {
+  balance: number;
+  held: number;
+  available: number;
+}
+
+export interface LedgerHolds {
+  after?: string | null;
+}
+
+export interface LedgerHoldsReplyHold {
+  hold: string;
+  by: number;
+  until: number;
+}
+
+export interface LedgerHoldsReply {
+  balance: number;
+  held: number;
+  available: number;
+  holds: Array<LedgerHoldsReplyHold>;
+  next?: string | null;
+}
+
+export interface LedgerUndelivered {
+  of?: number | null;
+}
+
+export interface LedgerUndeliveredReplyUndelivered {
+  revision: number;
+  change: LedgerChange;
+  reason: string;
+}
+
+export interface LedgerUndeliveredReply {
+  balance: number;
+  held: number;
+  available: number;
+  undelivered: Array<LedgerUndeliveredReplyUndelivered>;
+  complete: boolean;
+}
+
+export interface _Refusals {
+  "counter": {
+    "increment": CounterRefusal;
+    "add": CounterAddRefusal;
+    "set": any;
+  };
+  "ledger": {
+    "add": LedgerRefusal;
+    "reserve": LedgerRefusal;
+    "settle": LedgerRefusal;
+    "release": LedgerRefusal;
+  };
+}
+
+export class Counter extends Entity<CounterState> {
+  /** The refusal is CounterRefusal. */
+  increment(body: CounterIncrement, options: SendOptions = {}): Promise<Receipt<number>> {
+    return this._send("increment", body, options);
+  }
+  /** The refusal is CounterAddRefusal. */
+  add(body: CounterAdd, options: SendOptions = {}): Promise<Receipt<number>> {
+    return this._send("add", body, options);
+  }
+  /** The refusal is any. */
+  set(body: CounterSet, options: SendOptions = {}): Promise<Receipt<number>> {
+    return this._send("set", body, options);
+  }
+  balance(body: Record<string, never> = {}, options: AskOptions = {}): Promise<number> {
+    return this._ask("balance", body, options);
+  }
+  /** Its commands and queries, for a batch. */
+  get prepare() {
+    return {
+      increment: (body: CounterIncrement, options: _PrepareOptions = {}) => this._prepareCommand<number>("increment", body, options),
+      add: (body: CounterAdd, options: _PrepareOptions = {}) => this._prepareCommand<number>("add", body, options),
+      set: (body: CounterSet, options: _PrepareOptions = {}) => this._prepareCommand<number>("set", body, options),
+      balance: (body: Record<string, never> = {}) => this._prepareQuery<number>("balance", body),
+    };
+  }
+  /** Its events up to now, after a revision or from the first one on. */
+  events(options: { after?: number } = {}): AsyncIterableIterator<Recorded<CounterEvent>> {
+    return this._events(options);
+  }
+  /** Erases its state and events on all nodes. */
+  erase(options: { key?: string } = {}): Promise<Erased> {
+    return this._erase(options);
+  }
+}
+
+export class Ledger extends Entity<LedgerState> {
+  /** The refusal is LedgerRefusal. */
+  add(body: LedgerAdd, options: SendOptions = {}): Promise<Receipt<LedgerAddReply>> {
+    return this._send("add", body, options);
+  }
+  /** The refusal is LedgerRefusal. */
+  reserve(body: LedgerReserve, options: SendOptions = {}): Promise<Receipt<LedgerReserveReply>> {
+    return this._send("reserve", body, options);
+  }
+  /** The refusal is LedgerRefusal. */
+  settle(body: LedgerSettle, options: SendOptions = {}): Promise<Receipt<LedgerSettleReply>> {
+    return this._send("settle", body, options);
+  }
+  /** The refusal is LedgerRefusal. */
+  release(body: LedgerRelease, options: SendOptions = {}): Promise<Receipt<LedgerReleaseReply>> {
+    return this._send("release", body, options);
+  }
+  balance(body: Record<string, never> = {}, options: AskOptions = {}): Promise<LedgerBalanceReply> {
+    return this._ask("balance", body, options);
+  }
+  holds(body: LedgerHolds = {}, options: AskOptions = {}): Promise<LedgerHoldsReply> {
+    return this._ask("holds", body, options);
+  }
+  undelivered(body: LedgerUndelivered = {}, options: AskOptions = {}): Promise<LedgerUndeliveredReply> {
+    return this._ask("undelivered", body, options);
+  }
+  /** Its commands and queries, for a batch. */
+  get prepare() {
+    return {
+      add: (body: LedgerAdd, options: _PrepareOptions = {}) => this._prepareCommand<LedgerAddReply>("add", body, options),
+      reserve: (body: LedgerReserve, options: _PrepareOptions = {}) => this._prepareCommand<LedgerReserveReply>("reserve", body, options),
+      settle: (body: LedgerSettle, options: _PrepareOptions = {}) => this._prepareCommand<LedgerSettleReply>("settle", body, options),
+      release: (body: LedgerRelease, options: _PrepareOptions = {}) => this._prepareCommand<LedgerReleaseReply>("release", body, options),
+      balance: (body: Record<string, never> = {}) => this._prepareQuery<LedgerBalanceReply>("balance", body),
+      holds: (body: LedgerHolds = {}) => this._prepareQuery<LedgerHoldsReply>("holds", body),
+      undelivered: (body: LedgerUndelivered = {}) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", body),
+    };
+  }
+  /** Its events up to now, after a revision or from the first one on. */
+  events(options: { after?: number } = {}): AsyncIterableIterator<Recorded<LedgerEvent>> {
+    return this._events(options);
+  }
+  /** Erases its state and events on all nodes. */
+  erase(options: { key?: string } = {}): Promise<Erased> {
+    return this._erase(options);
+  }
+}
+
+/** The entities of the program. */
+export class Client extends Cluster {
+  readonly counter = kindOf<Counter, CounterState, CounterEvent>(this, "counter", Counter);
+  readonly ledger = kindOf<Ledger, LedgerState, LedgerEvent>(this, "ledger", Ledger);
+
+  /** Sends any number of requests in parts, and returns the result or error of each, in their order. A batch is not atomic. */
+  batch<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
+    return this._batch(requests);
+  }
+
+  /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
+  reserve<Result>(
+    estimates: _Estimates, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
+  ): Promise<Result> {
+    return new LedgerReservation(this, estimates, options)._run(work);
+  }
+}

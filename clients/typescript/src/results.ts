@@ -1,0 +1,78 @@
+// What calls return.
+
+import type { _Command } from "./transport.js";
+
+/** Proof that a command took effect: it is on the disks of a majority. */
+export interface Receipt<Reply> {
+  reply: Reply;
+  shard: string;
+  index: number;
+  term: number;
+  revision: number;
+  /** True if the key was used before, perhaps by a retry within this call: this is the first answer, and nothing happened again. */
+  replayed?: boolean;
+  /** After `waitSeconds`: why the command's messages and effects have not ended yet. */
+  unfinished?: string;
+}
+
+/** A command or query for a batch. A command has its key already, so it takes effect once, however often it is sent. */
+export interface Prepared<Result> {
+  readonly key?: string;
+  readonly _text: string;
+  readonly _result: (answer: any, isReplayed: boolean) => Result;
+  readonly _command?: _Command;
+}
+
+/** An entity's state after `revision` events. */
+export interface Snapshot<State> {
+  state: State;
+  revision: number;
+}
+
+/** An entity in a list. The state is null if the node's program cannot read it. */
+export interface Listed<State> {
+  id: string;
+  revision: number;
+  state: State | null;
+  quarantined?: boolean;
+}
+
+/** An event in a kind's feed. The last one of each batch has a position: store it when everything up to there is processed, and continue `after` it. */
+export interface Change<Type, Data> {
+  id: string;
+  revision: number;
+  type: Type;
+  data: Data;
+  shard: string;
+  index: number;
+  recordedAt: string;
+  requestID?: string;
+  /** Who sent the event's command, if the node requires authentication. */
+  caller?: string;
+  position?: string;
+}
+
+/** An event of one entity. */
+export type Recorded<Event> = Event extends unknown ? Omit<Event, "id" | "shard" | "position"> : never;
+
+/** The number of entities, and the values that were asked for. Without entities, `min` and `max` are null. */
+export interface Aggregated {
+  count: number;
+  sum?: number;
+  min?: number | string | null;
+  max?: number | string | null;
+  /** With `groupBy`, in the order of their keys. */
+  groups?: AggregatedGroup[];
+}
+
+/** The entities for which `groupBy` has the value `key`. */
+export interface AggregatedGroup extends Omit<Aggregated, "groups"> {
+  key: number | string | null;
+}
+
+/** The entity is no longer served. `clean` has the nodes that have overwritten it, and `pending` the others. */
+export interface Erased {
+  receipt: { shard: string; index: number; term: number; revision: number };
+  clean: number[];
+  pending: Array<{ node: number; reason: string }>;
+}

@@ -1,0 +1,220 @@
+// Chooses nodes and retries.
+
+import { within } from "./arguments.js";
+import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import type { ClusterOptions } from "./options.js";
+import {
+  _Attempt,
+  type _Command,
+  _Failure,
+  _Node,
+  type _Request,
+  answerMilliseconds,
+  documentOf,
+  now,
+  patienceMilliseconds,
+  pause,
+} from "./transport.js";
+
+// When such a check is given up, so that the next can begin.
+const checkMilliseconds = 2_000;
+// What a node takes in one request.
+const batchCountMax = 1_000;
+const batchBytesMax = 1 << 20;
+// How many keys of unknown outcome a client remembers.
+const doubtsMax = 100_000;
+
+const identity = (command: _Command) => JSON.stringify([command.kind, `${command.id}`, `${command.key}`.trim()]);
+
+/** The attempts of one call. Each round tries the nodes once, the best first, and ends with a pause. */
+export class _Attempts {
+  private readonly deadline: number;
+  private readonly local: _Node;
+  private last: _Attempt | undefined;
+  private untried: _Node[];
+  private readonly untrusted = new globalThis.Set<_Node>();
+  private hasAnswer = false;
+  private rounds = 0;
+  private givenUp = 0;
+
+  constructor(
+    private readonly caller: _Caller,
+    waitMilliseconds = 0,
+  ) {
+    this.deadline = now() + caller.timeout + waitMilliseconds;
+    this.local = caller.local;
+    this.untried = caller.nodes;
+  }
+
+  /** Returns a node's document, the lines of its event stream, or a `_Failure`. */
+  async make(request: _Request, commands: Array<_Command | undefined>): Promise<any> {
+    const node = this.caller.choose(this.untried, request.isLocal);
+    this.last = this.attempt(
+      node,
+      request,
+      commands.every((command) => !command || command.key !== undefined),
+    );
+    node.openAttempts++;
+    const answer = await this.last.exchange(request).finally(() => node.openAttempts--);
+    if (answer instanceof _Failure) return answer;
+    node.noteAnswer();
+    this.hasAnswer = true;
+    const document = answer.lines ?? documentOf(answer, request.member);
+    if (document instanceof _Failure) return document;
+    node.avoidedUntil = 0;
+    if (request.isLocal && this.caller.local === this.local) this.caller.local = node;
+    return document;
+  }
+
+  private attempt(node: _Node, request: _Request, isRepeatable: boolean): _Attempt {
+    const caller = this.caller;
+    // Limits grow, or a slow cluster would get new attempts faster than it can answer them.
+    const growth = 2 ** Math.min(this.givenUp, 4);
+    let milliseconds = (request.answerMilliseconds ?? answerMilliseconds) * growth + (request.waitMilliseconds ?? 0);
+    // A connection can be dead although its node is ready.
+    const hasChoice = this.untried.some((other) => other !== node && other.isWell);
+    if (request.isQuick && isRepeatable && hasChoice && this.givenUp === 0) milliseconds = 4 * caller.patience;
+    // A command without a key has no second chance.
+    const patience = caller.nodes.length > 1 ? caller.patience * growth * (isRepeatable ? 1 : 2) : Infinity;
+    return new _Attempt(caller, node, Math.max(100, Math.min(milliseconds, this.deadline - now())), patience);
+  }
+
+  /** Gets ready for the next attempt, unless the time is up or no node's certificate is trusted. */
+  async goOn(failure: _Failure): Promise<boolean> {
+    const { node, began, reason, isUntrusted } = this.last!;
+    const { nodes, patience } = this.caller;
+    // A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
+    if (!node.isDown(patience)) node.avoidedUntil = now() + 1_000 + 10 * Math.min(now() - began, answerMilliseconds);
+    if (reason) this.givenUp++;
+    if (isUntrusted) this.untrusted.add(node);
+    this.untried = this.untried.filter((other) => other !== node);
+    let rest = 0;
+    // It is faster to ask a node that answers again than to wait for a silent one.
+    if (this.untried.every((other) => this.hasAnswer && other.isSilent(patience))) {
+      this.untried = nodes;
+      this.hasAnswer = false;
+      this.rounds++;
+      rest = failure.retryAfter ?? Math.min(1_000, 50 * 2 ** this.rounds);
+    }
+    if (now() + rest >= this.deadline || this.untrusted.size === nodes.length) return false;
+    await pause(rest);
+    return true;
+  }
+}
+
+/** Chooses nodes, retries, and remembers what is in doubt. */
+export class _Caller {
+  readonly nodes: _Node[];
+  readonly fields: Record<string, string>;
+  readonly timeout: number;
+  readonly patience: number;
+  /** Local reads stay with one node, as another replica may be behind it. */
+  local: _Node;
+  readonly countMax: number;
+  readonly bytesMax: number;
+  private readonly doubts = new globalThis.Set<string>();
+  private turn: number;
+
+  constructor(urls: string | string[], options: ClusterOptions) {
+    const listed = (typeof urls === "string" ? urls.split(/,\s*(?=https?:)/) : urls).map((url) => new URL(url));
+    if (
+      listed.length === 0 ||
+      listed.some((url) => !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash)
+    ) {
+      throw new RangeError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters");
+    }
+    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, "")));
+    this.fields = {
+      "Content-Type": "application/json",
+      ...(options.token ? { Authorization: `Bearer ${options.token}` } : {}),
+    };
+    this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
+    this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
+    this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
+    this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
+    // Programs that make a single call must not all choose the first node.
+    this.turn = Math.floor(Math.random() * this.nodes.length);
+    this.local = this.nodes[0]!;
+  }
+
+  choose(nodes: _Node[], isLocal = false): _Node {
+    for (const node of this.nodes)
+      if (node.isDown(this.patience) && this.nodes.length > 1) this.checkSoon(node, this.patience);
+    if (isLocal) return least(nodes, (node) => [node.isSilent(this.patience), node !== this.local]);
+    const well = nodes.filter((node) => node.isWell && node.avoidedUntil <= now());
+    if (well.length === 0)
+      return least(nodes, (node) => [node.isSilent(this.patience), !node.isWell, node.avoidedUntil]);
+    const first = ++this.turn % well.length;
+    return least([...well.slice(first), ...well.slice(0, first)], (node) => [node.openAttempts]);
+  }
+
+  checkSoon(node: _Node, interval: number): void {
+    if (now() < node.checkedAt + interval) return;
+    node.checkedAt = Infinity;
+    node.askedSince = Math.min(node.askedSince, now());
+    void this.check(node);
+  }
+
+  /** Asks a node whether it is ready. One that is cut off from the others is not. */
+  private async check(node: _Node): Promise<void> {
+    const answer = await new _Attempt(this, node, checkMilliseconds, Infinity).exchange({
+      method: "GET",
+      path: "/readyz",
+      member: "status",
+    });
+    if (!(answer instanceof _Failure)) {
+      node.isReady = ![502, 503, 504].includes(answer.response.status);
+      node.askedSince = Infinity;
+    }
+    node.checkedAt = now();
+  }
+
+  noteReceipt(command: _Command | undefined): void {
+    if (!command) return;
+    command.mayHaveHappened = true;
+    if (this.doubts.size > 0) this.doubts.delete(identity(command));
+  }
+
+  /** Returns what the caller gets if this is the last attempt, and whether another may follow. */
+  noteFailure(command: _Command | undefined, failure: _Failure): { error: HoldfastError; mayRepeat: boolean } {
+    const { status, details, isTemporary } = failure;
+    if (command && failure.answersKey) {
+      this.doubts.delete(identity(command));
+    } else if (command && (failure.mayHaveHappened || command.mayHaveHappened || this.doubts.has(identity(command)))) {
+      command.mayHaveHappened = true;
+      if (command.key !== undefined) this.doubts.add(identity(command));
+      if (this.doubts.size > doubtsMax) this.doubts.delete(this.doubts.values().next().value!);
+      return {
+        error: new OutcomeUnknown(status, details, command.key ?? ""),
+        mayRepeat: isTemporary && command.key !== undefined,
+      };
+    }
+    if (details.code === "refused")
+      return { error: new Refused(status, details, command?.kind, command?.name), mayRepeat: false };
+    return { error: new (isTemporary ? NotCommitted : HoldfastError)(status, details), mayRepeat: isTemporary };
+  }
+
+  /** Tries the nodes until one answers. */
+  async perform(request: _Request, command?: _Command): Promise<any> {
+    for (const attempts = new _Attempts(this, request.waitMilliseconds); ; ) {
+      const answer = await attempts.make(request, [command]);
+      if (!(answer instanceof _Failure)) {
+        this.noteReceipt(command);
+        return answer;
+      }
+      const { error, mayRepeat } = this.noteFailure(command, answer);
+      if (!mayRepeat || !(await attempts.goOn(answer))) throw error;
+    }
+  }
+}
+
+/** The first of the nodes with the least rank. Ranks compare like words in a dictionary. */
+function least(nodes: _Node[], rank: (node: _Node) => Array<number | boolean>): _Node {
+  return nodes.reduce((best, node) => {
+    const bestRank = rank(best);
+    const difference = rank(node)
+      .map((value, place) => Number(value) - Number(bestRank[place]))
+      .find((each) => each !== 0);
+    return difference !== undefined && difference < 0 ? node : best;
+  });
+}
