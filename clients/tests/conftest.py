@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from drivers import COMMANDS, Driver
+from holdfast.testing import LocalCluster
 from shell import Shell
 
 
@@ -48,3 +49,11 @@ def certificate(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def shell(tmp_path: Path, pytestconfig: pytest.Config) -> Shell:
     return Shell(tmp_path, pytestconfig.getoption("--holdfast-program"))
+
+
+@pytest.fixture(scope="session")
+def url(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[str]:
+    """A node with ledgers. Tests share it, so each has its own ids."""
+    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
+    with LocalCluster(tmp_path_factory.mktemp("ledgers"), nodes=1, program=program, arguments=arguments) as cluster:
+        yield cluster.urls[0]

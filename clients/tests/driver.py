@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import json
 import math
+import os
 import pickle
 import sys
 import time
@@ -20,6 +21,7 @@ class Driver:
     def __init__(self) -> None:
         self.client: Any = None
         self.prepared: list[Any] = []
+        self.hold: Any = None
         self.error_key = ""
         self.callers: list[asyncio.Task[None]] = []
         self.is_counting = False
@@ -48,6 +50,10 @@ class Driver:
         except holdfast.HoldfastError as error:
             return self.describe(error)
         except (ValueError, TypeError):
+            return "invalid"
+        except (AttributeError, RuntimeError) as error:
+            if "reservation" not in str(error).lower():
+                raise
             return "invalid"
 
     async def perform(self, call: dict[str, Any]) -> Any:
@@ -80,6 +86,19 @@ class Driver:
                     for each in call["commands"]
                 ] or self.prepared
                 return [self.describe(result) for result in await run(lambda: self.client.batch(self.prepared))]
+            case "together":
+                return await asyncio.gather(*map(self.outcome, call["commands"]))
+            case "reserve":
+                self.hold = await run(lambda: self.client.open_reservation(call["estimates"]))
+            case "settle" | "release":
+                await run(getattr(self.hold, call["call"]))
+            case "assign":
+                for name, value in options.items():
+                    setattr(self.hold, name, value)
+            case "append":
+                self.hold.also.append({"id": "other", "by": 1})
+            case "status":
+                return self.hold.state
             case "start":
                 self.is_counting = True
                 self.counted = []
@@ -117,7 +136,25 @@ async def members(items: Any, name: str, count: int | None = None) -> list[Any]:
     return found
 
 
+def follow_clock(socket: int) -> None:
+    """Each byte is a number of milliseconds, and is sent back."""
+    now = time.monotonic()
+
+    def advance() -> None:
+        nonlocal now
+        tick = os.read(socket, 1)
+        if not tick:
+            sys.exit()
+        now += tick[0] / 1_000
+        os.write(socket, tick)
+
+    time.monotonic = lambda: now
+    asyncio.get_running_loop().add_reader(socket, advance)
+
+
 async def main() -> None:
+    if "CLOCK_SOCKET" in os.environ:
+        follow_clock(int(os.environ["CLOCK_SOCKET"]))
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(64))
     driver = Driver()
     while line := await asyncio.to_thread(sys.stdin.readline):

@@ -1,24 +1,50 @@
 // Performs the calls of `drivers.py` with the npm package.
 
-import { Client, HoldfastError, isRefused, NO_KEY, OutcomeUnknown, type Prepared, type Receipt } from "holdfast";
+import {
+  Client,
+  type CounterAdd,
+  HoldfastError,
+  isRefused,
+  type LedgerEstimate,
+  type LedgerReservation,
+  NO_KEY,
+  OutcomeUnknown,
+  type Prepared,
+  type Receipt,
+} from "holdfast";
 
 declare const process: { stdin: AsyncIterable<Uint8Array> };
 
+/** A call has only the members that it needs. */
+interface Call {
+  call: string;
+  urls: string;
+  id: string;
+  body: CounterAdd;
+  options?: object;
+  commands: Call[];
+  estimates: Record<string, LedgerEstimate>;
+  prefix: string;
+  callers: number;
+  count: number;
+}
+
 let client: Client;
+let hold: LedgerReservation;
 let prepared: Array<Prepared<Receipt<number>>> = [];
 let errorKey = "";
 let callers: Array<Promise<void>> = [];
 let isCounting = false;
 let counted: unknown[] = [];
 
-function revive(_name: string, value: any): unknown {
+function revive(_name: string, value: { $?: string } | null): unknown {
   const values: Record<string, unknown> = { NaN, Infinity, NO_KEY, set: new Set([1]), "error key": errorKey };
   return value?.$ ? values[value.$] : value;
 }
 
 /** Translates from Python's names and units. */
-function optionsOf({ options = {} }: any): any {
-  const entries = Object.entries<any>(options).map(([name, value]) => {
+function optionsOf({ options = {} }: Call): object {
+  const entries = Object.entries(options).map(([name, value]) => {
     if (name === "timeout") return ["timeoutMilliseconds", value * 1_000];
     return [name === "wait" ? "waitSeconds" : name.replace(/_(.)/g, (_, letter) => letter.toUpperCase()), value];
   });
@@ -28,10 +54,12 @@ function optionsOf({ options = {} }: any): any {
 function describeError(thrown: HoldfastError): string {
   // Every error goes the way to a worker.
   const error = HoldfastError.from(structuredClone({ ...thrown }));
-  if (error.message !== thrown.message || isRefused(error, "counter", "increment"))
+  if (error.message !== thrown.message || isRefused(error, "counter", "increment")) {
     throw new Error("it is another error");
+  }
   if (error instanceof OutcomeUnknown) errorKey = error.key;
-  if (!isRefused(error, "counter", "add")) return `${error.name} ${error.status} ${error.code}`;
+  if (!isRefused(error, "counter", "add") && !isRefused(error, "ledger", "settle"))
+    return `${error.name} ${error.status} ${error.code}`;
   // @ts-expect-error: the refusal has a type.
   error.refusal.balanse;
   const balance: number = error.refusal.balance;
@@ -52,12 +80,12 @@ async function members<Item>(items: AsyncIterable<Item>, name: keyof Item, count
 async function count(prefix: string): Promise<void> {
   while (isCounting) {
     const began = Date.now();
-    const result = await outcome({ call: "add", id: `${prefix}${counted.length % 20}`, body: { by: 1 } });
+    const result = await outcome({ call: "add", id: `${prefix}${counted.length % 20}`, body: { by: 1 } } as Call);
     counted.push([Date.now() / 1_000, (Date.now() - began) / 1_000, result]);
   }
 }
 
-async function perform(call: any): Promise<unknown> {
+async function perform(call: Call): Promise<unknown> {
   const options = optionsOf(call);
   switch (call.call) {
     case "client":
@@ -84,17 +112,36 @@ async function perform(call: any): Promise<unknown> {
     case "follow":
       return members(client.counter.follow(options), "id", 2);
     case "batch":
-      if (call.commands.length > 0)
-        prepared = call.commands.map((each: any) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
+      if (call.commands.length > 0) {
+        prepared = call.commands.map((each) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
+      }
       return (await client.batch(prepared)).map(describe);
+    case "together":
+      return Promise.all(call.commands.map(outcome));
+    case "reserve":
+      hold = await client.openReservation(call.estimates);
+      return null;
+    case "settle":
+    case "release":
+      await hold[call.call]();
+      return null;
+    case "assign":
+      Object.assign(hold, options);
+      return null;
+    case "append":
+      hold.also.push({ id: "other", by: 1 });
+      return null;
+    case "status":
+      return hold.state;
     case "start":
       isCounting = true;
       counted = [];
       callers = Array.from({ length: call.callers }, () => count(call.prefix));
       return null;
     case "answered":
-      for (const wanted = counted.length + call.count; counted.length < wanted; )
+      for (const wanted = counted.length + call.count; counted.length < wanted; ) {
         await new Promise((resume) => setTimeout(resume, 20));
+      }
       return null;
     case "stop":
       isCounting = false;
@@ -104,7 +151,7 @@ async function perform(call: any): Promise<unknown> {
   throw new Error(`there is no call ${call.call}`);
 }
 
-async function outcome(call: unknown): Promise<unknown> {
+async function outcome(call: Call): Promise<unknown> {
   try {
     return await perform(call);
   } catch (error) {
@@ -118,6 +165,6 @@ async function outcome(call: unknown): Promise<unknown> {
 let rest = "";
 for await (const chunk of process.stdin) {
   const lines = (rest + new TextDecoder().decode(chunk)).split("\n");
-  rest = lines.pop()!;
+  rest = lines.pop() ?? "";
   for (const line of lines) console.log(JSON.stringify(await outcome(JSON.parse(line, revive))));
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import select
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -26,22 +27,48 @@ APPLICATION = Path(os.environ["CLIENTS_APPLICATION"])
 COMMANDS = {
     "python": [sys.executable, str(Path(__file__).with_name("driver.py")), "blocking"],
     "asyncio": [sys.executable, str(Path(__file__).with_name("driver.py")), "asyncio"],
-    "typescript": ["node", str(APPLICATION / "driver.js")],
+    "typescript": ["node", "--require", str(Path(__file__).with_name("clock.cjs")), str(APPLICATION / "driver.js")],
 }
 ANSWER_SECONDS = 120
+TICK_MILLISECONDS = 20
 
 
 class Driver:
-    def __init__(self, name: str) -> None:
+    """The client's clock counts round trips between its process and this one, in which the mocks run.
+
+    So it stands still while either gets no processor, and a busy machine does not make a mock look silent.
+    """
+
+    def __init__(self, name: str, has_real_clock: bool = False) -> None:
         self.name = name
-        self._process = subprocess.Popen(COMMANDS[name], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self._clock, theirs = socket.socketpair()
+        self._has_real_clock = has_real_clock
+        clock = {} if has_real_clock else {"CLOCK_SOCKET": str(theirs.fileno())}
+        with theirs:
+            self._process = subprocess.Popen(
+                COMMANDS[name],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                env=os.environ | clock,
+                pass_fds=[theirs.fileno()],
+            )
+        self._clock.settimeout(ANSWER_SECONDS)
+
+    def _tick(self) -> None:
+        if not self._has_real_clock:
+            self._clock.sendall(bytes([TICK_MILLISECONDS]))
+            self._clock.recv(1)
 
     def call(self, call: Call) -> Any:
-        """The result, or the error as "NAME STATUS CODE", or "invalid" for an argument that the client refuses."""
+        """The result, or the error as "NAME STATUS CODE", or "invalid" for a call that the client refuses."""
         assert self._process.stdin and self._process.stdout
         self._process.stdin.write(json.dumps(call).encode() + b"\n")
         self._process.stdin.flush()
-        if not select.select([self._process.stdout], [], [], ANSWER_SECONDS)[0]:
+        for _ in range(ANSWER_SECONDS * 1_000 // TICK_MILLISECONDS):
+            self._tick()
+            if select.select([self._process.stdout], [], [], TICK_MILLISECONDS / 1_000)[0]:
+                break
+        else:
             self._process.kill()
             raise TimeoutError(f"{self.name} has not answered {call['call']} in {ANSWER_SECONDS} s")
         line = self._process.stdout.readline()
@@ -49,7 +76,7 @@ class Driver:
         return json.loads(line)
 
     def close(self) -> None:
-        with self._process:
+        with self._process, self._clock:
             self._process.kill()
 
 
@@ -87,6 +114,21 @@ def kind(call: str, **options: Any) -> Call:
 def batch(*commands: Call) -> Call:
     """Prepares and sends the commands; without any, sends the same objects again."""
     return {"call": "batch", "commands": commands}
+
+
+def together(*calls: Call) -> Call:
+    """Makes the calls at once, from as many threads or tasks."""
+    return {"call": "together", "commands": calls}
+
+
+def reserve(*ids: str) -> Call:
+    """Opens a reservation of 100 credits on each ledger."""
+    return {"call": "reserve", "estimates": {id: {"by": -100, "min": 0} for id in ids}}
+
+
+def hold(call: str, **members: Any) -> Call:
+    """For the last reservation: `settle`, `release`, `assign` the members, `append` to `also`, or get its `status`."""
+    return {"call": call, "options": members}
 
 
 def start_counting(prefix: str, callers: int) -> Call:

@@ -108,7 +108,7 @@ def measure(cluster: Cluster, driver: Driver, fault: str) -> bool:
 def main() -> None:
     with contextlib.ExitStack() as stack:
         cluster = Cluster(stack)
-        drivers = [stack.enter_context(contextlib.closing(Driver(name))) for name in COMMANDS]
+        drivers = [stack.enter_context(contextlib.closing(Driver(name, has_real_clock=True))) for name in COMMANDS]
         passed = [measure(cluster, driver, fault) for fault in FAULTS for driver in drivers]
     sys.exit(0 if all(passed) else f"a call took over {STALL_SECONDS_MAX} s, or the rate fell below {RATE_MIN}")
 

@@ -29,6 +29,7 @@ class Seen:
     path: str
     headers: Message
     text: bytes
+    client_port: int
 
     @property
     def body(self) -> Any:
@@ -41,6 +42,14 @@ class Seen:
     @property
     def ids(self) -> list[str]:
         return [request["id"] for request in self.body["requests"]]
+
+    @property
+    def summary(self) -> str:
+        """The command and its entities, as "release a b"."""
+        if self.path == "/v1/batch":
+            return " ".join([self.body["requests"][0]["command"], *self.ids])
+        *_, id, command = self.path.partition("?")[0].split("/")
+        return f"{command} {id}"
 
 
 class Exchange(http.server.BaseHTTPRequestHandler):
@@ -62,7 +71,7 @@ class Exchange(http.server.BaseHTTPRequestHandler):
                 node.checks += 1
                 script.changed.notify_all()
             return node.readiness(self)
-        self.seen = Seen(node.number, self.path, self.headers, text)
+        self.seen = Seen(node.number, self.path, self.headers, text, self.client_address[1])
         return script.answer_for(node, self.seen)(self)
 
     do_POST = do_DELETE = do_GET
@@ -95,6 +104,11 @@ class Script:
         self.seen: list[Seen] = []
         self.changed = threading.Condition()
         self.is_over = False
+
+    def wait_for(self, count: int) -> None:
+        """Waits until so many requests have arrived."""
+        with self.changed:
+            assert self.changed.wait_for(lambda: len(self.seen) >= count, WAIT_SECONDS)
 
     def answer_for(self, node: MockNode, seen: Seen) -> Answer:
         with self.changed:

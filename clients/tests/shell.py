@@ -7,6 +7,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
+# As `--seconds` or `--grace` of a workload that ends by itself. Only a hang takes so long.
+UNTIL_IT_ENDS = 600
+
 
 class Shell:
     def __init__(self, folder: Path, program: str) -> None:
@@ -15,13 +18,17 @@ class Shell:
         path = os.pathsep.join([str(folder), str(Path(sys.executable).parent), os.environ["PATH"]])
         self.environment = os.environ | {"PATH": path, "TMPDIR": str(folder)}
 
+    def require_faults(self, count: int) -> None:
+        """Makes crash tests go on for so many faults, even if their time is over."""
+        self.environment["HOLDFAST_CRASH_TEST_MINIMUM"] = f"{count}:0"
+
     def start(self, line: str) -> subprocess.Popen[str]:
         words = ["sh", "-c", f"exec {line.strip()} --json"]
         return subprocess.Popen(words, cwd=self.folder, env=self.environment, stdout=subprocess.PIPE, text=True)
 
     def run(self, line: str) -> Any:
         process = self.start(line)
-        report = json.loads(process.communicate(timeout=240)[0])
+        report = json.loads(process.communicate(timeout=UNTIL_IT_ENDS)[0])
         assert process.returncode == (0 if report["passed"] else 1), report
         return report
 

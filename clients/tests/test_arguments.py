@@ -1,5 +1,8 @@
 """Odd arguments that only one of the languages has."""
 
+import uuid
+from decimal import Decimal
+from fractions import Fraction
 from typing import Any
 
 import mocks
@@ -32,6 +35,7 @@ def test_javascript_sends_what_has_a_meaning_in_json() -> None:
         await client.batch([counter.prepare.add({ by: 1 }, { key: id, ifRevision: null, waitSeconds: 0 })]);
         await client.counter.aggregate({ where: false });
         await assert.rejects(counter.add({ by: 1, max: -Infinity }), RangeError);
+        await assert.rejects(counter.add({ by: 1, expiresIn: -Infinity }), RangeError);
         assert.throws(() => client.counter({}), TypeError);
         assert.throws(() => new Client(url.replace("//", "//user:secret@")), RangeError);"""
     script = mocks.Script([mocks.ok])
@@ -49,3 +53,51 @@ def test_javascript_takes_a_large_floating_point_maximum() -> None:
     script = mocks.Script([lambda exchange: exchange.send(200, {"count": 1, "max": 1e300})])
     with mocks.running(["mock"], script) as [url]:
         assert javascript('console.log((await client.counter.aggregate({ max: "a" })).max)', url) == "1e+300\n"
+
+
+@pytest.mark.parametrize("five", [Decimal(5), Fraction(5), 5.0])
+def test_python_takes_whole_numbers_of_any_type(five: Any) -> None:
+    script = mocks.Script([mocks.ok])
+    with (
+        mocks.running(["mock"], script) as urls,
+        Client(urls) as client,
+        client.reserve({"a": {"by": -2 * five}}) as hold,
+    ):
+        with pytest.raises(ValueError):
+            hold.cost = five / 2
+        hold.cost = five
+    assert script.seen[0].body["requests"][0]["payload"]["by"] == -10
+    assert b'"by": -5,' in script.seen[1].text
+
+
+def test_python_takes_numbers_and_uuids_as_ids() -> None:
+    script = mocks.Script([mocks.ok])
+    id = uuid.uuid4()
+    with mocks.running(["mock"], script) as urls, Client(urls) as client:
+        client.batch([client.counter(42).prepare.balance(), client.counter(id).prepare.balance()])
+    assert script.seen[0].ids == ["42", str(id)]
+
+
+def test_javascript_takes_bigints_that_it_need_not_round() -> None:
+    program = """
+        await client.reserve({ a: { by: -10n } }, (hold) => { hold.cost = 5n; });
+        await assert.rejects(client.counter("a").add({ by: 2n ** 53n + 1n }), RangeError);"""
+    script = mocks.Script([mocks.ok])
+    with mocks.running(["mock"], script) as [url]:
+        javascript(program, url)
+    assert (script.seen[0].body["requests"][0]["payload"]["by"], script.seen[1].body["by"]) == (-10, -5)
+
+
+@pytest.mark.parametrize(("balance", "warnings"), [(2**53 - 1, 0), (2**53 + 1, 1), (-(2**63), 1)])
+def test_javascript_warns_once_of_rounded_integers(balance: int, warnings: int) -> None:
+    with mocks.running(["mock"], mocks.Script([lambda exchange: exchange.send(200, {"reply": balance})])) as [url]:
+        assert javascript('await client.counter("a").balance();' * 2, url).count("rounds integers") == warnings
+
+
+def test_no_error_shows_a_token() -> None:
+    program = r"""try { new Client(url, { token: "secret\nsecret" }); } catch (error) { console.log(error); }"""
+    with mocks.running(["killed"], mocks.Script([])) as [url]:
+        with pytest.raises(ValueError) as caught:
+            Client(url, token="secret\nsecret")
+        for message in (str(caught.value), javascript(program, url)):
+            assert "on one line" in message and "secret" not in message

@@ -24,6 +24,7 @@ from drivers import (
     client,
     entity,
     kind,
+    together,
 )
 from mocks import (
     LATER,
@@ -142,6 +143,11 @@ WITHOUT_KEYS = [
     Case("nor in a batch", [hang_up, ok], [batch(add(id="a", key=NO_KEY), add(id="b"))],
          [["OutcomeUnknown 0 unavailable", 1]],
          lambda seen: parts("ab", "b")(seen) and "key" not in seen[0].body["requests"][0]),
+    Case("a broken connection ends only its part of a batch", [hang_up, ok], [batch(*adds("abc", key=NO_KEY))],
+         [["OutcomeUnknown 0 unavailable", 1, 1]], parts("a", "b", "c"), THREE, {"batch_count_max": 1}),
+    Case("a time-out ends the batch", [never], [batch(*adds("ab", key=NO_KEY))],
+         [["OutcomeUnknown 0 unavailable", "NotCommitted 0 unavailable"]], parts("a"),
+         options={"batch_count_max": 1, "timeout": 1}),
     Case("a prepared command is a new one each time", [ok, DOWN], [batch(add(key=NO_KEY)), batch()],
          [[1], [NOT_COMMITTED]], 2),
 ]
@@ -194,12 +200,24 @@ NODES = [
       for end in (hang_up_when_idle, fall_silent)),
 ]
 
+QUEUE = [
+    # `fetch` takes a second connection while it puts the first one back.
+    Case("calls share few connections", [ok], [together(*[add()] * 30)], [[1] * 30],
+         lambda seen: len({each.client_port for each in seen}) <= 4, options={"connections_max": 2}),
+    Case("a wait in it is no silence", [slowly, ok], [together(*[add(key=NO_KEY)] * 3)], [[1] * 3], 3, THREE,
+         {"connections_max": 1, "timeout": 3600}),
+    Case("failed calls make room", [DOWN, DOWN, ok], [add(), batch(add()), add()], [NOT_COMMITTED, [NOT_COMMITTED], 1],
+         3, options={"connections_max": 1}),
+]
+
 INVALID = {
     "NaN as a limit": add({"by": 1, "max": NAN}),
     "a limit that nothing can meet": add({"by": 1, "min": INFINITY}),
     "a set": add({"by": 1, "max": A_SET}),
     "NaN in a batch": batch(add({"by": 1, "expiresIn": NAN})),
     "NaN as the revision in a batch": batch(add(if_revision=NAN)),
+    "an infinite revision in a batch": batch(add(if_revision=INFINITY)),
+    "no connection": client(KILLED, connections_max=0),
     "a wait in a batch": batch(add(wait=1)),
     "NaN as the wait": add(wait=NAN),
     "an empty key": add(key=""),
@@ -229,7 +247,7 @@ ARGUMENTS = [
     Case("a number as the key is the same text in a batch", [ok], [batch(add(key=7))], [[1]],
          lambda seen: seen[0].body["requests"][0]["key"] == "7"),
     Case("an empty text is no choice", [ok],
-         [kind("aggregate", sum="", min="", max="", where="", prefix=""), entity("state", at=""),
+         [kind("aggregate", sum="", min="", max="", where="", prefix="", group_by=None), entity("state", at=""),
           kind("entities", order_by="", where="")],
          [1, 1, []], lambda seen: [each.path.partition("?")[2] for each in seen] == ["", "", "limit=1024"]),
     Case("white space around a key is no part of it", [UNKNOWN, DOWN], [add(key=key) for key in ("k ", "\tk", "k\n")],
@@ -240,7 +258,7 @@ ARGUMENTS = [
     Case("an id is sent as it is", [ok], [add(id="../a b%2F?ü")], [1],
          lambda seen: seen[0].path == "/v1/entities/counter/..%2Fa%20b%252F%3F%C3%BC/add"),
     Case("the token is sent", [ok], [add()], [1], lambda seen: seen[0].headers["Authorization"] == "Bearer secret",
-         options={"token": "secret"}),
+         options={"token": "secret\n"}),
 ]
 # fmt: on
 
@@ -251,6 +269,7 @@ TABLE = {
     "proxies": PROXIES,
     "batches": BATCHES,
     "nodes": NODES,
+    "queue": QUEUE,
     "arguments": ARGUMENTS,
 }
 

@@ -28,7 +28,9 @@ def test_the_commands_print_what_the_page_says(shell: Shell) -> None:
     # `timeout` ends the whole process group.
     output = subprocess.check_output(
         ["timeout", "120", "bash", "-ec", "trap 'jobs -p | xargs -r kill' EXIT\n" + script],
-        cwd=shell.folder, env=shell.environment | {"PYTEST_ADDOPTS": "--rootdir . -p no:cacheprovider"}, text=True,
+        cwd=shell.folder,
+        env=shell.environment | {"PYTEST_ADDOPTS": "--rootdir . -p no:cacheprovider"},
+        text=True,
     )
     promised = re.findall(r"# → (.*)", script)
     assert re.search(".*".join(map(re.escape, promised)), output, re.DOTALL), output

@@ -7,25 +7,16 @@ import shutil
 import socket
 import subprocess
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from drivers import APPLICATION
 from holdfast import AsyncClient, Client, HoldfastError, LedgerEstimate, Refused
-from holdfast.testing import LocalCluster
-from shell import Shell
+from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
 SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
-
-
-@pytest.fixture(scope="module")
-def url(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[str]:
-    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
-    with LocalCluster(tmp_path_factory.mktemp("ledgers"), nodes=1, program=program, arguments=arguments) as cluster:
-        yield cluster.urls[0]
 
 
 def estimates(name: str) -> dict[str, LedgerEstimate]:
@@ -173,6 +164,7 @@ def test_the_service_loses_no_credit_when_it_is_killed(
     shell: Shell, seed: int, seconds: int, faults: list[str]
 ) -> None:
     shell.environment["CALLS"] = str(40 * seconds)
+    shell.require_faults(4 if len(faults) > 1 else 1)
     (shell.folder / "service.py").write_text(SERVICE)
     shutil.copy(Path(__file__).with_name("paying.py"), shell.folder)
     with socket.create_server(("127.0.0.1", 0)) as free:
@@ -180,7 +172,7 @@ def test_the_service_loses_no_credit_when_it_is_killed(
     report = shell.run(
         f"holdfast crash-test --run 'uvicorn service:app --port {port} --no-access-log & python3 paying.py call {port}'"
         " --check 'python3 paying.py check' --setting kinds=counter,ledger --setting shards=3"
-        f" --faults kill,killall,answers,workload --seconds {seconds} --pace 2 --grace 120 --seed {seed}"
+        f" --faults kill,killall,answers,workload --seconds {seconds} --pace 2 --grace {UNTIL_IT_ENDS} --seed {seed}"
     )
     assert report["passed"], report
     assert all(report["faults"].get(fault) for fault in faults), report

@@ -37,11 +37,7 @@ def test_the_package_exports_the_types_of_the_built_in_kinds() -> None:
 
 
 async def arrival(script: mocks.Script) -> None:
-    def wait() -> None:
-        with script.changed:
-            assert script.changed.wait_for(lambda: script.seen, mocks.WAIT_SECONDS)
-
-    await asyncio.to_thread(wait)
+    await asyncio.to_thread(script.wait_for, 1)
 
 
 async def cancel(call: Awaitable[Any], script: mocks.Script) -> None:

@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from shell import Shell
+from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
 SERVICE, CORRECTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
@@ -19,6 +19,12 @@ CHECK, FIND_THE_BUG, PROVE_THE_FIX = re.findall(r"```sh\n(.*?)```", PAGE, re.DOT
 WINDOWS = "for n in $(seq 400); do echo c$n,1,$((n / 10 + 1)); done | sed 1iid,by,expiresIn"
 WINDOWS += " | holdfast entity load counter add -"
 ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
+SEEDS = range(1, 11 if os.environ.get("HOLDFAST_LONG") == "1" else 3)
+
+
+def until_it_ends(line: str, *options: str) -> str:
+    """Lets the workload's 600 calls end the run, instead of these options' seconds."""
+    return re.sub(rf"({'|'.join(options)}) \d+", rf"\1 {UNTIL_IT_ENDS}", line.strip())
 
 
 def eventually(condition: Callable[[], object]) -> bool:
@@ -33,10 +39,11 @@ def check_script(shell: Shell) -> None:
     (shell.folder / "check.sh").write_text(CHECK)
 
 
-def test_each_of_ten_seeds_finds_the_bug(shell: Shell) -> None:
+def test_each_seed_finds_the_bug(shell: Shell) -> None:
     (shell.folder / "billing.py").write_text(SERVICE)
+    line = until_it_ends(FIND_THE_BUG, "--seconds", "--grace")
     with ThreadPoolExecutor(2) as threads:
-        reports = list(threads.map(lambda seed: shell.run(f"{FIND_THE_BUG.strip()} --seed {seed}"), range(1, 11)))
+        reports = list(threads.map(lambda seed: shell.run(f"{line} --seed {seed}"), SEEDS))
     for report in reports:
         assert report["failed"] == ["check"], report
         assert int(report["workload"]["check"]["output"][-1].split()[1]) > 600, report
@@ -46,7 +53,8 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
     corrected, count = re.subn(r" +client\.counter.*\n", CORRECTION, SERVICE)
     assert count == 1
     (shell.folder / "billing.py").write_text(corrected)
-    report = shell.run(f"{PROVE_THE_FIX.strip()} --seed 1")
+    shell.require_faults(2)
+    report = shell.run(f"{until_it_ends(PROVE_THE_FIX, '--grace')} --seed 1")
     assert report["passed"], report
     assert report["workload"]["receipts"] == 600
     page = (shell.folder / "recovery.html").read_text()
@@ -59,18 +67,24 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
     [
         ("--run true", ["coverage"]),
         ("--run 'holdfast counter increment a; exit 3' --faults answers", ["workload", "coverage"]),
-        ("--run 'holdfast counter increment a; env -i setsid sleep 600 & sleep 600' --faults pause --grace 1",
-         ["workload", "coverage"]),
+        (
+            "--run 'holdfast counter increment a; env -i setsid sleep 600 & sleep 600' --faults pause --grace 1",
+            ["workload", "coverage"],
+        ),
         ("--run 'holdfast counter increment a; sleep 5' --faults pause,gone", ["coverage"]),
         (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 12", []),
         (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
-        ("--run 'holdfast counter increment a --max 0; sleep 2; holdfast counter increment a --max 0; true' --grace 60",
-         ["coverage"]),
-        (f"--run \"sh -c 'trap \\\"exit 3\\\" TERM; {ENDLESS}'\" --faults pause --grace 6", ["workload"]),
+        (
+            "--run 'holdfast counter increment a --max 0; sleep 2; holdfast counter increment a --max 0; true'"
+            f" --grace {UNTIL_IT_ENDS}",
+            ["coverage"],
+        ),
+        (f'--run "sh -c \'trap \\"exit 3\\" TERM; {ENDLESS}\'" --faults pause --grace 6', ["workload"]),
         (f"--run '{ENDLESS}' --faults workload --grace 6 --setting retain=2 --setting checkpoint-entries=4", []),
     ],
 )
 def test_the_verdict_names_what_has_failed(shell: Shell, options: str, failed: list[str]) -> None:
+    shell.require_faults(1)
     report = shell.run(f"holdfast crash-test --nodes 1 --seconds 4 --pace 10 --seed 1 {options}")
     assert report["failed"] == failed, report
     assert eventually(lambda: not shell.leftovers())

@@ -3,8 +3,9 @@
 import type { _Command } from "./transport.js";
 
 export function within(name: string, value: number, least: number, most: number): number {
-  if (!(value >= least && value <= most))
+  if (!(value >= least && value <= most)) {
     throw new RangeError(`${name} must be from ${least} to ${most}, not ${value}`);
+  }
   return Number(value);
 }
 
@@ -15,7 +16,9 @@ export function warnOnce(subject: string, rest: string): void {
   warnedSubjects.add(subject);
 }
 
-/** Without a type checker, a misspelt option is dropped. It is no error, as callers may pass objects with other members. */
+/**
+ * Without a type checker, a misspelt option is dropped. It is no error, as callers may pass objects with other members.
+ */
 export function checkOptions(options: object, known: readonly string[]): void {
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || known.includes(name)) continue;
@@ -35,9 +38,19 @@ export function keyField(command: _Command): Record<string, string> {
   if (command.key === undefined) return {};
   // In HTTP, the white space around a value is no part of it.
   const key = `${command.key}`.trim();
-  if (/^$|\p{Cc}/u.test(key))
+  if (/^$|\p{Cc}/u.test(key)) {
     throw new RangeError(`the key ${JSON.stringify(key)} is empty, or has a control character`);
+  }
   return { "Idempotency-Key": key };
+}
+
+export function tokenField(token: string | undefined): Record<string, string> {
+  const text = `${token || ""}`.trim();
+  // The error of `fetch` would show the token.
+  if (/[^ -~]/.test(text)) {
+    throw new TypeError("the token has a control character, or one that is not ASCII: pass one token, on one line");
+  }
+  return text ? { Authorization: `Bearer ${text}` } : {};
 }
 
 /** `crypto.randomUUID` is missing in pages over plain HTTP. */

@@ -4,8 +4,15 @@ import { checkOptions, keyField, newKey, requireText, search, within } from "./a
 import { performBatch } from "./batches.js";
 import type { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
-import { type _PrepareOptions, type AskOptions, type ClusterOptions, NO_KEY, type SendOptions } from "./options.js";
-import type { Erased, Prepared, Receipt, Snapshot } from "./results.js";
+import {
+  type _CallOptions,
+  type _PrepareOptions,
+  type AskOptions,
+  type ClusterOptions,
+  NO_KEY,
+  type SendOptions,
+} from "./options.js";
+import type { _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
 import { _Caller } from "./retries.js";
 import { type _Command, isBrowser } from "./transport.js";
 
@@ -16,17 +23,25 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
-    checkOptions(options, ["token", "timeoutMilliseconds", "batchCountMax", "batchBytesMax"]);
+    checkOptions(options, ["token", "timeoutMilliseconds", "batchCountMax", "batchBytesMax", "connectionsMax"]);
     this._caller = new _Caller(urls, options);
   }
 
-  protected _batch<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
-    return performBatch(this._caller, requests);
+  protected _batch<Result>(
+    requests: Iterable<Prepared<Result>>,
+    options: _CallOptions = {},
+  ): Promise<Array<Result | HoldfastError>> {
+    checkOptions(options, ["signal"]);
+    return performBatch(this._caller, requests, options.signal);
+  }
+
+  protected async _close(): Promise<void> {
+    while (this._caller.endings.size > 0) await Promise.allSettled(this._caller.endings);
   }
 }
 
-function receiptOf({ receipt, ...rest }: any, isReplayed = false): Receipt<any> {
-  return { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) };
+function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false): Receipt<Reply> {
+  return { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) } as Receipt<Reply>;
 }
 
 /** An entity, for commands and queries. */
@@ -40,16 +55,17 @@ export class Entity<State> {
     private readonly _id: string,
   ) {
     requireText("an id", _id);
-    if (_id === "." || _id === "..")
+    if (_id === "." || _id === "..") {
       throw new RangeError(`in a URL “${_id}” is no name: this entity cannot be reached with fetch`);
+    }
     this._caller = cluster._caller;
     this._path = `/v1/entities/${_kind}/${encodeURIComponent(_id)}`;
   }
 
   /** Its current state, or that at an earlier revision or time. */
   state(options: AskOptions & { revision?: number; at?: Date | string } = {}): Promise<Snapshot<State>> {
-    checkOptions(options, ["revision", "at", "isLocal"]);
-    const { revision, isLocal } = options;
+    checkOptions(options, ["revision", "at", "isLocal", "signal"]);
+    const { revision, isLocal, signal } = options;
     const at = options.at instanceof Date ? options.at.toISOString() : options.at;
     const path = this._path + search({ revision, at, consistency: isLocal ? "local" : undefined });
     return this._caller.perform({
@@ -58,23 +74,27 @@ export class Entity<State> {
       member: "state",
       isQuick: revision === undefined && at === undefined,
       isLocal,
+      signal,
     });
   }
 
   private _command(name: string, options: SendOptions): _Command {
-    if (options && typeof options !== "object")
+    if (options && typeof options !== "object") {
       throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
-    checkOptions(options, ["key", "ifRevision", "waitSeconds"]);
-    if (Number.isNaN(options.ifRevision)) throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
+    }
+    if (typeof options.ifRevision === "number" && !Number.isFinite(options.ifRevision))
+      throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
     const key = options.key ?? newKey();
     requireText("a key", key);
-    if (key === NO_KEY && isBrowser)
+    if (key === NO_KEY && isBrowser) {
       throw new RangeError("a browser may send a request twice, so its commands need keys: leave out NO_KEY");
+    }
     return { kind: this._kind, id: this._id, name, key: key === NO_KEY ? undefined : key, mayHaveHappened: false };
   }
 
   protected async _send<Reply>(name: string, body: unknown, options: SendOptions): Promise<Receipt<Reply>> {
     const command = this._command(name, options);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
     if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
@@ -88,22 +108,23 @@ export class Entity<State> {
       fields,
       waitMilliseconds,
       isQuick: waitMilliseconds === 0,
+      signal: options.signal,
     };
-    return receiptOf(await this._caller.perform(request, command));
+    return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
   protected async _ask<Reply>(name: string, body: unknown, options: AskOptions): Promise<Reply> {
-    checkOptions(options, ["isLocal"]);
-    const { isLocal } = options;
+    checkOptions(options, ["isLocal", "signal"]);
+    const { isLocal, signal } = options;
     const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
-    return (
-      await this._caller.perform({ method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal })
-    ).reply;
+    const request = { method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal, signal };
+    return (await this._caller.perform<{ reply: Reply }>(request)).reply;
   }
 
   protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
     const command = this._command(name, options);
     if (options.waitSeconds) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
+    checkOptions(options, ["key", "ifRevision"]);
     const _text = encoded({
       kind: this._kind,
       id: textOf(this._id),
@@ -118,17 +139,20 @@ export class Entity<State> {
   protected _prepareQuery<Reply>(query: string, payload: unknown): Prepared<Reply> {
     return {
       _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }),
-      _result: (answer) => answer.reply,
+      _result: (answer) => answer.reply as Reply,
     };
   }
 
-  protected async *_events(options: { after?: number }): AsyncIterableIterator<any> {
-    checkOptions(options, ["after"]);
+  protected async *_events<Event extends { revision: number }>(
+    options: _CallOptions & { after?: number },
+  ): AsyncIterableIterator<Event> {
+    checkOptions(options, ["after", "signal"]);
     for (let { after = 0 } = options; ; ) {
-      const page = await this._caller.perform({
+      const page = await this._caller.perform<{ events: Event[]; more: boolean }>({
         method: "GET",
         path: `${this._path}/events${search({ after, limit: 1_024 })}`,
         member: "events",
+        signal: options.signal,
       });
       yield* page.events;
       if (!page.more) return;
@@ -139,12 +163,13 @@ export class Entity<State> {
 
   protected async _erase(options: SendOptions): Promise<Erased> {
     // Dropping it would erase what the caller has not seen.
-    if (options.ifRevision !== undefined && options.ifRevision !== null)
+    if (options.ifRevision !== undefined && options.ifRevision !== null) {
       throw new TypeError("an erasure takes no ifRevision; nothing was sent");
-    checkOptions(options, ["key"]);
+    }
+    checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
     return this._caller.perform(
-      { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command) },
+      { method: "DELETE", path: this._path, member: "receipt", fields: keyField(command), signal: options.signal },
       command,
     );
   }

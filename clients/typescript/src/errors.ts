@@ -60,7 +60,9 @@ export class Refused extends HoldfastError {
   }
 }
 
-/** Whether an entity of this kind has refused this command. If so, `error.refusal` has the command's type of refusal. */
+/**
+ * Whether an entity of this kind has refused this command. If so, `error.refusal` has the command's type of refusal.
+ */
 export function isRefused<_Kind extends keyof _Refusals, _Name extends keyof _Refusals[_Kind]>(
   error: unknown,
   kind: _Kind,
@@ -69,10 +71,16 @@ export function isRefused<_Kind extends keyof _Refusals, _Name extends keyof _Re
   return error instanceof Refused && error.kind === kind && error.command === command;
 }
 
-/** Nothing happened, and nothing will: no node could execute the command in time. Another client may still have sent the same key. */
+/**
+ * Nothing happened, and nothing will: no node could execute the command in time. Another client may still have sent the
+ * same key.
+ */
 export class NotCommitted extends HoldfastError {}
 
-/** The command may have taken effect, or may do so later. Send it again under `key` to find out; after NO_KEY that is empty. */
+/**
+ * The command may have taken effect, or may do so later. Send it again under `key` to find out; after NO_KEY that is
+ * empty.
+ */
 export class OutcomeUnknown extends HoldfastError {
   constructor(
     status: number,

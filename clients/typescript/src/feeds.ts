@@ -2,15 +2,26 @@
 
 import { checkOptions } from "./arguments.js";
 import { NotCommitted } from "./errors.js";
-import { encoded } from "./json.js";
+import { decoded, encoded } from "./json.js";
 import type { FeedOptions } from "./options.js";
 import type { _Caller } from "./retries.js";
 import { type _Request, pause } from "./transport.js";
 
+interface _FeedPage<Event> {
+  events: Event[];
+  position: string;
+  more: boolean;
+}
+
 function feedRequest(name: string, after: string | undefined, options: FeedOptions): _Request {
-  checkOptions(options, ["after", "types"]);
+  checkOptions(options, ["after", "types", "signal"]);
   const type = [options.types ?? []].flat();
-  return { method: "POST", path: `/v1/events/${name}`, body: encoded({ after: after ?? null, type, limit: 1_024 }) };
+  return {
+    method: "POST",
+    path: `/v1/events/${name}`,
+    body: encoded({ after: after ?? null, type, limit: 1_024 }),
+    signal: options.signal,
+  };
 }
 
 export async function* feedEvents<Event>(
@@ -19,7 +30,7 @@ export async function* feedEvents<Event>(
   options: FeedOptions = {},
 ): AsyncIterableIterator<Event> {
   for (let after = options.after; ; ) {
-    const page = await caller.perform({ ...feedRequest(name, after, options), member: "position" });
+    const page: _FeedPage<Event> = await caller.perform({ ...feedRequest(name, after, options), member: "position" });
     after = page.position;
     yield* withPosition(page.events, page.position);
     if (!page.more) return;
@@ -32,7 +43,7 @@ export async function* followFeed<Event>(
   options: FeedOptions = {},
 ): AsyncIterableIterator<Event> {
   let after = options.after;
-  for (let hasBegun = false; ; await pause(1_000)) {
+  for (let hasBegun = false; ; await pause(1_000, options.signal)) {
     let lines: AsyncIterableIterator<string>;
     try {
       lines = await caller.perform({ ...feedRequest(name, after, options), fields: { Accept: "text/event-stream" } });
@@ -41,10 +52,10 @@ export async function* followFeed<Event>(
       throw error;
     }
     hasBegun = true;
-    let arrived: any[] = [];
+    let arrived: Event[] = [];
     let position = "";
     for await (const line of lines) {
-      if (line.startsWith("data: ")) arrived.push(JSON.parse(line.slice(6)));
+      if (line.startsWith("data: ")) arrived.push(decoded(line.slice(6)));
       else if (line.startsWith("id: ")) position = line.slice(4);
       else if (line === "" && position) {
         // A batch is complete when its position has arrived. An incomplete one is sent again.
@@ -57,7 +68,6 @@ export async function* followFeed<Event>(
   }
 }
 
-function withPosition(events: any[], position: string): any[] {
-  if (events.length > 0) events[events.length - 1].position = position;
-  return events;
+function withPosition<Event>(events: Event[], position: string): Event[] {
+  return events.map((event, place) => (place === events.length - 1 ? { ...event, position } : event));
 }

@@ -4,22 +4,37 @@ import { checkOptions, requireText, search, within } from "./arguments.js";
 import type { Cluster } from "./entities.js";
 import { feedEvents, followFeed } from "./feeds.js";
 import { type _Filters, _filters } from "./filters.js";
-import type { _ListOptions, FeedOptions } from "./options.js";
+import { mayBeRounded } from "./json.js";
+import type { _AggregateOptions, _CallOptions, _ListOptions, FeedOptions } from "./options.js";
 import type { Aggregated, Listed } from "./results.js";
 
 /** All entities of a kind. Call it with an id to get one of them. */
 export interface Kind<Item, State, Event> {
   (id: string): Item;
-  /** Lists the entities with events, or `limit` of them. `where` is an SQLite expression over id, revision and state: state->>'balance' < 10 */
+  /**
+   * Lists the entities with events, or `limit` of them. `where` is an SQLite expression over id, revision and state:
+   * state->>'balance' < 10
+   */
   entities(options?: _ListOptions): AsyncIterableIterator<Listed<State>>;
   /** As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression. */
   select<Result = unknown>(value: string, options?: _ListOptions): AsyncIterableIterator<Listed<Result>>;
-  /** Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an SQLite expression. A sum beyond 2^53 is an error. */
-  aggregate(options?: _Filters & { sum?: string; min?: string; max?: string; groupBy?: string }): Promise<Aggregated>;
+  /**
+   * Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an
+   * SQLite expression. A sum beyond 2^53 is an error.
+   */
+  aggregate(options?: _AggregateOptions): Promise<Aggregated>;
   /** All events up to now, after a position or from the oldest one on. */
   events(options?: FeedOptions): AsyncIterableIterator<Event>;
-  /** All events and then new ones as they happen, without end. Reconnects if necessary. `after: "now"` skips the existing events. */
+  /**
+   * All events and then new ones as they happen, without end. Reconnects if necessary. `after: "now"` skips the
+   * existing events.
+   */
   follow(options?: FeedOptions): AsyncIterableIterator<Event>;
+}
+
+interface _Page<State> {
+  entities: Array<Listed<State>>;
+  next: string | null;
 }
 
 export function kindOf<Item, State, Event>(
@@ -29,8 +44,8 @@ export function kindOf<Item, State, Event>(
 ): Kind<Item, State, Event> {
   const caller = cluster._caller;
   // A list or an aggregate may have to visit every entity.
-  const scan = (path: string, member: string) =>
-    caller.perform({ method: "GET", path, member, answerMilliseconds: Infinity });
+  const scan = <Result>(path: string, member: string, { signal }: _CallOptions) =>
+    caller.perform<Result>({ method: "GET", path, member, signal, answerMilliseconds: Infinity });
   const filters = (options: _Filters) =>
     Object.fromEntries(_filters.map((name) => [name, filter(name, options[name])]));
 
@@ -41,8 +56,11 @@ export function kindOf<Item, State, Event>(
     return value;
   }
 
-  async function* select(value: string | undefined, options: _ListOptions = {}): AsyncIterableIterator<Listed<any>> {
-    checkOptions(options, [..._filters, "orderBy", "limit"]);
+  async function* select<Result>(
+    value: string | undefined,
+    options: _ListOptions = {},
+  ): AsyncIterableIterator<Listed<Result>> {
+    checkOptions(options, [..._filters, "orderBy", "limit", "signal"]);
     if (options.orderBy && options.limit === undefined) throw new RangeError("orderBy needs a limit, of at most 1,024");
     let left = within("limit", options.limit ?? Infinity, 0, Infinity);
     for (let after: string | undefined; left > 0; ) {
@@ -53,7 +71,7 @@ export function kindOf<Item, State, Event>(
         limit: options.orderBy ? left : Math.min(left, 1_024),
         after,
       };
-      const page = await scan(`/v1/entities/${name}${search(choices)}`, "entities");
+      const page: _Page<Result> = await scan(`/v1/entities/${name}${search(choices)}`, "entities", options);
       yield* page.entities;
       if (page.next === null) return;
       after = page.next;
@@ -61,35 +79,32 @@ export function kindOf<Item, State, Event>(
     }
   }
 
-  async function aggregate(
-    options: _Filters & { sum?: string; min?: string; max?: string; groupBy?: string } = {},
-  ): Promise<Aggregated> {
-    checkOptions(options, [..._filters, "sum", "min", "max", "groupBy"]);
+  async function aggregate(options: _AggregateOptions = {}): Promise<Aggregated> {
+    checkOptions(options, [..._filters, "sum", "min", "max", "groupBy", "signal"]);
     const choices = {
       ...filters(options),
       sum: options.sum,
       min: options.min,
       max: options.max,
-      "group-by": options.groupBy,
+      "group-by": options.groupBy ?? undefined,
     };
-    const aggregated = await scan(`/v1/aggregates/${name}${search(choices)}`, "count");
-    for (const { sum, key, min, max } of [aggregated, ...(aggregated.groups ?? [])]) {
-      if (!Number.isSafeInteger(sum ?? 0))
+    const aggregated = await scan<Aggregated>(`/v1/aggregates/${name}${search(choices)}`, "count", options);
+    for (const { sum, key, min, max } of [{ key: null, ...aggregated }, ...(aggregated.groups ?? [])]) {
+      if (!Number.isSafeInteger(sum ?? 0)) {
         throw new RangeError(
           `the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`,
         );
-      // Beyond 2^63, the node has a floating-point number too.
-      const rounded = [key, min, max].find(
-        (value) => Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(value) <= 2 ** 63,
-      );
-      if (rounded !== undefined)
+      }
+      const rounded = [key, min, max].find(mayBeRounded);
+      if (rounded !== undefined) {
         throw new RangeError(`a value is about ${rounded}, and JavaScript rounds integers beyond 2^53`);
+      }
     }
     return aggregated;
   }
 
   return Object.assign((id: string) => new entity(cluster, name, id), {
-    entities: (options?: _ListOptions) => select(undefined, options),
+    entities: (options?: _ListOptions) => select<State>(undefined, options),
     select,
     aggregate,
     events: (options?: FeedOptions) => feedEvents<Event>(caller, name, options),

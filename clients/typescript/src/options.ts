@@ -10,12 +10,21 @@ export interface ClusterOptions {
   batchCountMax?: number;
   /** The most bytes in one part of a batch; 1 MiB by default. */
   batchBytesMax?: number;
+  /** How many calls are under way at once; 256 by default. Others wait for their turn, within their time-out. */
+  connectionsMax?: number;
 }
 
-/** As a command's `key`: send none. Nodes then store no refusal, but a command whose answer is lost cannot be retried. */
+export interface _CallOptions {
+  /** Ends the call with the signal's reason, or with OutcomeUnknown if a single command may have taken effect. */
+  signal?: globalThis.AbortSignal | null;
+}
+
+/**
+ * As a command's `key`: send none. Nodes then store no refusal, but a command whose answer is lost cannot be retried.
+ */
 export const NO_KEY = "\0no key";
 
-export interface SendOptions {
+export interface SendOptions extends _CallOptions {
   /** The Idempotency-Key, or NO_KEY; by default generated for each call. */
   key?: string;
   /** Only execute the command if the entity has this revision. */
@@ -27,18 +36,22 @@ export interface SendOptions {
 /** The commands of a batch do not wait. */
 export type _PrepareOptions = SendOptions & { waitSeconds?: undefined };
 
-export type _ListOptions = _Filters & {
-  /** As "balance desc"; needs a limit of at most 1,024. */
-  orderBy?: string;
-  limit?: number;
-};
+export type _ListOptions = _Filters &
+  _CallOptions & {
+    /** As "balance desc"; needs a limit of at most 1,024. */
+    orderBy?: string;
+    limit?: number;
+  };
 
-export interface AskOptions {
+export type _AggregateOptions = _Filters &
+  _CallOptions & { sum?: string; min?: string; max?: string; groupBy?: string };
+
+export interface AskOptions extends _CallOptions {
   /** Ask one replica, which may be a moment behind. */
   isLocal?: boolean;
 }
 
-export interface FeedOptions {
+export interface FeedOptions extends _CallOptions {
   /** A position; by default the feed begins with the oldest event. */
   after?: string;
   types?: string[];

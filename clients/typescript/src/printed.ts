@@ -1,9 +1,10 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
+// biome-ignore-all lint/suspicious/noExplicitAny: programs rely on it as the type of a value without a schema.
 
 import { Cluster, Entity } from "./entities.js";
 import type { HoldfastError } from "./errors.js";
 import { kindOf } from "./kinds.js";
-import type { _PrepareOptions, AskOptions, SendOptions } from "./options.js";
+import type { _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
 import { type _Estimates, LedgerReservation, type LedgerReservationOptions } from "./reservations.js";
 import type { Change, Erased, Prepared, Receipt, Recorded } from "./results.js";
 
@@ -309,11 +310,11 @@ export class Counter extends Entity<CounterState> {
     };
   }
   /** Its events up to now, after a revision or from the first one on. */
-  events(options: { after?: number } = {}): AsyncIterableIterator<Recorded<CounterEvent>> {
+  events(options: _CallOptions & { after?: number } = {}): AsyncIterableIterator<Recorded<CounterEvent>> {
     return this._events(options);
   }
   /** Erases its state and events on all nodes. */
-  erase(options: { key?: string } = {}): Promise<Erased> {
+  erase(options: _CallOptions & { key?: string } = {}): Promise<Erased> {
     return this._erase(options);
   }
 }
@@ -357,11 +358,11 @@ export class Ledger extends Entity<LedgerState> {
     };
   }
   /** Its events up to now, after a revision or from the first one on. */
-  events(options: { after?: number } = {}): AsyncIterableIterator<Recorded<LedgerEvent>> {
+  events(options: _CallOptions & { after?: number } = {}): AsyncIterableIterator<Recorded<LedgerEvent>> {
     return this._events(options);
   }
   /** Erases its state and events on all nodes. */
-  erase(options: { key?: string } = {}): Promise<Erased> {
+  erase(options: _CallOptions & { key?: string } = {}): Promise<Erased> {
     return this._erase(options);
   }
 }
@@ -371,15 +372,34 @@ export class Client extends Cluster {
   readonly counter = kindOf<Counter, CounterState, CounterEvent>(this, "counter", Counter);
   readonly ledger = kindOf<Ledger, LedgerState, LedgerEvent>(this, "ledger", Ledger);
 
-  /** Sends any number of requests in parts, and returns the result or error of each, in their order. A batch is not atomic. */
-  batch<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
-    return this._batch(requests);
+  /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
+  batch<Result>(
+    requests: Iterable<Prepared<Result>>, options: _CallOptions = {},
+  ): Promise<Array<Result | HoldfastError>> {
+    return this._batch(requests, options);
   }
 
-  /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
+  /** Waits for the settlements and releases that have begun. The connections belong to `fetch`. */
+  close(): Promise<void> {
+    return this._close();
+  }
+
+  /**
+   * Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds
+   * are released; if the process dies, they run out.
+   */
   reserve<Result>(
-    estimates: _Estimates, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
+    estimates: _Estimates,
+    work: (hold: LedgerReservation) => Result | Promise<Result>,
+    options: LedgerReservationOptions = {},
   ): Promise<Result> {
-    return new LedgerReservation(this, estimates, options)._run(work);
+    return LedgerReservation._open(this, estimates, options).then((hold) => hold._run(work));
+  }
+
+  /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
+  openReservation(
+    estimates: _Estimates, options: LedgerReservationOptions = {},
+  ): Promise<LedgerReservation> {
+    return LedgerReservation._open(this, estimates, options);
   }
 }

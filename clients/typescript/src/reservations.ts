@@ -2,10 +2,13 @@
 
 import { checkOptions, newKey, within } from "./arguments.js";
 import { performBatch } from "./batches.js";
-import type { Cluster } from "./entities.js";
-import { HoldfastError, NotCommitted, OutcomeUnknown } from "./errors.js";
-import { Ledger, type LedgerAlso, type LedgerSettleReply } from "./printed.js";
-import type { Receipt } from "./results.js";
+import { type Cluster, Entity } from "./entities.js";
+import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import type { SendOptions } from "./options.js";
+import type { LedgerAlso, LedgerSettleReply } from "./printed.js";
+import type { Prepared, Receipt } from "./results.js";
+import { forgetOldest } from "./retries.js";
+import { now } from "./transport.js";
 
 /** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
 export interface LedgerEstimate {
@@ -30,51 +33,102 @@ export interface LedgerReservationOptions {
 /** By id. The first ledger remembers the key. An object moves ids such as "42" to the front, so those need a Map. */
 export type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string, LedgerEstimate>;
 
-/** The holds of one call of `reserve`. */
+type _Cost = number | Record<string, number>;
+type _ReservationState = "open" | "settling" | "settled" | "duplicate" | "failed" | "releasing" | "released";
+
+// The ledger that is settled, and the most that its `also` can reach.
+const ledgersMax = 17;
+// How many refusing ledgers a client remembers.
+const refusingMax = 10_000;
+
+/** Copies, as the caller may change its objects before the settlement. */
+function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerEstimate> {
+  const isMap = estimates instanceof globalThis.Map;
+  const entries: Array<[string, LedgerEstimate]> = isMap ? [...estimates] : Object.entries(estimates);
+  const names = entries.flatMap(([, estimate]) => Object.keys(estimate));
+  const unknown = names.find((name) => !["by", "min", "max"].includes(name));
+  if (unknown !== undefined) throw new RangeError(`an estimate has only by, min and max, not ${unknown}`);
+  within("the number of ledgers", entries.length, 1, ledgersMax);
+  if (!isMap && entries.length > 1 && entries.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
+    throw new RangeError("an object does not keep the order of ids that are whole numbers: pass a Map of estimates");
+  }
+  return new globalThis.Map(entries.map(([id, estimate]) => [`${id}`, { ...estimate }]));
+}
+
+/** The node would refuse these only after the work is done. */
+function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
+  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds"]);
+  const { key, releaseIn, note, waitSeconds } = options;
+  if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
+    throw new RangeError("waitSeconds is a whole number");
+  }
+  if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
+    throw new RangeError(
+      `the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`,
+    );
+  }
+  return { key, releaseIn, note, waitSeconds };
+}
+
+/** `Object.seal` would drop a wrong assignment in silence, outside of strict mode. */
+function setMember(hold: LedgerReservation, name: string | symbol, value: unknown): boolean {
+  if (!(name in hold)) throw new TypeError(`a reservation has cost, note and also, but no “${name.toString()}”`);
+  if (hold.state !== "open" && (name === "cost" || name === "note" || name === "also")) {
+    const advice = "For work that outlives a function, as a stream does, use openReservation() and settle()";
+    throw new TypeError(`the reservation is no longer open, so this change would not be charged. ${advice}`);
+  }
+  return globalThis.Reflect.set(hold, name, value);
+}
+
+function frozenCopy<Item>(value: Item): Item {
+  if (Array.isArray(value)) return Object.freeze(value.map(frozenCopy)) as Item;
+  // A copy of another class's object would lack its methods.
+  return (value as object | undefined)?.constructor === Object ? Object.freeze({ ...value }) : value;
+}
+
+/** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
+class _HeldLedger extends Entity<unknown> {
+  prepare(command: "reserve" | "release", body: object, key: string): Prepared<Receipt<unknown>> {
+    return this._prepareCommand(command, body, { key });
+  }
+
+  settle(body: unknown, options: SendOptions): Promise<Receipt<LedgerSettleReply>> {
+    return this._send("settle", body, options);
+  }
+}
+
+/** The holds of one paid call. */
 export class LedgerReservation {
   /** New for each reservation, so that two attempts of a call never end each other's holds. */
   readonly name = newKey().slice(0, 20);
   /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
   also: LedgerAlso[] = [];
   note?: string;
-  /** Afterwards: the first ledger's receipt; undefined if an earlier reservation has used the key. */
-  receipt?: Receipt<LedgerSettleReply>;
-  private _cost?: number | Record<string, number>;
-  private readonly _estimates: Array<[string, LedgerEstimate]>;
-  private _mayBeHeld: string[] = [];
+  /** Once it is settled: the first ledger's receipt. */
+  receipt?: Receipt<LedgerSettleReply> = undefined;
+  private _state: _ReservationState = "open";
+  private _cost: _Cost | undefined = undefined;
+  private _failure: unknown = undefined;
+  private readonly _mayBeHeld = new globalThis.Set<string>();
 
   /** @internal */
   constructor(
     private readonly _cluster: Cluster,
-    estimates: _Estimates,
+    private readonly _estimates: globalThis.Map<string, LedgerEstimate>,
     private readonly _options: LedgerReservationOptions,
   ) {
-    checkOptions(_options, ["key", "releaseIn", "note", "waitSeconds"]);
-    const isMap = estimates instanceof globalThis.Map;
-    const entries: Array<[string, LedgerEstimate]> = isMap ? [...estimates] : Object.entries(estimates);
-    // Copies, as the caller may change its objects before the settlement.
-    this._estimates = entries.map(([id, estimate]) => [`${id}`, { ...estimate }]);
-    const unknown = entries
-      .flatMap(([, estimate]) => Object.keys(estimate))
-      .find((name) => !["by", "min", "max"].includes(name));
-    if (unknown !== undefined) throw new RangeError(`an estimate has only by, min and max, not ${unknown}`);
-    // The ledger that is settled, and the most that its `also` can reach.
-    within("the number of ledgers", this._estimates.length, 1, 17);
-    if (!isMap && this._estimates.length > 1 && this._estimates.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
-      throw new RangeError(
-        "an object does not keep the order of ids that are whole numbers: pass the estimates as a Map",
-      );
-    }
-    // The node would refuse these only after the work is done.
-    if (!Number.isInteger(within("waitSeconds", _options.waitSeconds ?? 0, 0, 60)))
-      throw new RangeError("waitSeconds is a whole number");
-    const { key } = _options;
-    if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
-      throw new RangeError(
-        `the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`,
-      );
-    }
     this.note = _options.note;
+  }
+
+  /** @internal */
+  static _open(cluster: Cluster, estimates: _Estimates, options: LedgerReservationOptions): Promise<LedgerReservation> {
+    const hold = new LedgerReservation(cluster, checkedEstimates(estimates), checkedReservationOptions(options));
+    return hold._releaseIfFails(() => hold._reserve()).then(() => new globalThis.Proxy(hold, { set: setMember }));
+  }
+
+  /** `settling` and `releasing` last until a node has answered. Only `settled` has charged something. */
+  get state(): _ReservationState {
+    return this._state;
   }
 
   /** The real amount, without a sign: one for all ledgers, or by id. Ledgers without one pay their estimate. */
@@ -82,87 +136,173 @@ export class LedgerReservation {
     return this._cost;
   }
 
-  set cost(cost: number | Record<string, number> | undefined) {
-    this._amounts(cost);
-    this._cost = cost;
+  set cost(cost: number | bigint | Record<string, number> | undefined) {
+    const plain = typeof cost === "bigint" ? Number(cost) : cost;
+    this._amounts(plain);
+    this._cost = plain;
   }
 
-  /** What each ledger is charged, with the sign of its estimate. */
-  private _amounts(cost: number | Record<string, number> | undefined): Array<{ id: string; by: number }> {
-    const ids = this._estimates.map(([id]) => id);
-    const isById = Object.prototype.toString.call(cost) === "[object Object]";
-    const costs: Array<[string, any]> = isById ? Object.entries(cost!) : ids.map((id) => [id, cost]);
-    for (const [id, amount] of costs) {
-      if (!ids.includes(id)) throw new RangeError(`nothing is reserved on “${id}”`);
-      if (!Number.isSafeInteger(amount) || amount < 0)
-        throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
+  /** Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again. */
+  settle(): Promise<void> {
+    if (this._state === "releasing" || this._state === "released") {
+      return Promise.reject(new TypeError(`the reservation is ${this._state}, so nothing is charged: reserve again`));
     }
-    return this._estimates.map(([id, { by }]) => ({
-      id,
-      by: Math.sign(by) * (costs.find(([other]) => other === id)?.[1] ?? Math.abs(by)),
-    }));
+    if (this._state === "open") this._leaveOpen("settling");
+    return this._complete(this._settle());
   }
 
-  private _ledger(id: string): Ledger {
-    return new Ledger(this._cluster, "ledger", id);
+  /** Ends the holds without a charge. After an error, call it again, or let them run out. */
+  release(): Promise<void> {
+    if (this._state === "settling" || this._state === "settled") {
+      const advice = "To refund it, add the amount again";
+      return Promise.reject(new TypeError(`the reservation is ${this._state}, so it cannot be released. ${advice}`));
+    }
+    if (this._state === "open") this._leaveOpen("releasing");
+    return this._complete(this._release());
   }
 
   /** @internal */
   async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
-    let result: Result;
-    try {
-      await this._reserve();
-      result = await work(this);
-    } catch (error) {
-      await this._release();
-      throw error;
-    }
-    await this._settle();
+    const result = await this._releaseIfFails(() => work(this));
+    if (this._state === "open" || this._state === "settling") await this.settle();
     return result;
   }
 
-  private async _reserve(): Promise<void> {
-    const common = { hold: this.name, releaseIn: this._options.releaseIn, note: this.note };
-    const ids = this._estimates.map(([id]) => id);
-    const requests = this._estimates.map(([id, estimate]) =>
-      this._ledger(id).prepare.reserve({ ...estimate, ...common }, { key: this.name }),
-    );
-    const results = await performBatch(this._cluster._caller, requests);
-    this._mayBeHeld = ids.filter(
-      (_, place) => !(results[place] instanceof HoldfastError) || results[place] instanceof OutcomeUnknown,
-    );
-    for (const [place, result] of results.entries()) {
-      if (!(result instanceof HoldfastError)) continue;
-      result.details.id = ids[place];
-      throw result;
+  private async _releaseIfFails<Result>(step: () => Result | Promise<Result>): Promise<Result> {
+    try {
+      return await step();
+    } catch (error) {
+      if (this._state === "open") await Promise.allSettled([this.release()]);
+      throw error;
     }
   }
 
-  /** Ignores failures: a hold that stays runs out by itself. */
-  private async _release(): Promise<void> {
-    const options = { key: `release:${this.name}` };
-    await performBatch(
-      this._cluster._caller,
-      this._mayBeHeld.map((id) => this._ledger(id).prepare.release({ hold: this.name }, options)),
+  private _leaveOpen(state: _ReservationState): void {
+    this._cost = frozenCopy(this._cost);
+    this.also = frozenCopy(this.also);
+    this._state = state;
+  }
+
+  /** Lets `close` wait for the step. Its failure is logged, so it need not end the process if nobody awaits it. */
+  private _complete(step: Promise<void>): Promise<void> {
+    const { endings } = this._cluster._caller;
+    const forget = () => endings.delete(step);
+    endings.add(step);
+    step.then(forget, forget);
+    return step;
+  }
+
+  private _warn(error: unknown): void {
+    const ledgers = [...this._estimates.keys()].join(", ");
+    console.warn(`holdfast: the reservation ${this.name} on ${ledgers} is left in the state ${this._state}: ${error}`);
+  }
+
+  /** What each ledger is charged, with the sign of its estimate. */
+  private _amounts(cost: _Cost | undefined): Array<{ id: string; by: number }> {
+    const isById = Object.prototype.toString.call(cost) === "[object Object]";
+    const ids = [...this._estimates.keys()];
+    const costs = new globalThis.Map<string, unknown>(
+      isById ? Object.entries(cost ?? {}) : ids.map((id) => [id, cost]),
     );
+    for (const [id, amount] of costs) {
+      if (!ids.includes(id)) throw new RangeError(`nothing is reserved on “${id}”`);
+      if (!Number.isSafeInteger(typeof amount === "bigint" ? Number(amount) : amount) || Number(amount) < 0) {
+        throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
+      }
+    }
+    return [...this._estimates].map(([id, { by }]) => ({
+      id,
+      by: costs.has(id) ? Math.sign(Number(by)) * Number(costs.get(id)) : by,
+    }));
+  }
+
+  private _ledger(id: string): _HeldLedger {
+    return new _HeldLedger(this._cluster, "ledger", id);
+  }
+
+  /** First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused. */
+  private async _reserve(): Promise<void> {
+    const since = (id: string) => this._cluster._caller.refusingSince.get(id) ?? Infinity;
+    const ids = [...this._estimates.keys()];
+    const refusing = ids.filter((id) => since(id) < Infinity).sort((one, other) => since(one) - since(other));
+    for (const id of refusing) await this._reserveOn([id]);
+    await this._reserveOn(ids.filter((id) => !refusing.includes(id)));
+  }
+
+  private async _reserveOn(ids: string[]): Promise<void> {
+    const { refusingSince } = this._cluster._caller;
+    const common = { hold: this.name, releaseIn: this._options.releaseIn, note: this.note };
+    const requests = ids.map((id) =>
+      this._ledger(id).prepare("reserve", { ...this._estimates.get(id), ...common }, this.name),
+    );
+    const results = await performBatch(this._cluster._caller, requests);
+    let firstError: HoldfastError | undefined;
+    for (const [place, id] of ids.entries()) {
+      const result = results[place];
+      const hasFailed = result instanceof HoldfastError;
+      if (!hasFailed || result instanceof OutcomeUnknown) this._mayBeHeld.add(id);
+      if (!hasFailed) refusingSince.delete(id);
+      if (result instanceof Refused && !refusingSince.has(id)) refusingSince.set(id, now());
+      if (refusingSince.size > refusingMax) forgetOldest(refusingSince);
+      if (hasFailed && !firstError) {
+        result.details.id = id;
+        firstError = result;
+      }
+    }
+    if (firstError) throw firstError;
   }
 
   private async _settle(): Promise<void> {
     try {
-      const [first, ...others] = this._amounts(this._cost ?? {});
-      const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
-      const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : 0;
-      const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: wait > 0 ? wait : undefined };
-      this.receipt = await this._ledger(first!.id).settle(
-        { hold: this.name, by: first!.by, note: this.note, also },
-        options,
-      );
+      if (this._state === "settling") await this._sendSettlement();
     } catch (error) {
-      // A settlement that is still under way needs its holds.
-      if (error instanceof OutcomeUnknown || error instanceof NotCommitted) throw error;
-      await this._release();
-      // Only another reservation's settlement can have used the key.
-      if (!(error instanceof HoldfastError) || !["request-id-conflict", "erased"].includes(error.code)) throw error;
+      // Otherwise a call at the same time has got the answer.
+      if (this._state === "settling") this._noteFailure(error);
+      if (this._state === "settling") throw error;
     }
+    if (this._state !== "settled") await Promise.allSettled([this._release()]);
+    if (this._state === "failed") throw this._failure;
+  }
+
+  private async _sendSettlement(): Promise<void> {
+    const [first, ...others] = this._amounts(this._cost ?? {});
+    if (!first) throw new RangeError("a reservation needs a ledger");
+    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
+    const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : 0;
+    const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: wait > 0 ? wait : undefined };
+    const body = { hold: this.name, by: first.by, note: this.note, also };
+    this.receipt = await this._ledger(first.id).settle(body, options);
+    this._state = "settled";
+  }
+
+  private _noteFailure(error: unknown): void {
+    // Only another reservation's settlement can have used the key.
+    if (error instanceof HoldfastError && ["request-id-conflict", "erased"].includes(error.code)) {
+      this._state = "duplicate";
+      return;
+    }
+    if (!(error instanceof OutcomeUnknown || error instanceof NotCommitted)) {
+      this._state = "failed";
+      this._failure = error;
+    }
+    this._warn(error);
+  }
+
+  private async _release(): Promise<void> {
+    const ids = [...this._mayBeHeld];
+    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, `release:${this.name}`));
+    const results = await performBatch(this._cluster._caller, requests);
+    let firstError: HoldfastError | undefined;
+    for (const [place, id] of ids.entries()) {
+      const result = results[place];
+      // These two mean that the hold is gone.
+      if (result instanceof HoldfastError && !["refused", "erased"].includes(result.code)) firstError ??= result;
+      else this._mayBeHeld.delete(id);
+    }
+    if (this._mayBeHeld.size > 0) {
+      this._warn(firstError);
+      throw firstError;
+    }
+    if (this._state === "releasing") this._state = "released";
   }
 }

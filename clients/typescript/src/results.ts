@@ -9,17 +9,26 @@ export interface Receipt<Reply> {
   index: number;
   term: number;
   revision: number;
-  /** True if the key was used before, perhaps by a retry within this call: this is the first answer, and nothing happened again. */
+  /**
+   * True if the key was used before, perhaps by a retry within this call: this is the first answer, and nothing
+   * happened again.
+   */
   replayed?: boolean;
   /** After `waitSeconds`: why the command's messages and effects have not ended yet. */
   unfinished?: string;
+}
+
+/** A node's answer to a command. That to a query has only the reply. */
+export interface _Replied {
+  reply: unknown;
+  receipt: Erased["receipt"];
 }
 
 /** A command or query for a batch. A command has its key already, so it takes effect once, however often it is sent. */
 export interface Prepared<Result> {
   readonly key?: string;
   readonly _text: string;
-  readonly _result: (answer: any, isReplayed: boolean) => Result;
+  readonly _result: (answer: _Replied, isReplayed: boolean) => Result;
   readonly _command?: _Command;
 }
 
@@ -37,7 +46,10 @@ export interface Listed<State> {
   quarantined?: boolean;
 }
 
-/** An event in a kind's feed. The last one of each batch has a position: store it when everything up to there is processed, and continue `after` it. */
+/**
+ * An event in a kind's feed. The last one of each batch has a position: store it when everything up to there is
+ * processed, and continue `after` it.
+ */
 export interface Change<Type, Data> {
   id: string;
   revision: number;

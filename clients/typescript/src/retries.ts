@@ -1,8 +1,9 @@
 // Chooses nodes and retries.
 
-import { within } from "./arguments.js";
+import { tokenField, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
-import type { ClusterOptions } from "./options.js";
+import type { _CallOptions, ClusterOptions } from "./options.js";
+import { _Queue } from "./queue.js";
 import {
   _Attempt,
   type _Command,
@@ -16,11 +17,13 @@ import {
   pause,
 } from "./transport.js";
 
-// When such a check is given up, so that the next can begin.
+// When a check of readiness is given up, so that the next can begin.
 const checkMilliseconds = 2_000;
 // What a node takes in one request.
 const batchCountMax = 1_000;
 const batchBytesMax = 1 << 20;
+// A quarter of the usual limit of open files.
+const connectionsMax = 256;
 // How many keys of unknown outcome a client remembers.
 const doubtsMax = 100_000;
 
@@ -36,9 +39,12 @@ export class _Attempts {
   private hasAnswer = false;
   private rounds = 0;
   private givenUp = 0;
+  private isAdmitted = false;
+  isExhausted = false;
 
   constructor(
     private readonly caller: _Caller,
+    private readonly signal: _CallOptions["signal"],
     waitMilliseconds = 0,
   ) {
     this.deadline = now() + caller.timeout + waitMilliseconds;
@@ -47,13 +53,18 @@ export class _Attempts {
   }
 
   /** Returns a node's document, the lines of its event stream, or a `_Failure`. */
-  async make(request: _Request, commands: Array<_Command | undefined>): Promise<any> {
+  async make<Result>(request: _Request, commands: Array<_Command | undefined>): Promise<Result | _Failure> {
+    // The node is chosen after the wait, so that the wait is not taken for its silence.
+    this.isAdmitted ||= await this.caller.queue.enter(this.deadline - now(), this.signal);
+    if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
+    if (!this.isAdmitted) {
+      const reason = `not sent, as all ${this.caller.queue.size} connections were in use until the time-out`;
+      const message = `${reason}. Use a batch, or raise timeoutMilliseconds or connectionsMax`;
+      return new _Failure(0, { message }, false);
+    }
     const node = this.caller.choose(this.untried, request.isLocal);
-    this.last = this.attempt(
-      node,
-      request,
-      commands.every((command) => !command || command.key !== undefined),
-    );
+    const isRepeatable = commands.every((command) => !command || command.key !== undefined);
+    this.last = this.attempt(node, request, isRepeatable);
     node.openAttempts++;
     const answer = await this.last.exchange(request).finally(() => node.openAttempts--);
     if (answer instanceof _Failure) return answer;
@@ -63,7 +74,12 @@ export class _Attempts {
     if (document instanceof _Failure) return document;
     node.avoidedUntil = 0;
     if (request.isLocal && this.caller.local === this.local) this.caller.local = node;
-    return document;
+    return document as Result;
+  }
+
+  /** Makes room for the next call in the queue. */
+  close(): void {
+    if (this.isAdmitted) this.caller.queue.leave();
   }
 
   private attempt(node: _Node, request: _Request, isRepeatable: boolean): _Attempt {
@@ -76,12 +92,17 @@ export class _Attempts {
     if (request.isQuick && isRepeatable && hasChoice && this.givenUp === 0) milliseconds = 4 * caller.patience;
     // A command without a key has no second chance.
     const patience = caller.nodes.length > 1 ? caller.patience * growth * (isRepeatable ? 1 : 2) : Infinity;
-    return new _Attempt(caller, node, Math.max(100, Math.min(milliseconds, this.deadline - now())), patience);
+    milliseconds = Math.max(100, Math.min(milliseconds, this.deadline - now()));
+    return new _Attempt(caller, node, milliseconds, patience, this.signal);
   }
 
   /** Gets ready for the next attempt, unless the time is up or no node's certificate is trusted. */
   async goOn(failure: _Failure): Promise<boolean> {
-    const { node, began, reason, isUntrusted } = this.last!;
+    if (!this.last || this.signal?.aborted) {
+      this.isExhausted = true;
+      return false;
+    }
+    const { node, began, reason, isUntrusted } = this.last;
     const { nodes, patience } = this.caller;
     // A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
     if (!node.isDown(patience)) node.avoidedUntil = now() + 1_000 + 10 * Math.min(now() - began, answerMilliseconds);
@@ -96,8 +117,9 @@ export class _Attempts {
       this.rounds++;
       rest = failure.retryAfter ?? Math.min(1_000, 50 * 2 ** this.rounds);
     }
-    if (now() + rest >= this.deadline || this.untrusted.size === nodes.length) return false;
-    await pause(rest);
+    this.isExhausted = now() + rest >= this.deadline || this.untrusted.size === nodes.length;
+    if (this.isExhausted) return false;
+    await pause(rest, this.signal);
     return true;
   }
 }
@@ -112,38 +134,42 @@ export class _Caller {
   local: _Node;
   readonly countMax: number;
   readonly bytesMax: number;
+  readonly queue: _Queue;
+  /** The settlements and releases that are under way. */
+  readonly endings = new globalThis.Set<Promise<void>>();
+  /** Since when each of these ledgers has refused all reservations. */
+  readonly refusingSince = new globalThis.Map<string, number>();
   private readonly doubts = new globalThis.Set<string>();
   private turn: number;
 
   constructor(urls: string | string[], options: ClusterOptions) {
     const listed = (typeof urls === "string" ? urls.split(/,\s*(?=https?:)/) : urls).map((url) => new URL(url));
-    if (
-      listed.length === 0 ||
-      listed.some((url) => !/^https?:$/.test(url.protocol) || url.username || url.password || url.search || url.hash)
-    ) {
+    const hasExtras = (url: URL) => url.username || url.password || url.search || url.hash;
+    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, "")));
+    const [first] = this.nodes;
+    if (!first || listed.some((url) => !/^https?:$/.test(url.protocol) || hasExtras(url))) {
       throw new RangeError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters");
     }
-    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, "")));
-    this.fields = {
-      "Content-Type": "application/json",
-      ...(options.token ? { Authorization: `Bearer ${options.token}` } : {}),
-    };
+    this.fields = { "Content-Type": "application/json", ...tokenField(options.token) };
     this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
     this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
+    this.queue = new _Queue(within("connectionsMax", options.connectionsMax ?? connectionsMax, 1, Infinity));
     // Programs that make a single call must not all choose the first node.
     this.turn = Math.floor(Math.random() * this.nodes.length);
-    this.local = this.nodes[0]!;
+    this.local = first;
   }
 
   choose(nodes: _Node[], isLocal = false): _Node {
-    for (const node of this.nodes)
+    for (const node of this.nodes) {
       if (node.isDown(this.patience) && this.nodes.length > 1) this.checkSoon(node, this.patience);
+    }
     if (isLocal) return least(nodes, (node) => [node.isSilent(this.patience), node !== this.local]);
     const well = nodes.filter((node) => node.isWell && node.avoidedUntil <= now());
-    if (well.length === 0)
+    if (well.length === 0) {
       return least(nodes, (node) => [node.isSilent(this.patience), !node.isWell, node.avoidedUntil]);
+    }
     const first = ++this.turn % well.length;
     return least([...well.slice(first), ...well.slice(0, first)], (node) => [node.openAttempts]);
   }
@@ -183,29 +209,42 @@ export class _Caller {
     } else if (command && (failure.mayHaveHappened || command.mayHaveHappened || this.doubts.has(identity(command)))) {
       command.mayHaveHappened = true;
       if (command.key !== undefined) this.doubts.add(identity(command));
-      if (this.doubts.size > doubtsMax) this.doubts.delete(this.doubts.values().next().value!);
+      if (this.doubts.size > doubtsMax) forgetOldest(this.doubts);
       return {
         error: new OutcomeUnknown(status, details, command.key ?? ""),
         mayRepeat: isTemporary && command.key !== undefined,
       };
     }
-    if (details.code === "refused")
+    if (details.code === "refused") {
       return { error: new Refused(status, details, command?.kind, command?.name), mayRepeat: false };
+    }
     return { error: new (isTemporary ? NotCommitted : HoldfastError)(status, details), mayRepeat: isTemporary };
   }
 
   /** Tries the nodes until one answers. */
-  async perform(request: _Request, command?: _Command): Promise<any> {
-    for (const attempts = new _Attempts(this, request.waitMilliseconds); ; ) {
-      const answer = await attempts.make(request, [command]);
-      if (!(answer instanceof _Failure)) {
-        this.noteReceipt(command);
-        return answer;
+  async perform<Result>(request: _Request, command?: _Command): Promise<Result> {
+    const attempts = new _Attempts(this, request.signal, request.waitMilliseconds);
+    try {
+      for (;;) {
+        const answer = await attempts.make<Result>(request, [command]);
+        if (!(answer instanceof _Failure)) {
+          this.noteReceipt(command);
+          return answer;
+        }
+        const { error, mayRepeat } = this.noteFailure(command, answer);
+        if (mayRepeat && (await attempts.goOn(answer))) continue;
+        // The signal's reason would hide a doubt, and its key.
+        throw error instanceof NotCommitted && request.signal?.aborted ? request.signal.reason : error;
       }
-      const { error, mayRepeat } = this.noteFailure(command, answer);
-      if (!mayRepeat || !(await attempts.goOn(answer))) throw error;
+    } finally {
+      attempts.close();
     }
   }
+}
+
+export function forgetOldest(remembered: globalThis.Set<string> | globalThis.Map<string, unknown>): void {
+  const [oldest] = remembered.keys();
+  if (oldest !== undefined) remembered.delete(oldest);
 }
 
 /** The first of the nodes with the least rank. Ranks compare like words in a dictionary. */

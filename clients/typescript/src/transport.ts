@@ -1,6 +1,8 @@
 // One request to one node: when it is given up, and what its answer means.
 
 import type { ErrorDetails } from "./errors.js";
+import { decoded } from "./json.js";
+import type { _CallOptions } from "./options.js";
 import type { _Caller } from "./retries.js";
 
 // A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
@@ -14,9 +16,46 @@ const streamPatienceMilliseconds = 2_000;
 export const isBrowser = "document" in globalThis || "importScripts" in globalThis;
 
 export const now = () => performance.now();
-export const pause = (milliseconds: number) => new Promise<void>((resume) => setTimeout(resume, milliseconds));
 
-export interface _Request {
+/** Ends early if a signal is aborted. */
+export function pause(milliseconds: number, signal?: _CallOptions["signal"]): Promise<void> {
+  return new Promise((resume) => {
+    const end = () => {
+      clearTimeout(timer);
+      stopListening();
+      resume();
+    };
+    const timer = setTimeout(end, signal?.aborted ? 0 : milliseconds);
+    const stopListening = onAbort(signal, end);
+  });
+}
+
+// Node.js warns of more than ten listeners, so the calls that share a signal share one.
+const abortActions = new globalThis.WeakMap<object, globalThis.Set<() => void>>();
+
+/** Returns a function that stops listening. */
+export function onAbort(signal: _CallOptions["signal"], action: () => void): () => void {
+  if (!signal) return () => {};
+  const actions = abortActions.get(signal) ?? new globalThis.Set();
+  if (!abortActions.has(signal)) {
+    abortActions.set(signal, actions);
+    signal.addEventListener("abort", () => {
+      for (const each of actions) each();
+    });
+  }
+  actions.add(action);
+  return () => actions.delete(action);
+}
+
+/** What Node.js adds to an error of `fetch`. */
+interface _Cause {
+  code?: string;
+  syscall?: string;
+  message?: string;
+  errors?: _Cause[];
+}
+
+export interface _Request extends _CallOptions {
   method: string;
   path: string;
   /** A document without this member is not from a node. Without one, the request is for an event stream. */
@@ -114,13 +153,21 @@ export class _Attempt {
     readonly node: _Node,
     milliseconds: number,
     private patience: number,
+    private readonly signal?: _CallOptions["signal"],
   ) {
     this.end = this.began + milliseconds;
   }
 
   async exchange(request: _Request): Promise<_Answer | _Failure> {
     const headers = { ...this.caller.fields, ...request.fields };
-    const options = { method: request.method, body: request.body, headers, redirect: "manual" as const };
+    // Some frameworks replace `fetch` by one that caches.
+    const options = {
+      method: request.method,
+      body: request.body,
+      headers,
+      redirect: "manual",
+      cache: "no-store",
+    } as const;
     new Request(this.node.url, options); // Throws if the request is invalid.
     try {
       const response = await this.watched(
@@ -139,13 +186,14 @@ export class _Attempt {
   }
 
   /** Only Node.js says why a request failed. Without that, it may have been sent. */
-  private failure(error: any): _Failure {
-    const cause = error?.cause?.errors?.[0] ?? error?.cause;
+  private failure(error: unknown): _Failure {
+    const outer = (error as { cause?: _Cause } | undefined)?.cause;
+    const cause = outer?.errors?.[0] ?? outer;
     const code = `${cause?.code}`;
     this.isUntrusted =
       /cert|^unable_to_verify_leaf_signature$|^invalid_(ca|purpose)$/i.test(code) && !code.includes("ALERT");
     const isUnconnected =
-      ["connect", "getaddrinfo"].includes(cause?.syscall) ||
+      ["connect", "getaddrinfo"].includes(cause?.syscall ?? "") ||
       ["ECONNREFUSED", "ENOTFOUND", "UND_ERR_CONNECT_TIMEOUT"].includes(code);
     const advice = this.isUntrusted ? ". Check the host's name, and name your CA in NODE_EXTRA_CA_CERTS" : "";
     const message = `${this.node.url}: ${this.reason ?? (cause?.message || cause?.code || error)}${advice}`;
@@ -154,10 +202,13 @@ export class _Attempt {
 
   private async watched<Result>(step: Promise<Result>): Promise<Result> {
     const timer = setInterval(() => this.watch(), Math.max(10, this.caller.patience / 5));
+    const stopListening = onAbort(this.signal, () => this.abort.abort());
+    if (this.signal?.aborted) this.abort.abort();
     try {
       return await step;
     } finally {
       clearInterval(timer);
+      stopListening();
     }
   }
 
@@ -170,17 +221,20 @@ export class _Attempt {
     // If this process was stalled, an answer may be waiting. So it takes two ticks in a row.
     if (isLost && this.wasLost) {
       this.reason = isLate ? "timed out" : this.node.isReady ? "it does not answer" : "it is not ready";
-      return this.abort.abort();
+      this.abort.abort();
+      return;
     }
     this.wasLost = isLost;
     if (!isQuiet) return;
-    for (const node of this.node.isDown(this.patience / 2) ? this.caller.nodes : [this.node])
+    for (const node of this.node.isDown(this.patience / 2) ? this.caller.nodes : [this.node]) {
       this.caller.checkSoon(node, this.patience);
+    }
   }
 
   /** Complete lines, until the connection is lost or silent. */
   private async *lines(response: Response): AsyncIterableIterator<string> {
-    const reader = response.body!.getReader();
+    if (!response.body) return;
+    const reader = response.body.getReader();
     const decoder = new TextDecoder();
     this.patience = Math.max(this.patience, streamPatienceMilliseconds);
     try {
@@ -191,7 +245,7 @@ export class _Attempt {
         const chunk = await this.watched(reader.read()).catch(() => undefined);
         if (!chunk || chunk.done) return;
         const lines = (rest + decoder.decode(chunk.value, { stream: true })).split("\n");
-        rest = lines.pop()!;
+        rest = lines.pop() ?? "";
         yield* lines;
       }
     } finally {
@@ -201,14 +255,14 @@ export class _Attempt {
 }
 
 /** A node's document. Its error, and anything from a proxy, is a `_Failure`. */
-export function documentOf({ response, text }: _Answer, member: string | undefined): any {
+export function documentOf({ response, text }: _Answer, member: string | undefined): object {
   const { status, headers } = response;
   const isSuccess = status === 200 || status === 202;
   const seconds = headers.get("Retry-After") ?? "";
   const retryAfter = /^\d+$/.test(seconds) ? Number(seconds) * 1_000 : undefined;
-  let document;
+  let document: { error?: ErrorDetails; [member: string]: unknown } | undefined;
   try {
-    document = JSON.parse(text);
+    document = decoded(text);
   } catch {
     // It is not from a node.
   }
@@ -218,8 +272,9 @@ export function documentOf({ response, text }: _Answer, member: string | undefin
       : document;
   }
   const details = document?.error;
-  if (!isSuccess && typeof details?.code === "string" && typeof details.requestID === "string")
+  if (!isSuccess && typeof details?.code === "string" && typeof details.requestID === "string") {
     return new _Failure(status, details, true, retryAfter);
+  }
   const message = `HTTP status ${status}, not from a node: ${text.slice(0, 200)}`;
   // A proxy gives these two instead of forwarding a request. Any other status may follow a commit.
   const code = status === 413 ? "too-large" : status === 429 ? "overloaded" : undefined;

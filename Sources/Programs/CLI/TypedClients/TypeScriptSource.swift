@@ -28,28 +28,51 @@ struct TypeScriptSource {
                 "  readonly \(names.claim(Words.camel(kind.name))) = kindOf<\(types)>(this, \(Words.quoted(kind.name)), \(kind.type));"
             )
         }
-        lines.append(
-            """
-
-              /** Sends any number of requests in parts, and returns the result or error of each, in their order. A batch is not atomic. */
-              \(names.claim("batch"))<Result>(requests: Iterable<Prepared<Result>>): Promise<Array<Result | HoldfastError>> {
-                return this._batch(requests);
-              }
-            """)
-        if client.hasLedgers {
-            lines.append(
-                """
-
-                  /** Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds are released; if the process dies, they run out. */
-                  \(names.claim("reserve"))<Result>(
-                    estimates: _Estimates, work: (hold: LedgerReservation) => Result | Promise<Result>, options: LedgerReservationOptions = {},
-                  ): Promise<Result> {
-                    return new LedgerReservation(this, estimates, options)._run(work);
-                  }
-                """)
-        }
+        lines.append(clientMethods(&names))
+        if client.hasLedgers { lines.append(reservationMethods(&names)) }
         lines += ["}"] + client.aliases.map { "export { \($0)_ as \($0) };" }
         return lines.joined(separator: "\n") + "\n"
+    }
+
+    private func clientMethods(_ names: inout UniqueNames) -> String {
+        """
+
+          /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
+          \(names.claim("batch"))<Result>(
+            requests: Iterable<Prepared<Result>>, options: _CallOptions = {},
+          ): Promise<Array<Result | HoldfastError>> {
+            return this._batch(requests, options);
+          }
+
+          /** Waits for the settlements and releases that have begun. The connections belong to `fetch`. */
+          \(names.claim("close"))(): Promise<void> {
+            return this._close();
+          }
+        """
+    }
+
+    private func reservationMethods(_ names: inout UniqueNames) -> String {
+        """
+
+          /**
+           * Reserves on all these ledgers or on none, runs `work`, and settles its cost. If `work` throws, the holds
+           * are released; if the process dies, they run out.
+           */
+          \(names.claim("reserve"))<Result>(
+            estimates: _Estimates,
+            work: (hold: LedgerReservation) => Result | Promise<Result>,
+            options: LedgerReservationOptions = {},
+          ): Promise<Result> {
+            return LedgerReservation._open(this, estimates, options).then((hold) => hold._run(work));
+          }
+
+          /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
+          \(names.claim("openReservation"))(
+            estimates: _Estimates, options: LedgerReservationOptions = {},
+          ): Promise<LedgerReservation> {
+            return LedgerReservation._open(this, estimates, options);
+          }
+        """
     }
 
     /// The type of each command's refusal, for `isRefused`.
@@ -92,11 +115,11 @@ struct TypeScriptSource {
         lines.append(
             """
               /** Its events up to now, after a revision or from the first one on. */
-              \(names.claim("events"))(options: { after?: number } = {}): AsyncIterableIterator<Recorded<\(type(kind.event))>> {
+              \(names.claim("events"))(options: _CallOptions & { after?: number } = {}): AsyncIterableIterator<Recorded<\(type(kind.event))>> {
                 return this._events(options);
               }
               /** Erases its state and events on all nodes. */
-              \(names.claim("erase"))(options: { key?: string } = {}): Promise<Erased> {
+              \(names.claim("erase"))(options: _CallOptions & { key?: string } = {}): Promise<Erased> {
                 return this._erase(options);
               }
             """)

@@ -72,7 +72,9 @@ package struct TypedClient {
     }
 
     /// Further names that `Runtime/reservations.*` declare or use.
-    static let reservationTypes: Set<String> = ["LedgerEstimate", "LedgerReservation", "LedgerReservationOptions"]
+    static let reservationTypes: Set<String> = [
+        "BlockingLedgerReservation", "LedgerEstimate", "LedgerReservation", "LedgerReservationOptions",
+    ]
 
     /// Names that the clients declare or take from their language. A kind's type with such a name would hide them, so it
     /// is renamed. `ClientNameTests` finds names in the generated code that are missing here. Add none, as a renamed

@@ -1,6 +1,7 @@
 """Clients for Holdfast's built-in kinds: `Client` blocks, and `AsyncClient` is for asyncio."""
 
 from ._async import AsyncClient, AsyncCounter, AsyncKind, AsyncLedger, key_of
+from ._async_reservations import AsyncLedgerReservation
 from ._entities import Kind
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._printed import (
@@ -48,7 +49,7 @@ from ._printed import (
     LedgerUndeliveredReplyUndelivered,
 )
 from ._requests import NO_KEY
-from ._reservations import LedgerEstimate, LedgerReservation
+from ._reservations import BlockingLedgerReservation, LedgerEstimate, LedgerReservation
 from ._results import Aggregated, AggregatedGroup, Change, Erased, Listed, Prepared, Receipt, Recorded, Snapshot
 
 __all__ = [
@@ -59,6 +60,8 @@ __all__ = [
     "AsyncCounter",
     "AsyncKind",
     "AsyncLedger",
+    "AsyncLedgerReservation",
+    "BlockingLedgerReservation",
     "Change",
     "Client",
     "Counter",

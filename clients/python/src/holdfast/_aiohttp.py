@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextlib
 import ssl
-from collections.abc import AsyncGenerator, Coroutine
+from collections.abc import AsyncGenerator, Callable, Coroutine
 from types import SimpleNamespace
 from typing import Any, Self
 
@@ -18,27 +19,99 @@ from ._retries import _Caller
 from ._transport import _IDLE_SECONDS
 
 
-class Connections:
-    """A client's connections and checks, which belong to one event loop."""
+class _UncancellableTask(asyncio.Task[_Result]):
+    """`asyncio.shield` is not enough, as `asyncio.run` cancels all tasks at its end."""
 
-    def __init__(self, context: ssl.SSLContext | None) -> None:
-        tracing = aiohttp.TraceConfig()
-        tracing.on_request_headers_sent.append(_note_sent)
-        self.loop = asyncio.get_running_loop()
-        self.checks: set[asyncio.Task[None]] = set()
-        self.session = aiohttp.ClientSession(
-            # With a limit, calls that wait for one node would keep calls to the others waiting.
-            connector=aiohttp.TCPConnector(limit=0, keepalive_timeout=_IDLE_SECONDS, ssl=context or True),
-            cookie_jar=aiohttp.DummyCookieJar(),
-            timeout=aiohttp.ClientTimeout(total=None),
-            trace_configs=[tracing],
-        )
+    def cancel(self, msg: object = None) -> bool:
+        return False
+
+
+class _Queue:
+    """Admits calls in their order. The time-out of a semaphore would have to cancel the waiting task."""
+
+    def __init__(self, room: int) -> None:
+        self._room = room
+        self._waiting: collections.OrderedDict[asyncio.Future[None], None] = collections.OrderedDict()
+
+    async def enter(self, seconds: float) -> bool:
+        if self._room > 0:
+            self._room -= 1
+            return True
+        turn = asyncio.get_running_loop().create_future()
+        self._waiting[turn] = None
+        try:
+            await asyncio.wait([turn], timeout=seconds)
+        except asyncio.CancelledError:
+            if turn.done():
+                self.leave()
+            raise
+        finally:
+            self._waiting.pop(turn, None)
+        return turn.done()
+
+    def leave(self) -> None:
+        if self._waiting:
+            turn, _ = self._waiting.popitem(last=False)
+            turn.set_result(None)
+        else:
+            self._room += 1
+
+
+class Connections:
+    """A client's connections and tasks in one event loop."""
+
+    def __init__(self, context: ssl.SSLContext | None, count_max: int) -> None:
+        self.queue = _Queue(count_max)
+        self._context = context
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._session: aiohttp.ClientSession | None = None
+        self._lifetime: AsyncGenerator[aiohttp.ClientSession, None] | None = None
+
+    async def session(self) -> aiohttp.ClientSession:
+        if not self._session or self._session.closed:
+            self._lifetime = _session_lifetime(self._context, self._tasks)
+            self._session = await anext(self._lifetime)
+        return self._session
+
+    def keep(self, task: asyncio.Task[_Result]) -> asyncio.Task[_Result]:
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
 
     async def close(self) -> None:
-        for check in self.checks:
-            check.cancel()
-        await asyncio.gather(*self.checks, return_exceptions=True)
-        await self.session.close()
+        await _end_tasks(self._tasks)
+        lifetime = self._lifetime
+        self._lifetime = self._session = None
+        if lifetime:
+            await lifetime.aclose()
+
+
+async def _end_tasks(tasks: set[asyncio.Task[Any]]) -> None:
+    """Waits for settlements and releases, and then cancels the checks of nodes, which those may need."""
+    while endings := [task for task in tasks if isinstance(task, _UncancellableTask)]:
+        await asyncio.wait(endings)
+    for check in tasks:
+        check.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _session_lifetime(
+    context: ssl.SSLContext | None, tasks: set[asyncio.Task[Any]]
+) -> AsyncGenerator[aiohttp.ClientSession, None]:
+    """A generator, as an event loop closes those at its end. Under WSGI, Django has a loop for each request."""
+    tracing = aiohttp.TraceConfig()
+    tracing.on_request_headers_sent.append(_note_sent)
+    async with aiohttp.ClientSession(
+        # The queue is the limit. A wait in aiohttp would be taken for a node's silence.
+        connector=aiohttp.TCPConnector(limit=0, keepalive_timeout=_IDLE_SECONDS, ssl=context or True),
+        cookie_jar=aiohttp.DummyCookieJar(),
+        timeout=aiohttp.ClientTimeout(total=None),
+        trace_configs=[tracing],
+    ) as session:
+        try:
+            yield session
+        finally:
+            await _end_tasks(tasks)
 
 
 async def _note_sent(_session: aiohttp.ClientSession, trace: SimpleNamespace, _parameters: object) -> None:
@@ -50,9 +123,7 @@ async def _note_sent(_session: aiohttp.ClientSession, trace: SimpleNamespace, _p
 
 
 class AsyncCluster(_Caller):
-    """A cluster's nodes, for the tasks of one event loop at a time."""
-
-    _connections: Connections | None = None
+    """A cluster's nodes. Each event loop has its own connections."""
 
     async def __aenter__(self) -> Self:
         return self
@@ -61,20 +132,32 @@ class AsyncCluster(_Caller):
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Closes the connections. A later call opens new ones."""
-        connections = self._connections
-        self._connections = None
-        if connections and connections.loop is asyncio.get_running_loop():
-            await connections.close()
+        """Waits for settlements and releases, and closes the connections. A later call opens new ones."""
+        await self._connect().close()
+
+    close = aclose
 
     def __getstate__(self) -> dict[str, Any]:
         """A copy has no connections."""
-        return vars(self) | {"_connections": None}
+        return vars(self) | {"_by_loop": {}}
 
     def _connect(self) -> Connections:
-        if not self._connections or self._connections.loop is not asyncio.get_running_loop():
-            self._connections = Connections(self._context)
-        return self._connections
+        by_loop: dict[asyncio.AbstractEventLoop, Connections] = vars(self).setdefault("_by_loop", {})
+        loop = asyncio.get_running_loop()
+        if loop not in by_loop:
+            for other in list(by_loop):
+                if other.is_closed():
+                    by_loop.pop(other, None)
+            by_loop[loop] = Connections(self._context, self._connections_max)
+        return by_loop[loop]
+
+    async def _enter(self, seconds: float) -> Callable[[], None] | None:
+        queue = self._connect().queue
+        return queue.leave if await queue.enter(seconds) else None
+
+    def _begin(self, step: Coroutine[Any, Any, _Result]) -> asyncio.Task[_Result]:
+        """Starts a step that no cancellation stops, and that `aclose` waits for."""
+        return self._connect().keep(_UncancellableTask(step))
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
         try:
@@ -86,7 +169,8 @@ class AsyncCluster(_Caller):
 
     async def _ask(self, attempt: _Attempt) -> _Answer:
         request = attempt.request
-        response = await self._connect().session.request(
+        session = await self._connect().session()
+        response = await session.request(
             request.method,
             # Otherwise the ids "." and ".." would be removed from the path.
             yarl.URL(attempt.node.url + request.path, encoded=True),
@@ -104,10 +188,7 @@ class AsyncCluster(_Caller):
         await asyncio.sleep(seconds)
 
     def _start_check(self, node: _Node) -> None:
-        checks = self._connect().checks
-        check = asyncio.create_task(self._check(node))
-        checks.add(check)
-        check.add_done_callback(checks.discard)
+        self._connect().keep(asyncio.create_task(self._check(node)))
 
 
 async def _watched(attempt: _Attempt, step: Coroutine[Any, Any, _Result]) -> _Result:
@@ -115,6 +196,9 @@ async def _watched(attempt: _Attempt, step: Coroutine[Any, Any, _Result]) -> _Re
     try:
         while True:
             await asyncio.wait([task], timeout=attempt.tick)
+            if task.cancelled():
+                # The loop is ending. A settlement goes on with another attempt.
+                raise attempt.give_up("the request was cancelled")
             if task.done():
                 return task.result()
             attempt.watch()

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import json
 import logging
+import math
+import numbers
+import uuid
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 from ._filters import _Filters
+
+_log = logging.getLogger("holdfast")
 
 
 def _is_node_url(text: str) -> bool:
@@ -19,7 +24,7 @@ def _plain_url(text: str) -> str:
     url = urlsplit(text)
     plain = f"{url.scheme}://{url.netloc.rpartition('@')[2]}{url.path.rstrip('/')}"
     if "@" in url.netloc or url.query or url.fragment:
-        logging.getLogger("holdfast").warning("%s: a URL's user, password and parameters are not sent", plain)
+        _log.warning("%s: a URL's user, password and parameters are not sent", plain)
     return plain
 
 
@@ -28,8 +33,39 @@ def _require(name: str, value: float, least: float, most: float) -> None:
         raise ValueError(f"{name} must be from {least} to {most}, not {value}")
 
 
+def _token_field(token: str | None) -> dict[str, str]:
+    # A token from a file has a line end.
+    text = str(token or "").strip()
+    if not (text.isascii() and text.isprintable()):
+        raise ValueError("the token has a control character, or one that is not ASCII: pass one token, on one line")
+    return {"Authorization": f"Bearer {text}"} if text else {}
+
+
+def _id_text(id: str | int | uuid.UUID) -> str:
+    if isinstance(id, str):
+        return id
+    if isinstance(id, (bytes, bytearray)):
+        return id.decode()
+    if isinstance(id, (numbers.Integral, uuid.UUID)) and not isinstance(id, bool):
+        return str(id)
+    raise TypeError(f"an id is a text, an integer or a UUID, not {id!r}")
+
+
+def _whole_number(value: Any) -> int | None:
+    """The value of a whole number of any type, as Decimal(5) or 5.0."""
+    is_number = isinstance(value, numbers.Number) and not isinstance(value, (bool, complex))
+    return int(value) if is_number and math.isfinite(value) and value == int(value) else None
+
+
+def _for_json(value: object) -> int:
+    number = _whole_number(value)
+    if number is None:
+        raise TypeError(f"JSON has no form for this {type(value).__name__}; nothing was sent")
+    return number
+
+
 def _encoded(document: Any) -> bytes:
-    return json.dumps(document, allow_nan=False).encode()
+    return json.dumps(document, allow_nan=False, default=_for_json).encode()
 
 
 def _search(choices: dict[str, Any]) -> str:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import uuid
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Generic, Literal, Unpack
 
 from ._aiohttp import AsyncCluster
-from ._arguments import _known, _search
+from ._arguments import _id_text, _known, _search
+from ._async_reservations import AsyncLedgerReservation
 from ._attempts import _Command
 from ._batches import _perform_batch
 from ._entities import _Entity, _Event
@@ -50,7 +52,7 @@ from ._printed import (
     _LedgerPreparer,
 )
 from ._requests import _EntityRequests, _list_page, _Page
-from ._reservations import LedgerEstimate, LedgerReservation
+from ._reservations import LedgerEstimate
 from ._results import Aggregated, Erased, Listed, Prepared, Receipt, Recorded, Snapshot, _Result, _State
 
 _LedgerRecorded = (
@@ -137,8 +139,8 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         self._name = name
         self._entity = entity
 
-    def __call__(self, id: str) -> _Entity:
-        return self._entity(self._cluster, self._name, id)
+    def __call__(self, id: str | int | uuid.UUID) -> _Entity:
+        return self._entity(self._cluster, self._name, _id_text(id))
 
     def entities(
         self, *, order_by: str | None = None, limit: int | None = None, **filters: Unpack[_Filters]
@@ -294,7 +296,7 @@ class AsyncClient(AsyncCluster):
         release_in: int | None = None,
         note: str | None = None,
         wait: int = 10,
-    ) -> AsyncIterator[LedgerReservation]:
+    ) -> AsyncIterator[AsyncLedgerReservation]:
         """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
         An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
@@ -303,14 +305,20 @@ class AsyncClient(AsyncCluster):
         Waiting keeps them from falling behind until their holds run out.
         A `Refused` names its ledger in `details["id"]`.
         """
-        hold = LedgerReservation(self, estimates, key, release_in, note, wait)
-        try:
-            await hold._reserve()
+        async with await self.open_reservation(estimates, key=key, release_in=release_in, note=note, wait=wait) as hold:
             yield hold
-        except BaseException:
-            await hold._release()
-            raise
-        await hold._settle()
+
+    async def open_reservation(
+        self,
+        estimates: dict[str, LedgerEstimate],
+        *,
+        key: str | None = None,
+        release_in: int | None = None,
+        note: str | None = None,
+        wait: int = 10,
+    ) -> AsyncLedgerReservation:
+        """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
+        return await AsyncLedgerReservation(self, estimates, key, release_in, note, wait)._open()
 
     @property
     def ledger(self) -> AsyncKind[AsyncLedger, LedgerState, LedgerEvent]:

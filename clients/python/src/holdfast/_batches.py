@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import collections
+import contextlib
+import time
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
@@ -28,12 +30,17 @@ async def _perform_batch(caller: _Caller, requests: Iterable[Prepared[_Result]])
     items = [_Item(request) for request in requests]
     waiting = collections.deque(items)
     bytes_max = caller._batch_bytes_max
+    answered_at = time.monotonic()
     while waiting:
         part = _take_part(waiting, caller._batch_count_max, bytes_max)
-        if too_large := await _perform_part(caller, part):
+        with contextlib.closing(_Attempts(caller)) as attempts:
+            too_large = await _perform_part(caller, attempts, part)
+        if too_large:
             waiting.extendleft(reversed(too_large))
             bytes_max = len(_batch_body(too_large)) // 2
-        elif all(isinstance(item.result, HoldfastError) and item.result.status == 0 for item in part):
+        elif not all(isinstance(item.result, HoldfastError) and item.result.status == 0 for item in part):
+            answered_at = time.monotonic()
+        elif attempts.is_exhausted or time.monotonic() >= answered_at + caller._timeout:
             # Each further part would wait for the whole time-out, too.
             break
     unsent = _Failure(0, {"message": "not sent, as no node answered earlier requests of the batch"}, is_sent=False)
@@ -42,9 +49,8 @@ async def _perform_batch(caller: _Caller, requests: Iterable[Prepared[_Result]])
     return [item.result for item in items]
 
 
-async def _perform_part(caller: _Caller, items: list[_Item]) -> list[_Item]:
+async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item]) -> list[_Item]:
     """Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts."""
-    attempts = _Attempts(caller)
     while True:
         request = _Request("POST", "/v1/batch", "results", _batch_body(items))
         try:

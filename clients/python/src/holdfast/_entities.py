@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import contextlib
 import http.client
+import uuid
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from typing import Any, Generic, TypeVar, Unpack
 
-from ._arguments import _known, _search
+from ._arguments import _id_text, _known, _search
 from ._attempts import _Failure
 from ._feeds import _Feed
 from ._filters import _Filters
 from ._requests import _EntityRequests, _list_page
 from ._results import Aggregated, Erased, Listed, Receipt, Snapshot, _State
-from ._transport import Cluster, _result_of
+from ._transport import Cluster, _pass_on_alarm, _result_of
 
 _Entity = TypeVar("_Entity")
 _Event = TypeVar("_Event")
@@ -60,8 +60,8 @@ class Kind(Generic[_Entity, _State, _Event]):
         self._name = name
         self._entity = entity
 
-    def __call__(self, id: str) -> _Entity:
-        return self._entity(self._cluster, self._name, id)
+    def __call__(self, id: str | int | uuid.UUID) -> _Entity:
+        return self._entity(self._cluster, self._name, _id_text(id))
 
     def entities(
         self, *, order_by: str | None = None, limit: int | None = None, **filters: Unpack[_Filters]
@@ -110,9 +110,12 @@ class Kind(Generic[_Entity, _State, _Event]):
         feed = _Feed(self._name, after, types)
         while True:
             connection, response = _result_of(feed.open(self._cluster))
-            broken = contextlib.suppress(_Failure, OSError, http.client.HTTPException, ValueError)
-            with contextlib.closing(connection.socket), broken:
+            try:
                 connection.attempt.expect_events()
                 while chunk := response.read1(1 << 16):
                     yield from feed.take(chunk)
                     connection.attempt.expect_events()
+            except (_Failure, OSError, http.client.HTTPException, ValueError) as error:
+                _pass_on_alarm(error)
+            finally:
+                connection.socket.close()

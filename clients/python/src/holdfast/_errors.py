@@ -13,10 +13,15 @@ from typing import Any
 class HoldfastError(Exception):
     """Any error. `status` is the HTTP status, or 0 if no node answered; `details` is the answer's `error`."""
 
-    def __init__(self, status: int, details: dict[str, Any]) -> None:
+    def __init__(self, status: int | str, details: dict[str, Any] | None = None) -> None:
+        # Celery's JSON results restore an error from its message alone.
+        if isinstance(status, str):
+            details = {"message": status}
+            status = 0
+        details = {} if details is None else details
         super().__init__(details.get("message") or f"HTTP status {status}")
-        self.status = status
-        self.details = details
+        self.status: int = status
+        self.details: dict[str, Any] = details
         self.code: str = details.get("code", "unavailable")
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -45,6 +50,6 @@ class OutcomeUnknown(HoldfastError):
     After NO_KEY, `key` is empty: read the entity instead.
     """
 
-    def __init__(self, status: int, details: dict[str, Any], key: str) -> None:
+    def __init__(self, status: int | str, details: dict[str, Any] | None = None, key: str = "") -> None:
         super().__init__(status, details)
         self.key = key

@@ -15,7 +15,7 @@ from ._errors import Refused as Refused
 from ._requests import _Preparer
 from ._requests import _receipt as _receipt
 from ._requests import _reply as _reply
-from ._reservations import _reserve
+from ._reservations import _open_reservation, _reserve
 from ._results import Change, Erased, Prepared, Receipt, Recorded
 from ._results import Snapshot as Snapshot
 from ._transport import Cluster
@@ -456,7 +456,9 @@ class Client(Cluster):
     """The entities of the program."""
 
     batch = Cluster._batch
+    close = Cluster._close
     reserve = _reserve
+    open_reservation = _open_reservation
 
     @property
     def counter(self) -> Kind[Counter, CounterState, CounterEvent]:

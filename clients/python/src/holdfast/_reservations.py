@@ -4,21 +4,32 @@ from __future__ import annotations
 
 import builtins
 import contextlib
+import json
+import math
 import os
 import re
+import time
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, NotRequired, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NotRequired, TypedDict
 
-from ._arguments import _require
+from ._arguments import _encoded, _id_text, _log, _require, _whole_number
 from ._batches import _perform_batch
-from ._errors import HoldfastError, NotCommitted, OutcomeUnknown
+from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._requests import _EntityRequests, _Preparer
-from ._results import Receipt
+from ._results import Prepared, Receipt
 from ._retries import _Caller
 from ._transport import Cluster, _result_of
 
 if TYPE_CHECKING:
     from ._printed import LedgerAlso, LedgerSettleReply
+
+
+# The ledger that is settled, and the most that its `also` can reach.
+_LEDGERS_MAX = 17
+# How many refusing ledgers a client remembers.
+_REFUSING_MAX = 10_000
+
+_ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
 
 
 class LedgerEstimate(TypedDict):
@@ -29,25 +40,54 @@ class LedgerEstimate(TypedDict):
     max: NotRequired[int | None]
 
 
+def _refuse_change(*_: Any, **__: Any) -> Any:
+    raise builtins.RuntimeError(
+        "the reservation is no longer open, so this change would not be charged. For work that outlives a block, as a"
+        " stream does, use open_reservation() and settle()"
+    )
+
+
+class _FrozenList(list[Any]):
+    append = extend = insert = remove = pop = clear = _refuse_change
+    __setitem__ = __delitem__ = __iadd__ = __imul__ = _refuse_change
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return list, (list(self),)
+
+
+class _FrozenDict(dict[str, Any]):
+    update = setdefault = pop = popitem = clear = __setitem__ = __delitem__ = __ior__ = _refuse_change
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return dict, (dict(self),)
+
+
+def _frozen(value: Any) -> Any:
+    if isinstance(value, dict):
+        return _FrozenDict(value)
+    return _FrozenList(map(_frozen, value)) if isinstance(value, list) else value
+
+
 class LedgerReservation:
-    """The holds of one `reserve` block."""
+    """The holds of one paid call, for one thread at a time. Each client's subclass has `settle` and `release`."""
 
     # So that a misspelt `cost` is an error, and does not charge the estimate.
     __slots__ = (
+        "_also",
         "_caller",
         "_cost",
         "_estimates",
+        "_failure",
         "_key",
         "_may_be_held",
+        "_note",
         "_release_in",
+        "_settlement",
+        "_state",
         "_wait",
-        "also",
         "name",
-        "note",
         "receipt",
     )
-    # The ledger that is settled, and the most that its `also` can reach.
-    _LEDGERS_MAX = 17
 
     def __init__(
         self,
@@ -58,7 +98,7 @@ class LedgerReservation:
         note: str | None,
         wait: int,
     ) -> None:
-        _require("the number of ledgers", len(estimates), 1, self._LEDGERS_MAX)
+        _require("the number of ledgers", len(estimates), 1, _LEDGERS_MAX)
         if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
             raise ValueError(f"an estimate has only by, min and max, not {', '.join(sorted(unknown))}")
         # The node would refuse these only after the work is done.
@@ -66,20 +106,27 @@ class LedgerReservation:
             raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
         if key is not None and not re.fullmatch(r"[!-~]{1,248}", key):
             raise ValueError(f"the key {key!r} is not 1 to 248 visible ASCII characters, without spaces")
-        # New for each block, so that two attempts of a call never end each other's holds.
+        # New for each reservation, so that two attempts of a call never end each other's holds.
         self.name = os.urandom(10).hex()
-        # Further changes that follow the charge, as {"kind": "counter", "id": "usage", "by": 37}.
-        self.also: list[LedgerAlso] = []
-        self.note = note
-        # After the block: the first ledger's receipt; None if an earlier block has used the key.
+        # Once it is settled: the first ledger's receipt.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
-        self._estimates = {id: estimate.copy() for id, estimate in estimates.items()}
-        self._cost: int | dict[str, int] | None = None
+        self._estimates = {_id_text(id): estimate.copy() for id, estimate in estimates.items()}
         self._key = f"settle:{key or self.name}"
         self._release_in = release_in
         self._wait = int(wait)
+        self._state: _ReservationState = "open"
+        self._cost: int | dict[str, int] | None = None
+        self._note = note
+        self._also: list[LedgerAlso] = []
         self._may_be_held: list[str] = []
+        self._settlement: dict[str, Any] = {}
+        self._failure: Exception | None = None
+
+    @property
+    def state(self) -> _ReservationState:
+        """`settling` and `releasing` last until a node has answered. Only `settled` has charged something."""
+        return self._state
 
     @property
     def cost(self) -> int | dict[str, int] | None:
@@ -88,60 +135,219 @@ class LedgerReservation:
 
     @cost.setter
     def cost(self, cost: int | dict[str, int]) -> None:
+        self._require_open()
         self._amounts(cost)
         self._cost = cost
+
+    @property
+    def note(self) -> str | None:
+        """Why; recorded in the events."""
+        return self._note
+
+    @note.setter
+    def note(self, note: str | None) -> None:
+        self._require_open()
+        self._note = note
+
+    @property
+    def also(self) -> list[LedgerAlso]:
+        """Further changes that follow the charge, as {"kind": "counter", "id": "usage", "by": 37}."""
+        return self._also
+
+    @also.setter
+    def also(self, also: list[LedgerAlso]) -> None:
+        self._require_open()
+        self._also = also
+
+    def _require_open(self) -> None:
+        if self._state != "open":
+            _refuse_change()
 
     def _amounts(self, cost: int | dict[str, int]) -> dict[str, int]:
         """What each ledger is charged, with the sign of its estimate."""
         amounts = {id: estimate["by"] for id, estimate in self._estimates.items()}
-        for id, amount in (cost if isinstance(cost, dict) else dict.fromkeys(amounts, cost)).items():
+        costs = cost if isinstance(cost, dict) else dict.fromkeys(amounts, cost)
+        for id, given in zip(map(_id_text, costs), costs.values(), strict=True):
             if id not in amounts:
                 raise ValueError(f"nothing is reserved on {id!r}")
-            if type(amount) is not int or not 0 <= amount < 2**63:
-                raise ValueError(f"a cost is a whole number without a sign, not {amount!r}")
+            amount = _whole_number(given)
+            if amount is None or not 0 <= amount < 2**63:
+                raise ValueError(f"a cost is a whole number without a sign, not {given!r}")
             amounts[id] = amount if amounts[id] > 0 else -amount
         return amounts
 
-    def _requests(self, id: str) -> _EntityRequests:
-        return _EntityRequests(self._caller, "ledger", id)
+    # Changes of state, which happen before anything is sent
 
-    async def _reserve(self) -> None:
-        common = {"hold": self.name, "releaseIn": self._release_in, "note": self.note}
-        requests = [
-            _Preparer(self._requests(id))._send("reserve", {**estimate, **common}, self.name, None)
-            for id, estimate in self._estimates.items()
-        ]
-        self._may_be_held = list(self._estimates)
-        results = dict(zip(self._estimates, await _perform_batch(self._caller, requests), strict=True))
-        self._may_be_held = [id for id, result in results.items() if isinstance(result, (Receipt, OutcomeUnknown))]
-        for id, result in results.items():
-            if isinstance(result, HoldfastError):
-                result.details["id"] = id
-                raise result
+    def _leave_open(self, state: _ReservationState) -> None:
+        self._cost = _frozen(self._cost)
+        self._also = _frozen(self._also)
+        self._state = state
 
-    async def _release(self) -> None:
-        """Ignores failures: a hold that stays runs out by itself."""
-        body, key = {"hold": self.name}, f"release:{self.name}"
-        await _perform_batch(
-            self._caller, [_Preparer(self._requests(id))._send("release", body, key, None) for id in self._may_be_held]
-        )
-
-    async def _settle(self) -> None:
+    def _begin_settling(self) -> None:
+        if self._state in ("releasing", "released"):
+            raise builtins.RuntimeError(f"the reservation is {self._state}, so nothing is charged: reserve again")
+        if self._state != "open":
+            return
         try:
-            (first, by), *others = self._amounts({} if self._cost is None else self._cost).items()
-            also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self.also]
-            body = {"hold": self.name, "by": by, "note": self.note, "also": also}
-            requests = self._requests(first)
-            wait = self._wait if also and self._wait else None
-            self.receipt = await requests.send("settle", body, requests.command(self._key), None, wait)
-        except (OutcomeUnknown, NotCommitted):
-            # A settlement that is still under way needs its holds.
-            raise
-        except Exception as error:
+            (_, by), *others = self._amounts({} if self._cost is None else self._cost).items()
+            also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self._also]
+            # A copy, as each repetition must send the same bytes.
+            self._settlement = json.loads(_encoded({"hold": self.name, "by": by, "note": self._note, "also": also}))
+        except (TypeError, ValueError) as error:
+            self._fail(error)
+        else:
+            self._leave_open("settling")
+
+    def _begin_releasing(self) -> None:
+        if self._state in ("settling", "settled"):
+            raise builtins.RuntimeError(
+                f"the reservation is {self._state}, so it cannot be released. To refund it, add the amount again"
+            )
+        if self._state == "open":
+            self._leave_open("releasing")
+
+    def _fail(self, error: Exception) -> None:
+        self._failure = error
+        self._leave_open("failed")
+        self._warn(error)
+
+    def _warn(self, error: Exception) -> None:
+        """Its caller may have been cancelled, or may be handling another error."""
+        ledgers = ", ".join(self._estimates)
+        _log.warning("the reservation %s on %s is left in the state %s: %s", self.name, ledgers, self._state, error)
+
+    # Requests. They return their errors, as they may run without a caller.
+
+    def _prepared(self, id: str, command: str, body: dict[str, Any], key: str) -> Prepared[Receipt[Any]]:
+        return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
+
+    async def _reserve(self) -> HoldfastError | None:
+        """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
+        common = {"hold": self.name, "releaseIn": self._release_in, "note": self._note}
+        requests = {
+            id: self._prepared(id, "reserve", {**each, **common}, self.name) for id, each in self._estimates.items()
+        }
+        since = {id: self._caller._refusing_since.get(id, math.inf) for id in requests}
+        refusing = sorted((id for id in requests if since[id] < math.inf), key=since.__getitem__)
+        for id in refusing:
+            if error := await self._reserve_on({id: requests.pop(id)}):
+                return error
+        return await self._reserve_on(requests)
+
+    async def _reserve_on(self, requests: dict[str, Prepared[Receipt[Any]]]) -> HoldfastError | None:
+        refusing_since = self._caller._refusing_since
+        self._may_be_held += requests
+        first_error = None
+        for id, result in zip(requests, await _perform_batch(self._caller, requests.values()), strict=True):
+            if isinstance(result, Receipt):
+                refusing_since.pop(id, None)
+                continue
+            if not isinstance(result, OutcomeUnknown):
+                self._may_be_held.remove(id)
+            if isinstance(result, Refused):
+                refusing_since.setdefault(id, time.monotonic())
+                if len(refusing_since) > _REFUSING_MAX:
+                    refusing_since.popitem(last=False)
+            if not first_error:
+                result.details["id"] = id
+                first_error = result
+        return first_error
+
+    async def _settle(self) -> Exception | None:
+        if self._state == "settling" and (unanswered := await self._send_settlement()):
+            return unanswered
+        if self._state != "settled":
             await self._release()
-            # Only another block's settlement can have used the key.
-            if not isinstance(error, HoldfastError) or error.code not in ("request-id-conflict", "erased"):
-                raise
+        return self._failure
+
+    async def _send_settlement(self) -> HoldfastError | None:
+        first = _EntityRequests(self._caller, "ledger", next(iter(self._estimates)))
+        wait = self._wait if self._settlement["also"] and self._wait else None
+        try:
+            self.receipt = await first.send("settle", self._settlement, first.command(self._key), None, wait)
+            self._state = "settled"
+        except HoldfastError as error:
+            # A call at the same time has got the answer.
+            if self._state != "settling":
+                return None
+            if isinstance(error, (OutcomeUnknown, NotCommitted)):
+                self._warn(error)
+                return error
+            # Only another reservation's settlement can have used the key.
+            if error.code in ("request-id-conflict", "erased"):
+                self._state = "duplicate"
+            else:
+                self._fail(error)
+        return None
+
+    async def _release(self) -> HoldfastError | None:
+        ids = self._may_be_held
+        requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self.name}") for id in ids]
+        results = zip(ids, await _perform_batch(self._caller, requests), strict=True)
+        # These two mean that the hold is gone.
+        errors = {
+            id: each
+            for id, each in results
+            if isinstance(each, HoldfastError) and each.code not in ("refused", "erased")
+        }
+        self._may_be_held = [id for id in self._may_be_held if id in errors]
+        if self._may_be_held:
+            error = errors[self._may_be_held[0]]
+            self._warn(error)
+            return error
+        if self._state == "releasing":
+            self._state = "released"
+        return None
+
+
+class BlockingLedgerReservation(LedgerReservation):
+    """A reservation of `Client`. A `with` block settles it at its end, or releases it after an exception."""
+
+    __slots__ = ()
+    _caller: Cluster
+
+    def settle(self) -> None:
+        """Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again."""
+        self._begin_settling()
+        if error := self._caller._complete(self._settle):
+            raise error
+
+    def release(self) -> None:
+        """Ends the holds without a charge. After an error, call it again, or let them run out."""
+        self._begin_releasing()
+        if error := self._caller._complete(self._release):
+            raise error
+
+    def __enter__(self) -> BlockingLedgerReservation:
+        return self
+
+    def __exit__(self, error_type: object, *_: object) -> None:
+        if error_type and self._state == "open":
+            with contextlib.suppress(HoldfastError):
+                self.release()
+        elif not error_type and self._state in ("open", "settling"):
+            self.settle()
+
+
+def _open_reservation(
+    self: Cluster,
+    estimates: dict[str, LedgerEstimate],
+    *,
+    key: str | None = None,
+    release_in: int | None = None,
+    note: str | None = None,
+    wait: int = 10,
+) -> BlockingLedgerReservation:
+    """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
+    hold = BlockingLedgerReservation(self, estimates, key, release_in, note, wait)
+    try:
+        if error := _result_of(hold._reserve()):
+            raise error
+    except builtins.BaseException:
+        with contextlib.suppress(HoldfastError):
+            hold.release()
+        raise
+    return hold
 
 
 @contextlib.contextmanager
@@ -153,7 +359,7 @@ def _reserve(
     release_in: int | None = None,
     note: str | None = None,
     wait: int = 10,
-) -> Iterator[LedgerReservation]:
+) -> Iterator[BlockingLedgerReservation]:
     """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
     An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
@@ -162,11 +368,5 @@ def _reserve(
     Waiting keeps them from falling behind until their holds run out.
     A `Refused` names its ledger in `details["id"]`.
     """
-    hold = LedgerReservation(self, estimates, key, release_in, note, wait)
-    try:
-        _result_of(hold._reserve())
+    with _open_reservation(self, estimates, key=key, release_in=release_in, note=note, wait=wait) as hold:
         yield hold
-    except builtins.BaseException:
-        _result_of(hold._release())
-        raise
-    _result_of(hold._settle())

@@ -10,10 +10,10 @@ import random
 import re
 import ssl
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
-from ._arguments import _encoded, _is_node_url, _plain_url, _require
+from ._arguments import _encoded, _is_node_url, _plain_url, _require, _token_field
 from ._attempts import (
     _ANSWER_SECONDS,
     _PATIENCE_SECONDS,
@@ -27,12 +27,14 @@ from ._attempts import (
 )
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 
-# When such a check is given up, so that the next can begin.
+# When a check of readiness is given up, so that the next can begin.
 _CHECK_SECONDS = 2.0
 
 # What a node takes in one request.
 _BATCH_COUNT_MAX = 1_000
 _BATCH_BYTES_MAX = 1 << 20
+# A quarter of the usual limit of open files.
+_CONNECTIONS_MAX = 256
 # How many keys of unknown outcome a client remembers.
 _DOUBTS_MAX = 100_000
 
@@ -50,10 +52,22 @@ class _Attempts:
         self._has_answer = False
         self._rounds = 0
         self._given_up = 0
+        self._leave: Callable[[], None] | None = None
+        self.is_exhausted = False
+
+    def close(self) -> None:
+        """Makes room for the next call in the queue."""
+        if self._leave:
+            self._leave()
 
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
+        # The node is chosen after the wait, so that the wait is not taken for its silence.
+        self._leave = self._leave or await caller._enter(max(0.0, self._deadline - time.monotonic()))
+        if not self._leave:
+            reason = f"not sent, as all {caller._connections_max} connections were in use until the time-out"
+            raise _Failure(0, {"message": f"{reason}. Use a batch, or raise timeout or connections_max"}, is_sent=False)
         node = caller._choose(self._untried, request.is_local)
         attempt = self._attempt(node, request, all(command.key is not None for command in commands))
         self._last = attempt
@@ -91,7 +105,9 @@ class _Attempts:
 
     async def go_on(self, failure: _Failure) -> bool:
         """Gets ready for the next attempt, unless the time is up or no node's certificate is trusted."""
-        assert self._last
+        if not self._last:
+            self.is_exhausted = True
+            return False
         caller, node, now = self._caller, self._last.node, time.monotonic()
         # A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
         if not node.is_down(caller._patience):
@@ -108,6 +124,7 @@ class _Attempts:
             self._rounds += 1
             pause = min(1.0, 0.05 * 2 ** min(self._rounds, 5)) if failure.retry_after is None else failure.retry_after
         if now + pause >= self._deadline or len(self._untrusted) == len(caller._nodes):
+            self.is_exhausted = True
             return False
         await caller._sleep(pause)
         return True
@@ -125,12 +142,14 @@ class _Caller:
         context: ssl.SSLContext | None = None,
         batch_count_max: int = _BATCH_COUNT_MAX,
         batch_bytes_max: int = _BATCH_BYTES_MAX,
+        connections_max: int = _CONNECTIONS_MAX,
     ) -> None:
         """`urls`: a list, or one text with commas between them.
 
         `timeout`: seconds for a call with all its attempts.
         `context`: TLS settings; by default the system's CAs are trusted.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
+        `connections_max`: how many calls are under way at once. Others wait for their turn, within their time-out.
         """
         listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
         if not listed or not all(map(_is_node_url, listed)):
@@ -140,8 +159,10 @@ class _Caller:
         _require("timeout", timeout, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
+        _require("connections_max", connections_max, 1, math.inf)
+        self._connections_max = connections_max
         self._nodes = [_Node(_plain_url(url)) for url in listed]
-        self._fields = {"Content-Type": "application/json"} | ({"Authorization": f"Bearer {token}"} if token else {})
+        self._fields = {"Content-Type": "application/json"} | _token_field(token)
         self._timeout = timeout
         self._patience = min(_PATIENCE_SECONDS, timeout / 8)
         self._context = context
@@ -152,6 +173,12 @@ class _Caller:
         # Local reads stay with one node, as another replica may be behind it.
         self._local = self._nodes[0]
         self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
+        # Since when each of these ledgers has refused all reservations.
+        self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
+
+    async def _enter(self, seconds: float) -> Callable[[], None] | None:
+        """Waits in the queue of calls. Returns what to call at the call's end, or None if the time is up."""
+        raise builtins.NotImplementedError
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
         """Sends the attempt's request, and reads the answer. Raises `_Failure` if there is none."""
@@ -224,17 +251,17 @@ class _Caller:
 
     async def _perform(self, request: _Request, command: _Command | None = None) -> Any:
         """Tries the nodes until one answers."""
-        attempts = _Attempts(self, request.wait)
-        while True:
-            try:
-                document = await attempts.make(request, [command] if command else [])
-            except _Failure as failure:
-                error, may_repeat = self._note_failure(command, failure)
-                if not may_repeat or not await attempts.go_on(failure):
-                    raise error from None
-            else:
-                self._note_receipt(command)
-                return document
+        with contextlib.closing(_Attempts(self, request.wait)) as attempts:
+            while True:
+                try:
+                    document = await attempts.make(request, [command] if command else [])
+                except _Failure as failure:
+                    error, may_repeat = self._note_failure(command, failure)
+                    if not may_repeat or not await attempts.go_on(failure):
+                        raise error from None
+                else:
+                    self._note_receipt(command)
+                    return document
 
     async def _read(self, method: str, path: str, member: str, body: Any = None) -> Any:
         """Gets a page or an aggregate."""

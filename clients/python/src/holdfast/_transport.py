@@ -5,10 +5,10 @@ from __future__ import annotations
 import builtins
 import collections.abc
 import contextlib
-import functools
 import http.client
 import io
 import os
+import selectors
 import ssl
 import threading
 import time
@@ -30,6 +30,12 @@ _Cluster = TypeVar("_Cluster", bound="Cluster")
 _IDLE_SECONDS = 30.0
 
 
+def _pass_on_alarm(error: Exception) -> None:
+    """A time-out without an error number is not from the network, but from the caller's signal handler."""
+    if isinstance(error, builtins.TimeoutError) and error.errno is None:
+        raise error
+
+
 class _Connection(io.RawIOBase):
     """Stands in for the socket of an HTTP connection, so that the attempt is watched during every wait."""
 
@@ -44,48 +50,64 @@ class _Connection(io.RawIOBase):
         )
         try:
             self.http.connect()
-        except builtins.BaseException:
+        except builtins.BaseException as error:
             self.http.close()
+            if isinstance(error, builtins.TimeoutError) and str(error).endswith("timed out"):
+                raise attempt.failure(error) from None
             raise
         self.socket = self.http.sock
+        # The socket's own time-outs could not be told from those of the caller's alarm.
+        self.socket.setblocking(False)
         self.http.sock = self
 
     def is_open(self) -> bool:
         """A command on a connection that the node has closed would be in doubt for no reason."""
         try:
-            self.socket.setblocking(False)
             self.socket.recv(1)
         except OSError as error:
+            _pass_on_alarm(error)
             return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
         return False
 
     def ask(self, attempt: _Attempt) -> http.client.HTTPResponse:
         self.attempt = attempt
-        self.socket.settimeout(attempt.tick)
         request = attempt.request
-        # A proxy may answer and hang up before it has read the whole body.
-        with contextlib.suppress(OSError):
+        try:
             self.http.request(request.method, self.path + request.path, request.content, attempt.fields)
+        except OSError as error:
+            # A proxy may answer and hang up before it has read the whole body.
+            _pass_on_alarm(error)
         return self.http.getresponse()
 
     def sendall(self, data: bytes) -> None:
         self.attempt.is_sent = True
         rest = memoryview(data)
         while rest:
-            rest = rest[self._watched(self.socket.send, rest) :]
+            rest = rest[self._watched(self.socket.send, rest, selectors.EVENT_WRITE) :]
 
     def readinto(self, buffer: Any) -> int:
-        return self._watched(self.socket.recv_into, buffer)
+        return self._watched(self.socket.recv_into, buffer, selectors.EVENT_READ)
 
-    def _watched(self, transfer: Callable[[Any], int], buffer: Any) -> int:
+    def _watched(self, transfer: Callable[[Any], int], buffer: Any, event: int) -> int:
         while True:
             try:
                 count = transfer(buffer)
-            except builtins.TimeoutError:
-                self.attempt.watch()
+            except BlockingIOError:
+                self._wait_for(event)
+            except ssl.SSLWantReadError:
+                self._wait_for(selectors.EVENT_READ)
+            except ssl.SSLWantWriteError:
+                self._wait_for(selectors.EVENT_WRITE)
             else:
                 self.attempt.check_time()
                 return count
+
+    def _wait_for(self, event: int) -> None:
+        # Unlike epoll, these take no further file.
+        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+            selector.register(self.socket, event)
+            if not selector.select(self.attempt.tick):
+                self.attempt.watch()
 
     def readable(self) -> bool:
         return True
@@ -103,14 +125,13 @@ class _Pool:
     def __init__(self, url: str, context: ssl.SSLContext | None) -> None:
         self._url = url
         self._context = context
-        self._idle: list[tuple[_Connection, float, int]] = []
+        self._idle: list[tuple[_Connection, float]] = []
 
     def take(self, attempt: _Attempt) -> _Connection:
         with contextlib.suppress(IndexError):
             while True:
-                connection, since, process = self._idle.pop()
-                # After a fork, the parent goes on using its connections.
-                if process == os.getpid() and time.monotonic() < since + _IDLE_SECONDS and connection.is_open():
+                connection, since = self._idle.pop()
+                if time.monotonic() < since + _IDLE_SECONDS and connection.is_open():
                     return connection
                 connection.socket.close()
         return _Connection(self._url, self._context, attempt)
@@ -118,7 +139,7 @@ class _Pool:
     def keep(self, connection: _Connection) -> None:
         # The attempt refers to the client, which closes its connections when it is no longer referred to.
         del connection.attempt
-        self._idle.append((connection, time.monotonic(), os.getpid()))
+        self._idle.append((connection, time.monotonic()))
 
     def close(self) -> None:
         with contextlib.suppress(IndexError):
@@ -127,9 +148,15 @@ class _Pool:
 
     __del__ = close
 
-    def __reduce__(self) -> tuple[Any, ...]:
-        """A copy has no connections."""
-        return _Pool, (self._url, self._context)
+
+class _Resources:
+    """What a client has in one process."""
+
+    def __init__(self, caller: _Caller) -> None:
+        self.pools = {node.url: _Pool(node.url, caller._context) for node in caller._nodes}
+        self.queue = threading.Semaphore(caller._connections_max)
+        # They finish the settlements and releases whose callers were interrupted.
+        self.threads: set[threading.Thread] = set()
 
 
 def _result_of(call: collections.abc.Coroutine[Any, Any, _Result]) -> _Result:
@@ -145,22 +172,56 @@ def _result_of(call: collections.abc.Coroutine[Any, Any, _Result]) -> _Result:
 class Cluster(_Caller):
     """A cluster's nodes, which share the calls: each can answer for any entity.
 
-    Threads may share it. Its connections stay open until a `with` block ends.
+    Threads may share it. Its connections stay open until `close` or the end of a `with` block.
     """
 
     def __enter__(self: _Cluster) -> _Cluster:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for pool in self._pools.values():
+        self._close()
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy has no connections."""
+        return vars(self) | {"_by_process": {}}
+
+    def _close(self) -> None:
+        """Waits for interrupted settlements and releases, and closes the connections. A later call opens new ones."""
+        for thread in list(self._own.threads):
+            if thread.is_alive():
+                thread.join()
+        for pool in self._own.pools.values():
             pool.close()
 
-    @functools.cached_property
-    def _pools(self) -> dict[str, _Pool]:
-        return {node.url: _Pool(node.url, self._context) for node in self._nodes}
+    @property
+    def _own(self) -> _Resources:
+        """After a fork, the parent goes on using its connections."""
+        by_process: dict[int, _Resources] = vars(self).setdefault("_by_process", {})
+        return by_process.get(os.getpid()) or by_process.setdefault(os.getpid(), _Resources(self))
+
+    async def _enter(self, seconds: float) -> Callable[[], None] | None:
+        queue = self._own.queue
+        return queue.release if queue.acquire(timeout=min(seconds, threading.TIMEOUT_MAX)) else None
+
+    def _complete(self, step: Callable[[], collections.abc.Coroutine[Any, Any, _Result]]) -> _Result:
+        """Runs a step that can be repeated. If a signal interrupts it, a thread runs it again."""
+
+        def repeat() -> None:
+            try:
+                _result_of(step())
+            finally:
+                self._own.threads.discard(thread)
+
+        try:
+            return _result_of(step())
+        except builtins.BaseException:
+            thread = threading.Thread(target=repeat, name="holdfast-reservation", daemon=False)
+            self._own.threads.add(thread)
+            thread.start()
+            raise
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
-        pool = self._pools[attempt.node.url]
+        pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)
             with contextlib.ExitStack() as unless_kept:
@@ -175,6 +236,7 @@ class Cluster(_Caller):
                     pool.keep(connection)
                 return answer
         except (OSError, http.client.HTTPException) as error:
+            _pass_on_alarm(error)
             raise attempt.failure(error) from None
 
     async def _sleep(self, seconds: float) -> None:

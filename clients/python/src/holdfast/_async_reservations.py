@@ -1,0 +1,62 @@
+"""Runs the requests of a reservation in tasks of the client, which outlive a cancelled caller."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from typing import Any, Self
+
+from ._aiohttp import AsyncCluster
+from ._errors import HoldfastError
+from ._reservations import LedgerReservation
+
+
+class AsyncLedgerReservation(LedgerReservation):
+    """A reservation of `AsyncClient`. `async with` settles it at its end, or releases it after an exception."""
+
+    __slots__ = ()
+    _caller: AsyncCluster
+
+    async def settle(self) -> None:
+        """Charges `cost`, once, even if it is cancelled. After OutcomeUnknown or NotCommitted, call it again."""
+        self._begin_settling()
+        await _outcome_of(self._caller._begin(self._settle()))
+
+    async def release(self) -> None:
+        """Ends the holds without a charge. After an error, call it again, or let them run out."""
+        self._begin_releasing()
+        await _outcome_of(self._caller._begin(self._release()))
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, error_type: object, *_: object) -> None:
+        if error_type and self._state == "open":
+            with contextlib.suppress(HoldfastError):
+                await self.release()
+        elif not error_type and self._state in ("open", "settling"):
+            await self.settle()
+
+    async def _open(self) -> Self:
+        reserving = self._caller._begin(self._reserve())
+        try:
+            await _outcome_of(reserving)
+        except asyncio.CancelledError:
+            self._caller._begin(self._release_after(reserving))
+            raise
+        except HoldfastError:
+            await self._release_after(reserving)
+            raise
+        return self
+
+    async def _release_after(self, reserving: asyncio.Task[Any]) -> None:
+        # A release that overtook its reservation would leave the hold open.
+        if not reserving.done():
+            await asyncio.wait([reserving])
+        with contextlib.suppress(HoldfastError):
+            await self.release()
+
+
+async def _outcome_of(task: asyncio.Task[Exception | None]) -> None:
+    if error := await asyncio.shield(task):
+        raise error

@@ -1,0 +1,133 @@
+"""The clients where they run: nothing fails, no hold stays, and nothing is logged."""
+
+import contextlib
+import http.client
+import os
+import re
+import socket
+import subprocess
+import sys
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from drivers import APPLICATION
+from holdfast import Client
+
+HOSTS = Path(__file__).with_name("hosts")
+PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
+[STREAM] = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+# Shows connections and sessions that nobody has closed.
+PYTHON = [sys.executable, "-W", "always::ResourceWarning"]
+WORDS = 5
+
+
+@pytest.fixture(autouse=True)
+def environment(url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("HOLDFAST_URLS", url)
+    monkeypatch.setenv("PYTHONPATH", str(HOSTS), prepend=os.pathsep)
+    monkeypatch.setenv("NODE_PATH", str(APPLICATION / "node_modules"))
+
+
+@contextlib.contextmanager
+def serving(*command: str) -> Iterator[int]:
+    """Runs a server, and gives the port of the socket that it gets as {fd}. It must log nothing."""
+    log = Path("server.log")
+    with socket.create_server(("127.0.0.1", 0)) as listener, log.open("w") as errors:
+        words = [word.format(fd=listener.fileno()) for word in command]
+        server = subprocess.Popen(words, pass_fds=[listener.fileno()], stderr=errors)
+        port = listener.getsockname()[1]
+    with server:
+        try:
+            yield port
+        finally:
+            server.terminate()
+            print(log.read_text())
+    assert log.read_text() == ""
+
+
+def read(port: int, path: str, count: int) -> tuple[int, bytes]:
+    """Hangs up after so many lines."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=120)) as connection:
+        connection.request("POST", path)
+        with connection.getresponse() as response:
+            return response.status, b"".join(response.readline() for _ in range(count))
+
+
+def figures(url: str, id: str) -> tuple[int, int]:
+    with Client(url) as client:
+        reply = client.ledger(id).balance()
+    return reply["balance"], reply["held"]
+
+
+SERVERS = {
+    "fastapi": [*PYTHON, "-m", "uvicorn", "stream:app", "--fd={fd}", "--log-level=warning"],
+    "node": ["node", str(HOSTS / "server.cjs"), "{fd}"],
+}
+
+
+@pytest.mark.parametrize("host", SERVERS)
+def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: str) -> None:
+    Path("stream.py").write_text(STREAM)
+    # From before the first word to after the response's end.
+    counts = list(range(WORDS + 2)) * 6
+
+    def call(number: int, org: str = host) -> tuple[int, bytes]:
+        return read(port, f"/chat/{org}?call={number}&prompt={'+'.join('a' * WORDS)}", counts[number])
+
+    with Client(url) as client:
+        ledger = client.ledger(f"credit:{host}")
+        ledger.add({"by": 10_000})
+        with serving(*SERVERS[host]) as port, ThreadPoolExecutor(8) as threads:
+            assert call(0, "penniless")[0] == 402
+            answers = list(threads.map(call, range(len(counts))))
+        charges = [event["data"] for event in ledger.events() if event["type"] == "settled"]
+    costs = {charge["note"]: -charge["by"] for charge in charges}
+    assert len(costs) == len(charges) == len(counts)
+    for number, count in enumerate(counts):
+        delivered = min(count, WORDS)
+        assert answers[number] == (200, b"A\n" * delivered)
+        assert delivered <= costs[str(number)] <= WORDS
+    assert figures(url, f"credit:{host}") == (10_000 - sum(costs.values()), 0)
+
+
+def test_django_under_gunicorn(url: str) -> None:
+    options = "--bind=fd://{fd} --preload --workers=2 --threads=4 --timeout=0 --log-level=warning"
+    # gunicorn itself leaves a copy of its listening socket unclosed.
+    gunicorn = [*PYTHON, "-W", "ignore::ResourceWarning:gunicorn.arbiter", "-m", "gunicorn"]
+    with serving(*gunicorn, *options.split(), "views") as port, ThreadPoolExecutor(8) as threads:
+        answers = list(threads.map(lambda path: read(port, path, 1), ["/blocking", "/asynchronous"] * 20))
+    assert answers == [(200, b"settled")] * 40
+    assert figures(url, "django") == (-40, 0)
+
+
+def test_celery(url: str) -> None:
+    # Celery itself warns of running as root.
+    worker = [*PYTHON, "-W", "ignore:::celery.platforms", "-m", "celery", "--app=tasks", "worker", "--concurrency=1"]
+    with subprocess.Popen([sys.executable, HOSTS / "tasks.py"], stdout=subprocess.PIPE, text=True) as sender:
+        # A worker could read a message's file while it is written.
+        assert sender.stdout and sender.stdout.readline() == "sent\n"
+        with serving(*worker):
+            assert sender.stdout.read().split() == ["settled", "settled", "settled", "Refused"]
+    assert figures(url, "celery") == (-3, 0)
+
+
+@pytest.mark.parametrize(
+    ("runtime", "program"), [(sys.executable, "burst.py"), ("node", "burst.cjs")], ids=["asyncio", "node"]
+)
+def test_a_burst_counts_within_the_usual_limit_of_files(url: str, runtime: str, program: str) -> None:
+    count = 10_000 if os.environ.get("HOLDFAST_LONG") == "1" else 1_500
+    subprocess.check_call(
+        ["sh", "-c", 'ulimit -n 1024 && exec "$@"', "sh", runtime, HOSTS / program, str(count)], timeout=600
+    )
+    with Client(url) as client:
+        assert client.counter(program).balance() == count
+
+
+def test_node_can_require_the_package_without_loading_es_modules() -> None:
+    option = "--no-experimental-require-module"
+    options = [option] if "require-module" in subprocess.check_output(["node", "--help"], text=True) else []
+    assert subprocess.check_output(["node", *options, "--print", 'require("holdfast").Client.name']) == b"Client\n"

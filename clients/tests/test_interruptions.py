@@ -1,0 +1,172 @@
+"""Cancellations, signals and aborts end a call, but not a settlement or release that has begun."""
+
+import asyncio
+import signal
+import threading
+from collections.abc import Callable, Iterator
+
+import mocks
+import pytest
+from drivers import javascript
+from holdfast import AsyncClient, Client, NotCommitted
+from mocks import Answer, Exchange, Script, hang_up, never, ok
+
+DOWN = mocks.error(503, "no-majority", mocks.LATER)
+
+
+def after(action: Callable[[], object], answer: Answer) -> Answer:
+    def both(exchange: Exchange) -> None:
+        action()
+        answer(exchange)
+
+    return both
+
+
+async def paid_call(client: AsyncClient, fails: bool = False) -> None:
+    async with client.reserve({"a": {"by": -100}}) as hold:
+        hold.cost = 37
+        if fails:
+            raise LookupError
+
+
+@pytest.mark.parametrize(
+    ("fails", "answered", "last", "sent"),
+    [
+        (False, 0, ok, "reserve reserve release"),
+        (False, 1, ok, "reserve settle settle"),
+        (False, 1, DOWN, "reserve settle settle"),
+        (True, 1, ok, "reserve release release"),
+        (True, 1, DOWN, "reserve release release"),
+    ],
+)
+def test_the_client_goes_on_for_a_cancelled_task(
+    caplog: pytest.LogCaptureFixture, fails: bool, answered: int, last: Answer, sent: str
+) -> None:
+    cancelled = threading.Event()
+    script = Script([*[ok] * answered, after(lambda: cancelled.wait(mocks.WAIT_SECONDS), hang_up), last])
+
+    async def main(urls: list[str]) -> None:
+        async with AsyncClient(urls) as client:
+            task = asyncio.create_task(paid_call(client, fails))
+            await asyncio.to_thread(script.wait_for, answered + 1)
+            task.cancel()
+            with pytest.raises(asyncio.CancelledError):
+                await task
+            cancelled.set()
+        assert [each.summary for each in script.seen] == [f"{command} a" for command in sent.split()]
+
+    with mocks.running(["mock"], script) as urls:
+        asyncio.run(main(urls))
+    assert [record.name for record in caplog.records] == (["holdfast"] if last is DOWN else [])
+
+
+def test_the_end_of_the_event_loop_waits_for_a_settlement(caplog: pytest.LogCaptureFixture) -> None:
+    script = Script([ok, never, ok])
+
+    async def main(client: AsyncClient) -> asyncio.Task[None]:
+        task = asyncio.create_task(paid_call(client))
+        await asyncio.to_thread(script.wait_for, 2)
+        return task
+
+    with mocks.running(["mock"], script) as urls:
+        assert asyncio.run(main(AsyncClient(urls))).cancelled()
+    assert [each.summary for each in script.seen] == ["reserve a", "settle a", "settle a"]
+    assert not caplog.records
+
+
+def test_calls_leave_the_queue_when_they_time_out_or_are_cancelled() -> None:
+    script = Script([never, ok])
+
+    async def main(urls: list[str]) -> None:
+        async with AsyncClient(urls, connections_max=1, timeout=0) as client:
+            counter = client.counter("a")
+            first, second, third = (asyncio.create_task(counter.add({"by": 1}, wait=60)) for _ in range(3))
+            await asyncio.to_thread(script.wait_for, 1)
+            with pytest.raises(NotCommitted, match="connections were in use"):
+                await counter.add({"by": 1})
+            first.cancel()
+            second.cancel()
+            assert (await third).reply == 1
+
+    with mocks.running(["mock"], script) as urls:
+        asyncio.run(main(urls))
+    assert len(script.seen) == 2
+
+
+@pytest.fixture
+def alarm() -> Iterator[Answer]:
+    """Does not answer, and interrupts the caller as its own time limit would."""
+
+    def ring(*_: object) -> None:
+        raise TimeoutError("the task timed out")
+
+    before = signal.signal(signal.SIGUSR1, ring)
+    caller = threading.get_ident()
+    yield after(lambda: signal.pthread_kill(caller, signal.SIGUSR1), never)
+    signal.signal(signal.SIGUSR1, before)
+
+
+def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer) -> None:
+    script = Script([ok, alarm, hang_up, ok])
+    with mocks.running(["mock"], script) as urls:
+        client = Client(urls)
+        with pytest.raises(TimeoutError, match="the task"), client.reserve({"a": {"by": -100}}) as hold:
+            hold.cost = 37
+        client.close()
+        assert hold.state == "settled"
+    assert [each.summary for each in script.seen] == ["reserve a", *["settle a"] * 3]
+
+
+@pytest.mark.parametrize(("last", "state"), [(ok, "settled"), (DOWN, "settling")])
+def test_javascript_need_not_await_a_settlement(last: Answer, state: str) -> None:
+    program = f"""
+        const hold = await client.openReservation({{ a: {{ by: -100 }} }});
+        hold.settle();
+        await client.close();
+        assert.equal(hold.state, "{state}");"""
+    with mocks.running(["mock"], Script([ok, hang_up, last])) as [url]:
+        assert ("is left in the state settling" in javascript(program, url)) == (last is DOWN)
+
+
+def test_a_signal_aborts_every_call_of_javascript() -> None:
+    program = """
+        const narrow = new Client(url, { connectionsMax: 1 });
+        const { counter } = narrow;
+        const one = counter("a");
+        const abort = new AbortController();
+        const options = { signal: abort.signal };
+        const calls = () => [
+          one.add({ by: 1 }, options), one.erase(options), one.balance({}, options), one.state(options),
+          one.events(options).next(), counter.entities(options).next(), counter.select("id", options).next(),
+          counter.aggregate(options), counter.events(options).next(), counter.follow(options).next(),
+          narrow.batch([one.prepare.add({ by: 1 })], options),
+        ];
+        const sent = one.add({ by: 1 }, { ...options, key: "k" }).catch((error) => error);
+        const waiting = calls();
+        await client.counter("both").balance();
+        abort.abort("enough");
+        for (const { reason } of await Promise.allSettled([...waiting, ...calls()])) assert.equal(reason, "enough");
+        assert.deepEqual([(await sent).name, (await sent).key], ["OutcomeUnknown", "k"]);
+        await counter("both").balance();"""
+
+    def answer(exchange: Exchange) -> None:
+        script.wait_for(2)
+        (ok if "both" in exchange.path else never)(exchange)
+
+    script = Script([answer])
+    with mocks.running(["mock"], script) as [url]:
+        assert javascript(program, url) == ""
+    assert len(script.seen) == 3
+
+
+def test_a_signal_aborts_a_feed_that_waits_for_events() -> None:
+    program = """
+        const abort = new AbortController();
+        const feed = client.counter.follow({ signal: abort.signal });
+        await feed.next();
+        setImmediate(() => abort.abort());
+        await assert.rejects(feed.next(), { name: "AbortError" });"""
+    script = Script([mocks.stream('data: {"id": "a"}\nid: first\n\n', never)])
+    with mocks.running(["mock"], script) as [url]:
+        javascript(program, url)
+    assert len(script.seen) == 1

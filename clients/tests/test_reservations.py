@@ -1,0 +1,103 @@
+"""One table of a reservation's states and events, for which all clients must do the same."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import mocks
+import pytest
+from conftest import Clients
+from drivers import Call, Driver, client, hold, reserve
+from mocks import LATER, Answer, Seen, error, ok, results
+
+SETTLE = hold("settle")
+RELEASE = hold("release")
+DOWN = error(503, "no-majority", LATER)
+REFUSED = "Refused 422 7"
+
+# The way from `open` to each state: the calls, the node's answers, and the calls' results.
+WAYS: dict[str, tuple[list[Call], list[Answer], list[Any]]] = {
+    "open": ([], [], []),
+    "settling": ([SETTLE], [error(504, "outcome-unknown", LATER)], ["OutcomeUnknown 504 outcome-unknown"]),
+    "settled": ([SETTLE], [ok], [None]),
+    "duplicate": ([SETTLE], [error(409, "request-id-conflict"), ok], [None]),
+    "failed": ([SETTLE], [error(422, "refused"), results("refused", "ok")], [REFUSED]),
+    "releasing": ([RELEASE], [DOWN], ["NotCommitted 503 no-majority"]),
+    "released": ([RELEASE], [ok], [None]),
+}
+CHANGES = [hold("assign", cost=5), hold("assign", note="chat"), hold("assign", also=[]), hold("append")]
+
+# The state, the events, their result, what they send, and the next state.
+TABLE: list[tuple[str, list[Call], str | None, list[str], str]] = [
+    ("open", [SETTLE], None, ["settle a"], "settled"),
+    ("open", [RELEASE], None, ["release a b"], "released"),
+    ("open", CHANGES, None, [], "open"),
+    ("open", [hold("assign", costs=5), hold("assign", cost=-1)], "invalid", [], "open"),
+    ("settling", [SETTLE], None, ["settle a"], "settled"),
+    ("settling", [RELEASE, *CHANGES], "invalid", [], "settling"),
+    ("settled", [SETTLE], None, [], "settled"),
+    ("settled", [RELEASE, *CHANGES], "invalid", [], "settled"),
+    ("duplicate", [SETTLE, RELEASE], None, [], "duplicate"),
+    ("duplicate", CHANGES, "invalid", [], "duplicate"),
+    ("failed", [SETTLE], REFUSED, [], "failed"),
+    ("failed", [RELEASE], None, [], "failed"),
+    ("failed", CHANGES, "invalid", [], "failed"),
+    ("releasing", [RELEASE], None, ["release a b"], "released"),
+    ("releasing", [SETTLE, *CHANGES], "invalid", [], "releasing"),
+    ("released", [RELEASE], None, [], "released"),
+    ("released", [SETTLE, *CHANGES], "invalid", [], "released"),
+]
+
+
+def perform(driver: Driver, answers: Sequence[Answer], calls: Sequence[Call]) -> tuple[list[Any], list[Seen]]:
+    script = mocks.Script(answers)
+    with mocks.running(["mock"], script) as urls:
+        driver.call(client(urls))
+        return [driver.call(call) for call in calls], script.seen
+
+
+@pytest.mark.parametrize(("state", "events", "result", "sent", "next_state"), TABLE)
+def test_state(
+    clients: Clients, state: str, events: list[Call], result: str | None, sent: list[str], next_state: str
+) -> None:
+    way, answers, outcomes = WAYS[state]
+
+    def test(driver: Driver) -> None:
+        calls = [reserve("a", "b"), hold("assign", cost=37), *way, hold("status"), *events, hold("status")]
+        found, seen = perform(driver, [ok, *answers, ok], calls)
+        assert found == [None, None, *outcomes, state, *[result] * len(events), next_state]
+        assert len(seen) == 1 + len(answers) + len(sent)
+        assert [each.summary for each in seen[1 + len(answers) :]] == sent
+        settlements = [each for each in seen if each.summary == "settle a"]
+        for each in settlements:
+            assert (each.key, each.text) == (settlements[0].key, settlements[0].text)
+            assert (each.body["by"], each.body["also"][0]["by"]) == (-37, -37)
+
+    clients.each(test)
+
+
+# The node's answers to one call after another, and what each call sends.
+REFUSALS: dict[str, list[tuple[list[Answer], list[str]]]] = {
+    "a refusing ledger is asked first, until it accepts": [
+        ([results("ok", "refused"), ok], ["reserve credit quota", "release credit"]),
+        ([results("refused")], ["reserve quota"]),
+        ([ok, ok], ["reserve quota", "reserve credit"]),
+        ([ok], ["reserve credit quota"]),
+    ],
+    "of two, the one that goes on refusing ends up first": [
+        ([results("refused", "refused")], ["reserve credit quota"]),
+        ([ok, results("refused"), ok], ["reserve credit", "reserve quota", "release credit"]),
+        ([results("refused")], ["reserve quota"]),
+    ],
+}
+
+
+@pytest.mark.parametrize("name", REFUSALS)
+def test_refusals(clients: Clients, name: str) -> None:
+    calls = REFUSALS[name]
+
+    def test(driver: Driver) -> None:
+        answers = [answer for own, _ in calls for answer in own]
+        _, seen = perform(driver, answers, [reserve("credit", "quota")] * len(calls))
+        assert [each.summary for each in seen] == [request for _, sent in calls for request in sent]
+
+    clients.each(test)
