@@ -10,7 +10,7 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return found;
 }
 
-const client = new Client(process.argv[2]!);
+const client = new Client(process.argv[2]);
 const alice = client.account("alice");
 const first = await alice.deposit({ cents: 500 }, { key: "once" });
 const again = await alice.deposit({ cents: 500 }, { key: "once" });
@@ -63,8 +63,9 @@ show(
 show((await all(client.account.select("balance", { where: "id = 'bob'" }))).map((each) => each.state));
 
 const erased = await client.account("bob").erase({ key: "forget" });
-if ((await client.account("bob").erase({ key: "forget" })).receipt.index !== erased.receipt.index)
+if ((await client.account("bob").erase({ key: "forget" })).receipt.index !== erased.receipt.index) {
   throw new Error("erased twice");
+}
 show(erased.receipt.revision, await client.account("bob").balance());
 const rounded = await client.account.aggregate({ sum: "9007199254740993", prefix: "alice" }).catch((error) => error);
 if (!(rounded instanceof RangeError)) throw new Error("a sum was rounded");

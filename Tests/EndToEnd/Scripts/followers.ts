@@ -1,7 +1,7 @@
 import { Client } from "./bank.js";
 
 declare const process: { argv: string[] };
-for await (const change of new Client(process.argv[2]!).account.follow({ types: ["deposited"] })) {
-  console.log(change.id, change.revision, change.position!.length > 0 ? "True" : "False");
+for await (const change of new Client(process.argv[2]).account.follow({ types: ["deposited"] })) {
+  console.log(change.id, change.revision, change.position ? "True" : "False");
   if (change.id === "last") break;
 }

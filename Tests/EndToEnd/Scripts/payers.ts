@@ -4,7 +4,7 @@
 import { Client, HoldfastError } from "./bank.js";
 
 declare const process: { argv: string[] };
-const client = new Client(process.argv[2]!.split(","));
+const client = new Client(process.argv[2].split(","));
 let cents = 0;
 
 async function pay(caller: number) {
@@ -20,4 +20,4 @@ async function pay(caller: number) {
 }
 
 await Promise.all([0, 1, 2, 3].map(pay));
-console.log(`missing: ${cents - (await client.account.aggregate({ sum: "balance", prefix: "p" })).sum!}`);
+console.log(`missing: ${cents - Number((await client.account.aggregate({ sum: "balance", prefix: "p" })).sum)}`);

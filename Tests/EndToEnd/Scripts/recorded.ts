@@ -12,8 +12,9 @@ for (let call = 0; call < 60; call++) await spread.account("alice").balance();
 async function send(client: Client, ...ids: string[]) {
   const requests = ids.map((id) => client.account(id).prepare.deposit({ cents: 1 }));
   const results = await client.batch(requests);
-  if (results.some((each, place) => each instanceof OutcomeUnknown && each.key !== requests[place]!.key))
+  if (results.some((each, place) => each instanceof OutcomeUnknown && each.key !== requests[place].key)) {
     throw new Error("another key");
+  }
   console.log(
     results
       .slice(-4)
