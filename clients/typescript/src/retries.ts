@@ -1,0 +1,259 @@
+// Chooses nodes and retries.
+
+import { tokenField, within } from "./arguments.js";
+import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import type { _CallOptions, ClusterOptions } from "./options.js";
+import { _Queue } from "./queue.js";
+import {
+  _Attempt,
+  type _Command,
+  _Failure,
+  _Node,
+  type _Request,
+  answerMilliseconds,
+  documentOf,
+  now,
+  patienceMilliseconds,
+  pause,
+} from "./transport.js";
+
+// When a check of readiness is given up, so that the next can begin.
+const checkMilliseconds = 2_000;
+// What a node takes in one request.
+const batchCountMax = 1_000;
+const batchBytesMax = 1 << 20;
+// A quarter of the usual limit of open files.
+const connectionsMax = 256;
+// How many keys of unknown outcome a client remembers.
+const doubtsMax = 100_000;
+
+const identity = (command: _Command) => JSON.stringify([command.kind, `${command.id}`, `${command.key}`.trim()]);
+
+/** The attempts of one call. Each round tries the nodes once, the best first, and ends with a pause. */
+export class _Attempts {
+  private readonly deadline: number;
+  private readonly local: _Node;
+  private last: _Attempt | undefined;
+  private untried: _Node[];
+  private readonly untrusted = new globalThis.Set<_Node>();
+  private hasAnswer = false;
+  private rounds = 0;
+  private givenUp = 0;
+  private isAdmitted = false;
+  isExhausted = false;
+
+  constructor(
+    private readonly caller: _Caller,
+    private readonly signal: _CallOptions["signal"],
+    waitMilliseconds = 0,
+  ) {
+    this.deadline = now() + caller.timeout + waitMilliseconds;
+    this.local = caller.local;
+    this.untried = caller.nodes;
+  }
+
+  /** Returns a node's document, the lines of its event stream, or a `_Failure`. */
+  async make<Result>(request: _Request, commands: Array<_Command | undefined>): Promise<Result | _Failure> {
+    // The node is chosen after the wait, so that the wait is not taken for its silence.
+    this.isAdmitted ||= await this.caller.queue.enter(this.deadline - now(), this.signal);
+    if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
+    if (!this.isAdmitted) {
+      const reason = `not sent, as all ${this.caller.queue.size} connections were in use until the time-out`;
+      const message = `${reason}. Use a batch, or raise timeoutMilliseconds or connectionsMax`;
+      return new _Failure(0, { message }, false);
+    }
+    const node = this.caller.choose(this.untried, request.isLocal);
+    const isRepeatable = commands.every((command) => !command || command.key !== undefined);
+    this.last = this.attempt(node, request, isRepeatable);
+    node.openAttempts++;
+    const answer = await this.last.exchange(request).finally(() => node.openAttempts--);
+    if (answer instanceof _Failure) return answer;
+    node.noteAnswer();
+    this.hasAnswer = true;
+    const document = answer.lines ?? documentOf(answer, request.member);
+    if (document instanceof _Failure) return document;
+    node.avoidedUntil = 0;
+    if (request.isLocal && this.caller.local === this.local) this.caller.local = node;
+    return document as Result;
+  }
+
+  /** Makes room for the next call in the queue. */
+  close(): void {
+    if (this.isAdmitted) this.caller.queue.leave();
+  }
+
+  private attempt(node: _Node, request: _Request, isRepeatable: boolean): _Attempt {
+    const caller = this.caller;
+    // Limits grow, or a slow cluster would get new attempts faster than it can answer them.
+    const growth = 2 ** Math.min(this.givenUp, 4);
+    let milliseconds = (request.answerMilliseconds ?? answerMilliseconds) * growth + (request.waitMilliseconds ?? 0);
+    // A connection can be dead although its node is ready.
+    const hasChoice = this.untried.some((other) => other !== node && other.isWell);
+    if (request.isQuick && isRepeatable && hasChoice && this.givenUp === 0) milliseconds = 4 * caller.patience;
+    // A command without a key has no second chance.
+    const patience = caller.nodes.length > 1 ? caller.patience * growth * (isRepeatable ? 1 : 2) : Infinity;
+    milliseconds = Math.max(100, Math.min(milliseconds, this.deadline - now()));
+    return new _Attempt(caller, node, milliseconds, patience, this.signal);
+  }
+
+  /** Gets ready for the next attempt, unless the time is up or no node's certificate is trusted. */
+  async goOn(failure: _Failure): Promise<boolean> {
+    if (!this.last || this.signal?.aborted) {
+      this.isExhausted = true;
+      return false;
+    }
+    const { node, began, reason, isUntrusted } = this.last;
+    const { nodes, patience } = this.caller;
+    // A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
+    if (!node.isDown(patience)) node.avoidedUntil = now() + 1_000 + 10 * Math.min(now() - began, answerMilliseconds);
+    if (reason) this.givenUp++;
+    if (isUntrusted) this.untrusted.add(node);
+    this.untried = this.untried.filter((other) => other !== node);
+    let rest = 0;
+    // It is faster to ask a node that answers again than to wait for a silent one.
+    if (this.untried.every((other) => this.hasAnswer && other.isSilent(patience))) {
+      this.untried = nodes;
+      this.hasAnswer = false;
+      this.rounds++;
+      rest = failure.retryAfter ?? Math.min(1_000, 50 * 2 ** this.rounds);
+    }
+    this.isExhausted = now() + rest >= this.deadline || this.untrusted.size === nodes.length;
+    if (this.isExhausted) return false;
+    await pause(rest, this.signal);
+    return true;
+  }
+}
+
+/** Chooses nodes, retries, and remembers what is in doubt. */
+export class _Caller {
+  readonly nodes: _Node[];
+  readonly fields: Record<string, string>;
+  readonly timeout: number;
+  readonly patience: number;
+  /** Local reads stay with one node, as another replica may be behind it. */
+  local: _Node;
+  readonly countMax: number;
+  readonly bytesMax: number;
+  readonly queue: _Queue;
+  /** The settlements and releases that are under way. */
+  readonly endings = new globalThis.Set<Promise<void>>();
+  /** Since when each of these ledgers has refused all reservations. */
+  readonly refusingSince = new globalThis.Map<string, number>();
+  private readonly doubts = new globalThis.Set<string>();
+  private turn: number;
+
+  constructor(urls: string | string[], options: ClusterOptions) {
+    const listed = (typeof urls === "string" ? urls.split(/,\s*(?=https?:)/) : urls).map((url) => new URL(url));
+    const hasExtras = (url: URL) => url.username || url.password || url.search || url.hash;
+    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, "")));
+    const [first] = this.nodes;
+    if (!first || listed.some((url) => !/^https?:$/.test(url.protocol) || hasExtras(url))) {
+      throw new RangeError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters");
+    }
+    this.fields = { "Content-Type": "application/json", ...tokenField(options.token) };
+    this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
+    this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
+    this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
+    this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
+    this.queue = new _Queue(within("connectionsMax", options.connectionsMax ?? connectionsMax, 1, Infinity));
+    // Programs that make a single call must not all choose the first node.
+    this.turn = Math.floor(Math.random() * this.nodes.length);
+    this.local = first;
+  }
+
+  choose(nodes: _Node[], isLocal = false): _Node {
+    for (const node of this.nodes) {
+      if (node.isDown(this.patience) && this.nodes.length > 1) this.checkSoon(node, this.patience);
+    }
+    if (isLocal) return least(nodes, (node) => [node.isSilent(this.patience), node !== this.local]);
+    const well = nodes.filter((node) => node.isWell && node.avoidedUntil <= now());
+    if (well.length === 0) {
+      return least(nodes, (node) => [node.isSilent(this.patience), !node.isWell, node.avoidedUntil]);
+    }
+    const first = ++this.turn % well.length;
+    return least([...well.slice(first), ...well.slice(0, first)], (node) => [node.openAttempts]);
+  }
+
+  checkSoon(node: _Node, interval: number): void {
+    if (now() < node.checkedAt + interval) return;
+    node.checkedAt = Infinity;
+    node.askedSince = Math.min(node.askedSince, now());
+    void this.check(node);
+  }
+
+  /** Asks a node whether it is ready. One that is cut off from the others is not. */
+  private async check(node: _Node): Promise<void> {
+    const answer = await new _Attempt(this, node, checkMilliseconds, Infinity).exchange({
+      method: "GET",
+      path: "/readyz",
+      member: "status",
+    });
+    if (!(answer instanceof _Failure)) {
+      node.isReady = ![502, 503, 504].includes(answer.response.status);
+      node.askedSince = Infinity;
+    }
+    node.checkedAt = now();
+  }
+
+  noteReceipt(command: _Command | undefined): void {
+    if (!command) return;
+    command.mayHaveHappened = true;
+    if (this.doubts.size > 0) this.doubts.delete(identity(command));
+  }
+
+  /** Returns what the caller gets if this is the last attempt, and whether another may follow. */
+  noteFailure(command: _Command | undefined, failure: _Failure): { error: HoldfastError; mayRepeat: boolean } {
+    const { status, details, isTemporary } = failure;
+    if (command && failure.answersKey) {
+      this.doubts.delete(identity(command));
+    } else if (command && (failure.mayHaveHappened || command.mayHaveHappened || this.doubts.has(identity(command)))) {
+      command.mayHaveHappened = true;
+      if (command.key !== undefined) this.doubts.add(identity(command));
+      if (this.doubts.size > doubtsMax) forgetOldest(this.doubts);
+      return {
+        error: new OutcomeUnknown(status, details, command.key ?? ""),
+        mayRepeat: isTemporary && command.key !== undefined,
+      };
+    }
+    if (details.code === "refused") {
+      return { error: new Refused(status, details, command?.kind, command?.name), mayRepeat: false };
+    }
+    return { error: new (isTemporary ? NotCommitted : HoldfastError)(status, details), mayRepeat: isTemporary };
+  }
+
+  /** Tries the nodes until one answers. */
+  async perform<Result>(request: _Request, command?: _Command): Promise<Result> {
+    const attempts = new _Attempts(this, request.signal, request.waitMilliseconds);
+    try {
+      for (;;) {
+        const answer = await attempts.make<Result>(request, [command]);
+        if (!(answer instanceof _Failure)) {
+          this.noteReceipt(command);
+          return answer;
+        }
+        const { error, mayRepeat } = this.noteFailure(command, answer);
+        if (mayRepeat && (await attempts.goOn(answer))) continue;
+        // The signal's reason would hide a doubt, and its key.
+        throw error instanceof NotCommitted && request.signal?.aborted ? request.signal.reason : error;
+      }
+    } finally {
+      attempts.close();
+    }
+  }
+}
+
+export function forgetOldest(remembered: globalThis.Set<string> | globalThis.Map<string, unknown>): void {
+  const [oldest] = remembered.keys();
+  if (oldest !== undefined) remembered.delete(oldest);
+}
+
+/** The first of the nodes with the least rank. Ranks compare like words in a dictionary. */
+function least(nodes: _Node[], rank: (node: _Node) => Array<number | boolean>): _Node {
+  return nodes.reduce((best, node) => {
+    const bestRank = rank(best);
+    const difference = rank(node)
+      .map((value, place) => Number(value) - Number(bestRank[place]))
+      .find((each) => each !== 0);
+    return difference !== undefined && difference < 0 ? node : best;
+  });
+}
