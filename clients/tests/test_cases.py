@@ -24,6 +24,7 @@ from drivers import (
     client,
     entity,
     kind,
+    together,
 )
 from mocks import (
     LATER,
@@ -142,6 +143,11 @@ WITHOUT_KEYS = [
     Case("nor in a batch", [hang_up, ok], [batch(add(id="a", key=NO_KEY), add(id="b"))],
          [["OutcomeUnknown 0 unavailable", 1]],
          lambda seen: parts("ab", "b")(seen) and "key" not in seen[0].body["requests"][0]),
+    Case("a broken connection ends only its part of a batch", [hang_up, ok], [batch(*adds("abc", key=NO_KEY))],
+         [["OutcomeUnknown 0 unavailable", 1, 1]], parts("a", "b", "c"), THREE, {"batch_count_max": 1}),
+    Case("a time-out ends the batch", [never], [batch(*adds("ab", key=NO_KEY))],
+         [["OutcomeUnknown 0 unavailable", "NotCommitted 0 unavailable"]], parts("a"),
+         options={"batch_count_max": 1, "timeout": 1}),
     Case("a prepared command is a new one each time", [ok, DOWN], [batch(add(key=NO_KEY)), batch()],
          [[1], [NOT_COMMITTED]], 2),
 ]
@@ -194,31 +200,41 @@ NODES = [
       for end in (hang_up_when_idle, fall_silent)),
 ]
 
+QUEUE = [
+    # `fetch` takes a second connection while it puts the first one back.
+    Case("calls share few connections", [ok], [together(*[add()] * 30)], [[1] * 30],
+         lambda seen: len({each.client_port for each in seen}) <= 4, options={"connections_max": 2}),
+    Case("a wait in it is no silence", [slowly, ok], [together(*[add(key=NO_KEY)] * 3)], [[1] * 3], 3, THREE,
+         {"connections_max": 1, "timeout": 3600}),
+    Case("failed calls make room", [DOWN, DOWN, ok], [add(), batch(add()), add()], [NOT_COMMITTED, [NOT_COMMITTED], 1],
+         3, options={"connections_max": 1}),
+]
+
 INVALID = {
     "NaN as a limit": add({"by": 1, "max": NAN}),
-    "an infinite limit": add({"by": 1, "min": INFINITY}),
+    "a limit that nothing can meet": add({"by": 1, "min": INFINITY}),
     "a set": add({"by": 1, "max": A_SET}),
     "NaN in a batch": batch(add({"by": 1, "expiresIn": NAN})),
     "NaN as the revision in a batch": batch(add(if_revision=NAN)),
+    "an infinite revision in a batch": batch(add(if_revision=INFINITY)),
+    "no connection": client(KILLED, connections_max=0),
     "a wait in a batch": batch(add(wait=1)),
     "NaN as the wait": add(wait=NAN),
     "an empty key": add(key=""),
     "an empty key for an erasure": entity("erase", key=""),
     "a revision for an erasure": entity("erase", if_revision=1),
-    "a key with a space at its end": add(key="k "),
-    "a key with a line end": add(key="k\n"),
+    "a key of spaces": add(key=" "),
+    "a key of two lines": add(key="k\nl"),
     "NaN as the key": add(key=NAN),
     "no id": add(id=None),
     "NaN as the id": add(id=NAN),
     "NaN as a list's limit": kind("entities", limit=NAN),
     "a negative limit": kind("entities", limit=-1),
-    "a type instead of a list": kind("events", types="incremented"),
     "NaN as the time-out": client(KILLED, timeout=NAN),
     "parts of no request": client(KILLED, batch_count_max=0),
     "parts that no node takes": client(KILLED, batch_bytes_max=2 << 20),
     "no URL": client([]),
     "a URL without a scheme": client(KILLED.replace("http://", "")),
-    "a URL with a password": client(KILLED.replace("//", "//user:secret@")),
 }
 
 ARGUMENTS = [
@@ -230,12 +246,19 @@ ARGUMENTS = [
          lambda seen: seen[0].body["requests"][0].items() >= {("key", ""), ("ifRevision", 0)}),
     Case("a number as the key is the same text in a batch", [ok], [batch(add(key=7))], [[1]],
          lambda seen: seen[0].body["requests"][0]["key"] == "7"),
-    Case("empty texts are sent", [ok], [kind("aggregate", sum=""), kind("aggregate", where=""), entity("state", at="")],
-         [1] * 3, lambda seen: [each.path.partition("?")[2] for each in seen] == ["sum=", "where=", "at="]),
+    Case("an empty text is no choice", [ok],
+         [kind("aggregate", sum="", min="", max="", where="", prefix="", group_by=None), entity("state", at=""),
+          kind("entities", order_by="", where="")],
+         [1, 1, []], lambda seen: [each.path.partition("?")[2] for each in seen] == ["", "", "limit=1024"]),
+    Case("white space around a key is no part of it", [UNKNOWN, DOWN], [add(key=key) for key in ("k ", "\tk", "k\n")],
+         [IN_DOUBT, STILL_IN_DOUBT, STILL_IN_DOUBT], lambda seen: [each.key for each in seen] == ["k"] * 3),
+    Case("one type stands for a list", [DOWN], [kind("events", types="added")], [NOT_COMMITTED],
+         lambda seen: seen[0].body["type"] == ["added"]),
+    Case("a deadline may have passed", [ok], [add()], ["NotCommitted 0 unavailable"], 0, ["killed"], {"timeout": -1}),
     Case("an id is sent as it is", [ok], [add(id="../a b%2F?ü")], [1],
          lambda seen: seen[0].path == "/v1/entities/counter/..%2Fa%20b%252F%3F%C3%BC/add"),
     Case("the token is sent", [ok], [add()], [1], lambda seen: seen[0].headers["Authorization"] == "Bearer secret",
-         options={"token": "secret"}),
+         options={"token": "secret\n"}),
 ]
 # fmt: on
 
@@ -246,6 +269,7 @@ TABLE = {
     "proxies": PROXIES,
     "batches": BATCHES,
     "nodes": NODES,
+    "queue": QUEUE,
     "arguments": ARGUMENTS,
 }
 

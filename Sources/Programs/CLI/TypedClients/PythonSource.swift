@@ -9,19 +9,20 @@ struct PythonSource {
         var lines = [
             "# A typed client of \(Words.quoted(client.program)), made by its command `client python`: do not edit it, make it again."
         ]
-        lines.append(String(decoding: PackageResources.client_py, as: UTF8.self))
+        lines.append(String(decoding: PackageResources.client_py_txt, as: UTF8.self))
         lines +=
             ["", "class _Filters(TypedDict, total=False):"] + ListParameter.filters.map { "    \($0.rawValue): str" }
             + [""]
         for declaration in client.declarations { lines += [""] + declare(declaration) + [""] }
         for kind in client.kinds { lines += [""] + preparer(kind) + ["", ""] + entity(kind) + [""] }
-        if client.hasLedgers { lines += ["", String(decoding: PackageResources.reservation_py, as: UTF8.self)] }
+        if client.hasLedgers { lines += ["", String(decoding: PackageResources.reservations_py_txt, as: UTF8.self)] }
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]
         var names = UniqueNames(reserved: Self.keywords)
         // A member named `property` hides the decorator from all members after it.
         let members = client.kinds.map { (name: names.claim(Words.snake($0.name)), kind: $0) }
         lines += ["", "    \(names.claim("batch")) = Cluster._batch"]
-        if client.hasLedgers { lines.append("    \(names.claim("reserve")) = _reserve") }
+        lines.append("    \(names.claim("close")) = Cluster._close")
+        if client.hasLedgers { lines += ["reserve", "open_reservation"].map { "    \(names.claim($0)) = _\($0)" } }
         for (name, kind) in members.filter({ $0.name != "property" }) + members.filter({ $0.name == "property" }) {
             lines += [
                 "", "    @property",
@@ -29,6 +30,7 @@ struct PythonSource {
             ]
             lines.append("        return Kind(self, \(Words.quoted(kind.name)), \(kind.type))")
         }
+        lines += client.aliases.flatMap { ["", "", "\($0) = \($0)_"] }
         return lines.joined(separator: "\n") + "\n"
     }
 

@@ -1,11 +1,10 @@
 """Clients for Holdfast's built-in kinds: `Client` blocks, and `AsyncClient` is for asyncio."""
 
 from ._async import AsyncClient, AsyncCounter, AsyncKind, AsyncLedger, key_of
+from ._async_reservations import AsyncLedgerReservation
+from ._entities import Kind
+from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._printed import (
-    NO_KEY,
-    Aggregated,
-    AggregatedGroup,
-    Change,
     Client,
     Counter,
     CounterAdd,
@@ -16,9 +15,6 @@ from ._printed import (
     CounterRefusal,
     CounterSet,
     CounterState,
-    Erased,
-    HoldfastError,
-    Kind,
     Ledger,
     LedgerAdd,
     LedgerAdded,
@@ -26,7 +22,6 @@ from ._printed import (
     LedgerAlso,
     LedgerBalanceReply,
     LedgerChange,
-    LedgerEstimate,
     LedgerEvent,
     LedgerEventExpired,
     LedgerEventUndelivered,
@@ -40,7 +35,6 @@ from ._printed import (
     LedgerRelease,
     LedgerReleased,
     LedgerReleaseReply,
-    LedgerReservation,
     LedgerReserve,
     LedgerReserved,
     LedgerReserveReply,
@@ -53,15 +47,10 @@ from ._printed import (
     LedgerUndelivered,
     LedgerUndeliveredReply,
     LedgerUndeliveredReplyUndelivered,
-    Listed,
-    NotCommitted,
-    OutcomeUnknown,
-    Prepared,
-    Receipt,
-    Recorded,
-    Refused,
-    Snapshot,
 )
+from ._requests import NO_KEY
+from ._reservations import BlockingLedgerReservation, LedgerEstimate, LedgerReservation
+from ._results import Aggregated, AggregatedGroup, Change, Erased, Listed, Prepared, Receipt, Recorded, Snapshot
 
 __all__ = [
     "NO_KEY",
@@ -71,6 +60,8 @@ __all__ = [
     "AsyncCounter",
     "AsyncKind",
     "AsyncLedger",
+    "AsyncLedgerReservation",
+    "BlockingLedgerReservation",
     "Change",
     "Client",
     "Counter",

@@ -1,0 +1,263 @@
+"""Carries the attempts of the blocking client over http.client."""
+
+from __future__ import annotations
+
+import builtins
+import collections.abc
+import contextlib
+import http.client
+import io
+import os
+import selectors
+import ssl
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from ._attempts import _Answer, _Attempt, _Node
+from ._batches import _perform_batch
+from ._errors import HoldfastError
+from ._requests import _Page
+from ._results import Prepared, _Result
+from ._retries import _Caller
+
+_Cluster = TypeVar("_Cluster", bound="Cluster")
+
+
+# A node closes a connection that is idle for 120 seconds; a firewall may forget it sooner, and tell nobody.
+_IDLE_SECONDS = 30.0
+
+
+def _pass_on_alarm(error: Exception) -> None:
+    """A time-out without an error number is not from the network, but from the caller's signal handler."""
+    if isinstance(error, builtins.TimeoutError) and error.errno is None:
+        raise error
+
+
+class _Connection(io.RawIOBase):
+    """Stands in for the socket of an HTTP connection, so that the attempt is watched during every wait."""
+
+    def __init__(self, url: str, context: ssl.SSLContext | None, attempt: _Attempt) -> None:
+        parts = urlsplit(url)
+        self.attempt = attempt
+        self.path = parts.path
+        self.http = (
+            http.client.HTTPSConnection(parts.netloc, timeout=attempt.connect_seconds, context=context)
+            if parts.scheme == "https"
+            else http.client.HTTPConnection(parts.netloc, timeout=attempt.connect_seconds)
+        )
+        try:
+            self.http.connect()
+        except builtins.BaseException as error:
+            self.http.close()
+            if isinstance(error, builtins.TimeoutError) and str(error).endswith("timed out"):
+                raise attempt.failure(error) from None
+            raise
+        self.socket = self.http.sock
+        # The socket's own time-outs could not be told from those of the caller's alarm.
+        self.socket.setblocking(False)
+        self.http.sock = self
+
+    def is_open(self) -> bool:
+        """A command on a connection that the node has closed would be in doubt for no reason."""
+        try:
+            self.socket.recv(1)
+        except OSError as error:
+            _pass_on_alarm(error)
+            return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
+        return False
+
+    def ask(self, attempt: _Attempt) -> http.client.HTTPResponse:
+        self.attempt = attempt
+        request = attempt.request
+        try:
+            self.http.request(request.method, self.path + request.path, request.content, attempt.fields)
+        except OSError as error:
+            # A proxy may answer and hang up before it has read the whole body.
+            _pass_on_alarm(error)
+        return self.http.getresponse()
+
+    def sendall(self, data: bytes) -> None:
+        self.attempt.is_sent = True
+        rest = memoryview(data)
+        while rest:
+            rest = rest[self._watched(self.socket.send, rest, selectors.EVENT_WRITE) :]
+
+    def readinto(self, buffer: Any) -> int:
+        return self._watched(self.socket.recv_into, buffer, selectors.EVENT_READ)
+
+    def _watched(self, transfer: Callable[[Any], int], buffer: Any, event: int) -> int:
+        while True:
+            try:
+                count = transfer(buffer)
+            except BlockingIOError:
+                self._wait_for(event)
+            except ssl.SSLWantReadError:
+                self._wait_for(selectors.EVENT_READ)
+            except ssl.SSLWantWriteError:
+                self._wait_for(selectors.EVENT_WRITE)
+            else:
+                self.attempt.check_time()
+                return count
+
+    def _wait_for(self, event: int) -> None:
+        # Unlike epoll, these take no further file.
+        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+            selector.register(self.socket, event)
+            if not selector.select(self.attempt.tick):
+                self.attempt.watch()
+
+    def readable(self) -> bool:
+        return True
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def close(self) -> None:
+        """Leaves the socket open: every response calls this at its end."""
+
+
+class _Pool:
+    """The idle connections to a node. Threads share it without a lock, as they only append and pop."""
+
+    def __init__(self, url: str, context: ssl.SSLContext | None) -> None:
+        self._url = url
+        self._context = context
+        self._idle: list[tuple[_Connection, float]] = []
+
+    def take(self, attempt: _Attempt) -> _Connection:
+        with contextlib.suppress(IndexError):
+            while True:
+                connection, since = self._idle.pop()
+                if time.monotonic() < since + _IDLE_SECONDS and connection.is_open():
+                    return connection
+                connection.socket.close()
+        return _Connection(self._url, self._context, attempt)
+
+    def keep(self, connection: _Connection) -> None:
+        # The attempt refers to the client, which closes its connections when it is no longer referred to.
+        del connection.attempt
+        self._idle.append((connection, time.monotonic()))
+
+    def close(self) -> None:
+        with contextlib.suppress(IndexError):
+            while True:
+                self._idle.pop()[0].socket.close()
+
+    __del__ = close
+
+
+class _Resources:
+    """What a client has in one process."""
+
+    def __init__(self, caller: _Caller) -> None:
+        self.pools = {node.url: _Pool(node.url, caller._context) for node in caller._nodes}
+        self.queue = threading.Semaphore(caller._connections_max)
+        # They finish the settlements and releases whose callers were interrupted.
+        self.threads: set[threading.Thread] = set()
+
+
+def _result_of(call: collections.abc.Coroutine[Any, Any, _Result]) -> _Result:
+    """Runs a coroutine of the blocking client. It never suspends, so it needs no event loop."""
+    try:
+        call.send(None)
+    except builtins.StopIteration as end:
+        result: _Result = end.value
+        return result
+    raise builtins.RuntimeError("a blocking call was suspended")
+
+
+class Cluster(_Caller):
+    """A cluster's nodes, which share the calls: each can answer for any entity.
+
+    Threads may share it. Its connections stay open until `close` or the end of a `with` block.
+    """
+
+    def __enter__(self: _Cluster) -> _Cluster:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._close()
+
+    def __getstate__(self) -> dict[str, Any]:
+        """A copy has no connections."""
+        return vars(self) | {"_by_process": {}}
+
+    def _close(self) -> None:
+        """Waits for interrupted settlements and releases, and closes the connections. A later call opens new ones."""
+        for thread in list(self._own.threads):
+            if thread.is_alive():
+                thread.join()
+        for pool in self._own.pools.values():
+            pool.close()
+
+    @property
+    def _own(self) -> _Resources:
+        """After a fork, the parent goes on using its connections."""
+        by_process: dict[int, _Resources] = vars(self).setdefault("_by_process", {})
+        return by_process.get(os.getpid()) or by_process.setdefault(os.getpid(), _Resources(self))
+
+    async def _enter(self, seconds: float) -> Callable[[], None] | None:
+        queue = self._own.queue
+        return queue.release if queue.acquire(timeout=min(seconds, threading.TIMEOUT_MAX)) else None
+
+    def _complete(self, step: Callable[[], collections.abc.Coroutine[Any, Any, _Result]]) -> _Result:
+        """Runs a step that can be repeated. If a signal interrupts it, a thread runs it again."""
+
+        def repeat() -> None:
+            try:
+                _result_of(step())
+            finally:
+                self._own.threads.discard(thread)
+
+        try:
+            return _result_of(step())
+        except builtins.BaseException:
+            thread = threading.Thread(target=repeat, name="holdfast-reservation", daemon=False)
+            self._own.threads.add(thread)
+            thread.start()
+            raise
+
+    async def _exchange(self, attempt: _Attempt) -> _Answer:
+        pool = self._own.pools[attempt.node.url]
+        try:
+            connection = pool.take(attempt)
+            with contextlib.ExitStack() as unless_kept:
+                unless_kept.callback(connection.socket.close)
+                response = connection.ask(attempt)
+                if attempt.is_stream(response.status, response.getheader("Content-Type", "")):
+                    unless_kept.pop_all()
+                    return _Answer(response.status, response.getheader, stream=(connection, response))
+                answer = _Answer(response.status, response.getheader, response.read())
+                if not response.will_close:
+                    unless_kept.pop_all()
+                    pool.keep(connection)
+                return answer
+        except (OSError, http.client.HTTPException) as error:
+            _pass_on_alarm(error)
+            raise attempt.failure(error) from None
+
+    async def _sleep(self, seconds: float) -> None:
+        time.sleep(seconds)
+
+    def _start_check(self, node: _Node) -> None:
+        # A process that is ending can start no thread.
+        with contextlib.suppress(builtins.RuntimeError):
+            threading.Thread(target=lambda: _result_of(self._check(node)), name="holdfast-check", daemon=True).start()
+
+    def _call(self, method: str, path: str, member: str, body: Any = None) -> Any:
+        return _result_of(self._read(method, path, member, body))
+
+    def _items(self, page: _Page | None) -> Iterator[Any]:
+        while page:
+            items, page = page.turn(self._call(page.method, page.path, page.member, page.body))
+            yield from items
+
+    def _batch(self, requests: Iterable[Prepared[_Result]]) -> list[_Result | HoldfastError]:
+        """Sends any number of requests in parts, and returns the result or error of each, in their order.
+
+        A batch is not atomic.
+        """
+        return _result_of(_perform_batch(self, requests))
