@@ -57,7 +57,7 @@ extension EndToEnd {
 }
 
 extension Trait where Self == ConditionTrait {
-    /// For tests that only `tools/test --long` runs.
+    /// For tests that only `tools/test --campaign suites` runs.
     static var long: Self {
         .enabled(if: isLongRun, "needs HOLDFAST_LONG=1")
     }

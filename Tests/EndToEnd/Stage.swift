@@ -7,7 +7,7 @@ import Testing
 
 /// Contains all tests with real processes, of which four run at a time; see `TestQueue`.
 @Suite struct EndToEnd {
-    /// The cases of a test: variations of the same behaviour only run in the long run.
+    /// The cases of a test: variations of the same behaviour only run with `HOLDFAST_LONG=1`.
     static func cases<Case>(_ always: [Case], long: [Case]) -> [Case] { isLongRun ? always + long : always }
 }
 
