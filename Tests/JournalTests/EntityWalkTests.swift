@@ -168,6 +168,13 @@ import Testing
         #expect(throws: ConditionError.self) { try ids(where: condition) }
     }
 
+    @Test(arguments: ["statuss", "stauts", "Status"])
+    func `a misspelt member in double quotes is not taken for a text`(word: String) {
+        #expect(throws: ConditionError.self) {
+            try ids(where: "\"\(word)\" != 'open' AND n = 1", members: ["n", "status"])
+        }
+    }
+
     @Test func `a word in double quotes is also a member that only the state has`() throws {
         #expect(try ids(where: #"id > '' AND "n" = 'y'"#, members: [], [#""x""#, #""y""#]) == "b")
     }

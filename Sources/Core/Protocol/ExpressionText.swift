@@ -1,3 +1,5 @@
+import HoldfastPrimitives
+
 /// Finds the parts of a caller's SQLite expression that SQLite would silently misread.
 ///
 /// SQLite takes an unknown name in double quotes as a text, and every text is greater than every number. So
@@ -66,8 +68,9 @@ package struct ExpressionText: Sendable {
     package func sql(among members: [String]?) -> String {
         var bytes = Array(sql.utf8)
         for word in undecided.reversed() {
-            let name = word.text.prefix { $0 != "." }.lowercased()
-            if members?.contains(where: { $0.lowercased() == name }) ?? true {
+            // A misspelt member stays a name, and so is refused. As a text, it could widen an erasure.
+            let name = String(word.text.prefix { $0 != "." })
+            if members.map({ $0.contains(name) || NearestName.misspelt(as: name, among: $0) != nil }) ?? true {
                 word.requote(in: &bytes, with: "`")
             } else {
                 // A type may write members that it does not declare.
