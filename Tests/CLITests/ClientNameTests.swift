@@ -28,7 +28,7 @@ import Testing
     func `every type name that a client uses is reserved`(language: TypedClient.Language) {
         let commentsAndTexts =
             language == .python
-            ? #/"""[\s\S]*?"""|"[^"\n]*"|'[^'\n]*'|#.*/# : #//\*[\s\S]*?\*/|//.*|"[^"\n]*"|`[^`\n]*`/#
+            ? #/"""[\s\S]*?"""|"[^"\n]*"|'[^'\n]*'|#.*/# : #//\*[\s\S]*?\*/|//.*|"[^"\n]*"|`[^`\n]*`|/\^[^/\n]*//#
         let code = client.source(in: language).replacing(commentsAndTexts, with: " ")
         let used = Set(code.matches(of: #/[^.\w]([A-Z]\w*)/#).map { String($0.1) })
         let generated = client.kinds.map(\.type) + client.declarations.map(\.name)
