@@ -71,7 +71,7 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
             "--run 'holdfast counter increment a; env -i setsid sleep 600 & sleep 600' --faults pause --grace 1",
             ["workload", "coverage"],
         ),
-        ("--run 'holdfast counter increment a; sleep 5' --faults pause,gone", ["coverage"]),
+        (f"--run 'holdfast counter increment a; sleep 5' --faults pause,gone --grace {UNTIL_IT_ENDS}", ["coverage"]),
         (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 12", []),
         (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
         (
