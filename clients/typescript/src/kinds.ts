@@ -44,8 +44,9 @@ export function kindOf<Item, State, Event>(
 ): Kind<Item, State, Event> {
   const caller = cluster._caller;
   // A list or an aggregate may have to visit every entity.
-  const scan = <Result>(path: string, member: string, { signal }: _CallOptions) =>
-    caller.perform<Result>({ method: "GET", path, member, signal, answerMilliseconds: Infinity });
+  function scan<Result>(path: string, member: string, { signal }: _CallOptions) {
+    return caller.perform<Result>({ method: "GET", path, member, signal, answerMilliseconds: Infinity });
+  }
   const filters = (options: _Filters) =>
     Object.fromEntries(_filters.map((name) => [name, filter(name, options[name])]));
 
