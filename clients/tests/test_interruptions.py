@@ -3,11 +3,13 @@
 import asyncio
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 
 import mocks
 import pytest
-from drivers import javascript
+from conftest import Clients
+from drivers import Driver, javascript
 from holdfast import AsyncClient, Client, NotCommitted
 from mocks import Answer, Exchange, Script, hang_up, never, ok
 
@@ -60,6 +62,25 @@ def test_the_client_goes_on_for_a_cancelled_task(
     assert [record.name for record in caplog.records] == (["holdfast"] if last is DOWN else [])
 
 
+def test_a_cancelled_reservation_and_its_release_share_one_time_out(
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    script = Script([never, hang_up, ok])
+    monotonic = time.monotonic
+
+    async def main(urls: list[str]) -> None:
+        async with AsyncClient(urls, timeout=3600) as client:
+            task = asyncio.create_task(paid_call(client))
+            await asyncio.to_thread(script.wait_for, 1)
+            task.cancel()
+            await asyncio.wait([task])
+            monkeypatch.setattr(time, "monotonic", lambda: monotonic() + 3600)
+
+    with mocks.running(["mock"], script) as urls:
+        asyncio.run(main(urls))
+    assert "is left in the state releasing" in caplog.text
+
+
 def test_the_end_of_the_event_loop_waits_for_a_settlement(caplog: pytest.LogCaptureFixture) -> None:
     script = Script([ok, never, ok])
 
@@ -78,10 +99,11 @@ def test_calls_leave_the_queue_when_they_time_out_or_are_cancelled() -> None:
     script = Script([never, ok])
 
     async def main(urls: list[str]) -> None:
-        async with AsyncClient(urls, connections_max=1, timeout=0) as client:
+        async with AsyncClient(urls, connections_max=1, timeout=3600) as client:
             counter = client.counter("a")
-            first, second, third = (asyncio.create_task(counter.add({"by": 1}, wait=60)) for _ in range(3))
+            first, second, third = (asyncio.create_task(counter.add({"by": 1})) for _ in range(3))
             await asyncio.to_thread(script.wait_for, 1)
+            client._timeout = 0
             with pytest.raises(NotCommitted, match="connections were in use"):
                 await counter.add({"by": 1})
             first.cancel()
@@ -91,6 +113,19 @@ def test_calls_leave_the_queue_when_they_time_out_or_are_cancelled() -> None:
     with mocks.running(["mock"], script) as urls:
         asyncio.run(main(urls))
     assert len(script.seen) == 2
+
+
+def test_calls_that_wait_leave_room_in_the_queue(clients: Clients) -> None:
+    def test(driver: Driver) -> None:
+        script: Script = Script([after(lambda: script.wait_for(3), ok)])
+        command = {"call": "add", "id": "a", "body": {"by": 1}}
+        waiting = {**command, "options": {"wait": 1}}
+        with mocks.running(["mock"], script) as urls:
+            driver.call({"call": "client", "urls": urls, "options": {"connections_max": 1}})
+            assert driver.call({"call": "together", "commands": [waiting, waiting, command]}) == [1, 1, 1]
+        assert len({each.key for each in script.seen[:3]}) == 3
+
+    clients.each(test)
 
 
 @pytest.fixture

@@ -151,7 +151,7 @@ def test_the_alert_comes_once(url: str) -> None:
     assert lines == ["quota:a has used 4000 of 5000\n", "quota:a has used 4002 of 5000\n"]
 
 
-# The long run has time for every fault. The short one has at least its seed's first, which kills the service.
+# With HOLDFAST_LONG=1 there is time for every fault. Otherwise only the first is certain, which kills the service.
 RUNS = (
     [(seed, 30, ["answers", "kill", "workload"]) for seed in range(1, 11)]
     if os.environ.get("HOLDFAST_LONG") == "1"

@@ -1,12 +1,14 @@
 """One table of a reservation's states and events, for which all clients must do the same."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
 import mocks
 import pytest
 from conftest import Clients
-from drivers import Call, Driver, client, hold, reserve
+from drivers import Call, Driver, client, hold, javascript, reserve
+from holdfast import Client
 from mocks import LATER, Answer, Seen, error, ok, results
 
 SETTLE = hold("settle")
@@ -24,27 +26,31 @@ WAYS: dict[str, tuple[list[Call], list[Answer], list[Any]]] = {
     "releasing": ([RELEASE], [DOWN], ["NotCommitted 503 no-majority"]),
     "released": ([RELEASE], [ok], [None]),
 }
-CHANGES = [hold("assign", cost=5), hold("assign", note="chat"), hold("assign", also=[]), hold("append")]
+CHANGES = [hold("assign", cost=5), hold("assign", note="chat"), hold("assign", also=[{"id": "other", "by": 1}])]
+# The caller may reuse the list; a repeated settlement does not change with it.
+REUSE = [hold("assign", also=[]), hold("append")]
 
 # The state, the events, their result, what they send, and the next state.
 TABLE: list[tuple[str, list[Call], str | None, list[str], str]] = [
     ("open", [SETTLE], None, ["settle a"], "settled"),
     ("open", [RELEASE], None, ["release a b"], "released"),
     ("open", CHANGES, None, [], "open"),
-    ("open", [hold("assign", costs=5), hold("assign", cost=-1)], "invalid", [], "open"),
-    ("settling", [SETTLE], None, ["settle a"], "settled"),
+    ("open", [hold("assign", cost=-1)], "invalid", [], "open"),
+    ("settling", [*REUSE, SETTLE], None, ["settle a"], "settled"),
     ("settling", [RELEASE, *CHANGES], "invalid", [], "settling"),
-    ("settled", [SETTLE], None, [], "settled"),
+    ("settled", [*REUSE, SETTLE], None, [], "settled"),
     ("settled", [RELEASE, *CHANGES], "invalid", [], "settled"),
     ("duplicate", [SETTLE, RELEASE], None, [], "duplicate"),
-    ("duplicate", CHANGES, "invalid", [], "duplicate"),
+    ("duplicate", CHANGES, None, [], "duplicate"),
     ("failed", [SETTLE], REFUSED, [], "failed"),
     ("failed", [RELEASE], None, [], "failed"),
-    ("failed", CHANGES, "invalid", [], "failed"),
+    ("failed", CHANGES, None, [], "failed"),
     ("releasing", [RELEASE], None, ["release a b"], "released"),
-    ("releasing", [SETTLE, *CHANGES], "invalid", [], "releasing"),
+    ("releasing", CHANGES, None, [], "releasing"),
+    ("releasing", [SETTLE], "invalid", [], "releasing"),
     ("released", [RELEASE], None, [], "released"),
-    ("released", [SETTLE, *CHANGES], "invalid", [], "released"),
+    ("released", CHANGES, None, [], "released"),
+    ("released", [SETTLE], "invalid", [], "released"),
 ]
 
 
@@ -73,6 +79,26 @@ def test_state(
             assert (each.body["by"], each.body["also"][0]["by"]) == (-37, -37)
 
     clients.each(test)
+
+
+def test_python_leaves_the_callers_objects_alone() -> None:
+    cost = Counter(a=3)
+    with mocks.running(["mock"], mocks.Script([ok])) as urls, Client(urls).reserve({"a": {"by": -100}}) as held:
+        held.cost = cost
+    held.also.clear()
+    assert held.cost is cost
+
+
+def test_javascript_charges_whatever_members_are_set() -> None:
+    program = """
+        const call = (members) => client.reserve({ a: { by: -100 } }, (hold) => Object.assign(hold, members));
+        assert.equal((await call({ host: "gpt" })).host, "gpt");
+        assert.equal((await call({ cost: 3, costs: 9, state: "mine", settle: true })).state, "mine");
+        await assert.rejects(call({ costs: 5 }), /the estimate was charged.*costs/);"""
+    script = mocks.Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        javascript(program, url)
+    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100, -3, -100]
 
 
 # The node's answers to one call after another, and what each call sends.

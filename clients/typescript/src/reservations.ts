@@ -36,6 +36,12 @@ export type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string,
 type _Cost = number | Record<string, number>;
 type _ReservationState = "open" | "settling" | "settled" | "duplicate" | "failed" | "releasing" | "released";
 
+interface _Settlement {
+  id: string;
+  body: object;
+  options: SendOptions;
+}
+
 // The ledger that is settled, and the most that its `also` can reach.
 const ledgersMax = 17;
 // How many refusing ledgers a client remembers.
@@ -70,20 +76,9 @@ function checkedReservationOptions(options: LedgerReservationOptions): LedgerRes
   return { key, releaseIn, note, waitSeconds };
 }
 
-/** `Object.seal` would drop a wrong assignment in silence, outside of strict mode. */
-function setMember(hold: LedgerReservation, name: string | symbol, value: unknown): boolean {
-  if (!(name in hold)) throw new TypeError(`a reservation has cost, note and also, but no “${name.toString()}”`);
-  if (hold.state !== "open" && (name === "cost" || name === "note" || name === "also")) {
-    const advice = "For work that outlives a function, as a stream does, use openReservation() and settle()";
-    throw new TypeError(`the reservation is no longer open, so this change would not be charged. ${advice}`);
-  }
-  return globalThis.Reflect.set(hold, name, value);
-}
-
-function frozenCopy<Item>(value: Item): Item {
-  if (Array.isArray(value)) return Object.freeze(value.map(frozenCopy)) as Item;
-  // A copy of another class's object would lack its methods.
-  return (value as object | undefined)?.constructor === Object ? Object.freeze({ ...value }) : value;
+/** A copy of another class's object would lack its methods. */
+function plainCopy(change: LedgerAlso): LedgerAlso {
+  return change?.constructor === Object ? { ...change } : change;
 }
 
 /** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
@@ -109,6 +104,7 @@ export class LedgerReservation {
   private _state: _ReservationState = "open";
   private _cost: _Cost | undefined = undefined;
   private _failure: unknown = undefined;
+  private _settlement: _Settlement | undefined = undefined;
   private readonly _mayBeHeld = new globalThis.Set<string>();
 
   /** @internal */
@@ -123,7 +119,20 @@ export class LedgerReservation {
   /** @internal */
   static _open(cluster: Cluster, estimates: _Estimates, options: LedgerReservationOptions): Promise<LedgerReservation> {
     const hold = new LedgerReservation(cluster, checkedEstimates(estimates), checkedReservationOptions(options));
-    return hold._releaseIfFails(() => hold._reserve()).then(() => new globalThis.Proxy(hold, { set: setMember }));
+    const guarded = new globalThis.Proxy(hold, { set: (_, name, value) => hold._assign(name, value) });
+    return hold._releaseIfFails(() => hold._reserve()).then(() => guarded);
+  }
+
+  /** Callers may add members of their own, even ones that hide `state`, `settle` or `release`. */
+  private _assign(name: string | symbol, value: unknown): boolean {
+    const isEmpty = Array.isArray(value) && value.length === 0;
+    const isChange = name === "cost" || name === "note" || (name === "also" && !isEmpty);
+    if (isChange && (this._state === "settling" || this._state === "settled")) {
+      const advice = "For work that outlives a function, as a stream does, use openReservation() and settle()";
+      throw new TypeError(`the reservation is ${this._state}, so this change would not be charged. ${advice}`);
+    }
+    if (name === "state") Object.defineProperty(this, name, { writable: true, enumerable: true, configurable: true });
+    return globalThis.Reflect.set(this, name, value);
   }
 
   /** `settling` and `releasing` last until a node has answered. Only `settled` has charged something. */
@@ -147,7 +156,7 @@ export class LedgerReservation {
     if (this._state === "releasing" || this._state === "released") {
       return Promise.reject(new TypeError(`the reservation is ${this._state}, so nothing is charged: reserve again`));
     }
-    if (this._state === "open") this._leaveOpen("settling");
+    if (this._state === "open") this._state = "settling";
     return this._complete(this._settle());
   }
 
@@ -157,14 +166,14 @@ export class LedgerReservation {
       const advice = "To refund it, add the amount again";
       return Promise.reject(new TypeError(`the reservation is ${this._state}, so it cannot be released. ${advice}`));
     }
-    if (this._state === "open") this._leaveOpen("releasing");
+    if (this._state === "open") this._state = "releasing";
     return this._complete(this._release());
   }
 
   /** @internal */
   async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
     const result = await this._releaseIfFails(() => work(this));
-    if (this._state === "open" || this._state === "settling") await this.settle();
+    if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
     return result;
   }
 
@@ -172,15 +181,9 @@ export class LedgerReservation {
     try {
       return await step();
     } catch (error) {
-      if (this._state === "open") await Promise.allSettled([this.release()]);
+      if (this._state === "open") await Promise.allSettled([LedgerReservation.prototype.release.call(this)]);
       throw error;
     }
-  }
-
-  private _leaveOpen(state: _ReservationState): void {
-    this._cost = frozenCopy(this._cost);
-    this.also = frozenCopy(this.also);
-    this._state = state;
   }
 
   /** Lets `close` wait for the step. Its failure is logged, so it need not end the process if nobody awaits it. */
@@ -262,17 +265,34 @@ export class LedgerReservation {
     }
     if (this._state !== "settled") await Promise.allSettled([this._release()]);
     if (this._state === "failed") throw this._failure;
+    if (this._state === "settled" && this._cost === undefined) this._reportMisspeltCost();
+  }
+
+  /** Only after the charge, as an earlier error would release the holds of finished work. */
+  private _reportMisspeltCost(): void {
+    const name = Object.keys(this).find((each) => /^costs?$/i.test(each));
+    if (name === undefined) return;
+    const error = new TypeError(`the estimate was charged, as “${name}” has no effect: set “cost”`);
+    this._warn(error);
+    throw error;
   }
 
   private async _sendSettlement(): Promise<void> {
+    this._settlement ??= this._newSettlement();
+    const { id, body, options } = this._settlement;
+    this.receipt = await this._ledger(id).settle(body, options);
+    this._state = "settled";
+  }
+
+  /** A copy, as each repetition must send the same bytes. */
+  private _newSettlement(): _Settlement {
     const [first, ...others] = this._amounts(this._cost ?? {});
     if (!first) throw new RangeError("a reservation needs a ledger");
-    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also];
+    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also].map(plainCopy);
     const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : 0;
     const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: wait > 0 ? wait : undefined };
     const body = { hold: this.name, by: first.by, note: this.note, also };
-    this.receipt = await this._ledger(first.id).settle(body, options);
-    this._state = "settled";
+    return { id: first.id, body, options };
   }
 
   private _noteFailure(error: unknown): void {

@@ -39,7 +39,7 @@ export class _Attempts {
   private hasAnswer = false;
   private rounds = 0;
   private givenUp = 0;
-  private isAdmitted = false;
+  private hasPlace = false;
   isExhausted = false;
 
   constructor(
@@ -55,13 +55,15 @@ export class _Attempts {
   /** Returns a node's document, the lines of its event stream, or a `_Failure`. */
   async make<Result>(request: _Request, commands: Array<_Command | undefined>): Promise<Result | _Failure> {
     // The node is chosen after the wait, so that the wait is not taken for its silence.
-    this.isAdmitted ||= await this.caller.queue.enter(this.deadline - now(), this.signal);
+    if (!this.last) this.hasPlace = await this.caller.queue.enter(this.deadline - now(), this.signal);
     if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
-    if (!this.isAdmitted) {
+    if (!this.last && !this.hasPlace) {
       const reason = `not sent, as all ${this.caller.queue.size} connections were in use until the time-out`;
       const message = `${reason}. Use a batch, or raise timeoutMilliseconds or connectionsMax`;
       return new _Failure(0, { message }, false);
     }
+    // A call with a wait keeps no place, as it may be waiting for a call behind it.
+    if (request.waitMilliseconds) this.close();
     const node = this.caller.choose(this.untried, request.isLocal);
     const isRepeatable = commands.every((command) => !command || command.key !== undefined);
     this.last = this.attempt(node, request, isRepeatable);
@@ -79,7 +81,8 @@ export class _Attempts {
 
   /** Makes room for the next call in the queue. */
   close(): void {
-    if (this.isAdmitted) this.caller.queue.leave();
+    if (this.hasPlace) this.caller.queue.leave();
+    this.hasPlace = false;
   }
 
   private attempt(node: _Node, request: _Request, isRepeatable: boolean): _Attempt {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from typing import Any, Self
 
 from ._aiohttp import AsyncCluster
@@ -42,19 +43,20 @@ class AsyncLedgerReservation(LedgerReservation):
         try:
             await _outcome_of(reserving)
         except asyncio.CancelledError:
-            self._caller._begin(self._release_after(reserving))
+            self._caller._begin(self._release_after(reserving, time.monotonic() + self._caller._timeout))
             raise
         except HoldfastError:
-            await self._release_after(reserving)
+            with contextlib.suppress(HoldfastError):
+                await self.release()
             raise
         return self
 
-    async def _release_after(self, reserving: asyncio.Task[Any]) -> None:
+    async def _release_after(self, reserving: asyncio.Task[Any], deadline: float) -> None:
+        """Both steps share the deadline, as closing the client waits for them."""
         # A release that overtook its reservation would leave the hold open.
-        if not reserving.done():
-            await asyncio.wait([reserving])
-        with contextlib.suppress(HoldfastError):
-            await self.release()
+        await asyncio.wait([reserving])
+        self._begin_releasing()
+        await self._release(deadline)
 
 
 async def _outcome_of(task: asyncio.Task[Exception | None]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import math
 import time
 from collections.abc import Iterable
 from dataclasses import replace
@@ -26,14 +27,16 @@ class _Item:
         self.result: Any = None
 
 
-async def _perform_batch(caller: _Caller, requests: Iterable[Prepared[_Result]]) -> list[_Result | HoldfastError]:
+async def _perform_batch(
+    caller: _Caller, requests: Iterable[Prepared[_Result]], deadline: float = math.inf
+) -> list[_Result | HoldfastError]:
     items = [_Item(request) for request in requests]
     waiting = collections.deque(items)
     bytes_max = caller._batch_bytes_max
     answered_at = time.monotonic()
     while waiting:
         part = _take_part(waiting, caller._batch_count_max, bytes_max)
-        with contextlib.closing(_Attempts(caller)) as attempts:
+        with contextlib.closing(_Attempts(caller, deadline=deadline)) as attempts:
             too_large = await _perform_part(caller, attempts, part)
         if too_large:
             waiting.extendleft(reversed(too_large))

@@ -40,34 +40,6 @@ class LedgerEstimate(TypedDict):
     max: NotRequired[int | None]
 
 
-def _refuse_change(*_: Any, **__: Any) -> Any:
-    raise builtins.RuntimeError(
-        "the reservation is no longer open, so this change would not be charged. For work that outlives a block, as a"
-        " stream does, use open_reservation() and settle()"
-    )
-
-
-class _FrozenList(list[Any]):
-    append = extend = insert = remove = pop = clear = _refuse_change
-    __setitem__ = __delitem__ = __iadd__ = __imul__ = _refuse_change
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return list, (list(self),)
-
-
-class _FrozenDict(dict[str, Any]):
-    update = setdefault = pop = popitem = clear = __setitem__ = __delitem__ = __ior__ = _refuse_change
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        return dict, (dict(self),)
-
-
-def _frozen(value: Any) -> Any:
-    if isinstance(value, dict):
-        return _FrozenDict(value)
-    return _FrozenList(map(_frozen, value)) if isinstance(value, list) else value
-
-
 class LedgerReservation:
     """The holds of one paid call, for one thread at a time. Each client's subclass has `settle` and `release`."""
 
@@ -135,7 +107,7 @@ class LedgerReservation:
 
     @cost.setter
     def cost(self, cost: int | dict[str, int]) -> None:
-        self._require_open()
+        self._require_unsettled()
         self._amounts(cost)
         self._cost = cost
 
@@ -146,7 +118,7 @@ class LedgerReservation:
 
     @note.setter
     def note(self, note: str | None) -> None:
-        self._require_open()
+        self._require_unsettled()
         self._note = note
 
     @property
@@ -156,12 +128,16 @@ class LedgerReservation:
 
     @also.setter
     def also(self, also: list[LedgerAlso]) -> None:
-        self._require_open()
+        if also:
+            self._require_unsettled()
         self._also = also
 
-    def _require_open(self) -> None:
-        if self._state != "open":
-            _refuse_change()
+    def _require_unsettled(self) -> None:
+        if self._state in ("settling", "settled"):
+            raise builtins.RuntimeError(
+                f"the reservation is {self._state}, so this change would not be charged. For work that outlives a"
+                " block, as a stream does, use open_reservation() and settle()"
+            )
 
     def _amounts(self, cost: int | dict[str, int]) -> dict[str, int]:
         """What each ledger is charged, with the sign of its estimate."""
@@ -178,11 +154,6 @@ class LedgerReservation:
 
     # Changes of state, which happen before anything is sent
 
-    def _leave_open(self, state: _ReservationState) -> None:
-        self._cost = _frozen(self._cost)
-        self._also = _frozen(self._also)
-        self._state = state
-
     def _begin_settling(self) -> None:
         if self._state in ("releasing", "released"):
             raise builtins.RuntimeError(f"the reservation is {self._state}, so nothing is charged: reserve again")
@@ -196,7 +167,7 @@ class LedgerReservation:
         except (TypeError, ValueError) as error:
             self._fail(error)
         else:
-            self._leave_open("settling")
+            self._state = "settling"
 
     def _begin_releasing(self) -> None:
         if self._state in ("settling", "settled"):
@@ -204,11 +175,11 @@ class LedgerReservation:
                 f"the reservation is {self._state}, so it cannot be released. To refund it, add the amount again"
             )
         if self._state == "open":
-            self._leave_open("releasing")
+            self._state = "releasing"
 
     def _fail(self, error: Exception) -> None:
         self._failure = error
-        self._leave_open("failed")
+        self._state = "failed"
         self._warn(error)
 
     def _warn(self, error: Exception) -> None:
@@ -280,10 +251,10 @@ class LedgerReservation:
                 self._fail(error)
         return None
 
-    async def _release(self) -> HoldfastError | None:
+    async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
         ids = self._may_be_held
         requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self.name}") for id in ids]
-        results = zip(ids, await _perform_batch(self._caller, requests), strict=True)
+        results = zip(ids, await _perform_batch(self._caller, requests, deadline), strict=True)
         # These two mean that the hold is gone.
         errors = {
             id: each

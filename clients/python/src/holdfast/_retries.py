@@ -42,9 +42,9 @@ _DOUBTS_MAX = 100_000
 class _Attempts:
     """The attempts of one call. Each round tries the nodes once, the best first, and ends with a pause."""
 
-    def __init__(self, caller: _Caller, wait: float = 0) -> None:
+    def __init__(self, caller: _Caller, wait: float = 0, deadline: float = math.inf) -> None:
         self._caller = caller
-        self._deadline = time.monotonic() + caller._timeout + wait
+        self._deadline = min(deadline, time.monotonic() + caller._timeout + wait)
         self._local = caller._local
         self._last: _Attempt | None = None
         self._untried = list(caller._nodes)
@@ -59,15 +59,17 @@ class _Attempts:
         """Makes room for the next call in the queue."""
         if self._leave:
             self._leave()
+            self._leave = None
 
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
         # The node is chosen after the wait, so that the wait is not taken for its silence.
-        self._leave = self._leave or await caller._enter(max(0.0, self._deadline - time.monotonic()))
-        if not self._leave:
-            reason = f"not sent, as all {caller._connections_max} connections were in use until the time-out"
-            raise _Failure(0, {"message": f"{reason}. Use a batch, or raise timeout or connections_max"}, is_sent=False)
+        if not self._last:
+            await self._await_turn()
+        # A call with a wait keeps no place, as it may be waiting for a call behind it.
+        if request.wait:
+            self.close()
         node = caller._choose(self._untried, request.is_local)
         attempt = self._attempt(node, request, all(command.key is not None for command in commands))
         self._last = attempt
@@ -89,6 +91,12 @@ class _Attempts:
         if request.is_local and caller._local is self._local:
             caller._local = node
         return document
+
+    async def _await_turn(self) -> None:
+        self._leave = await self._caller._enter(max(0.0, self._deadline - time.monotonic()))
+        if not self._leave:
+            reason = f"not sent, as all {self._caller._connections_max} connections were in use until the time-out"
+            raise _Failure(0, {"message": f"{reason}. Use a batch, or raise timeout or connections_max"}, is_sent=False)
 
     def _attempt(self, node: _Node, request: _Request, is_repeatable: bool) -> _Attempt:
         caller = self._caller
@@ -150,6 +158,7 @@ class _Caller:
         `context`: TLS settings; by default the system's CAs are trusted.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
         `connections_max`: how many calls are under way at once. Others wait for their turn, within their time-out.
+        Open feeds and calls with a `wait` do not count.
         """
         listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
         if not listed or not all(map(_is_node_url, listed)):
