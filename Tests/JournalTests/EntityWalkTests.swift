@@ -151,9 +151,10 @@ import Testing
     }
 
     @Test(arguments: [
-        (#""b" = "" OR id = "b""#, "b"), (#""" = "" OR id = """#, "ab"), (#""a-1" = "all" OR n = 1"#, "a"),
+        (#""b" = "" OR id = "b""#, "b"), (#""" = "" OR id = """#, "ab"), (#""a" = "all" OR id GLOB "a*""#, "a"),
         ("'n' = '' OR id = 'n'", ""), ("state->>'n' != ''", "ab"), ("n IN ('none', 2, '2')", "b"),
-        ("state->>'m' > 1 OR n = 1", "a"), (#"id > '' AND "tip" IS NULL"#, "ab"),
+        ("coalesce(n, state->>'m') = 1", "a"), (#"id != "tip" AND "tip" IS NULL"#, "ab"),
+        ("'' = '' OR n > ''", "ab"), ("n = 1 AND ('' = '' OR n > '')", "a"), ("'false' OR n > 1", "b"),
     ])
     func `a part that is always true or false is no mistake`(condition: String, expected: String) throws {
         #expect(try ids(where: condition) == expected)
@@ -163,16 +164,20 @@ import Testing
         #""m" != 'x'"#, #"id > '' AND "m" NOT BETWEEN 1 AND 9"#, #"id > '' AND "Tip" != 'x'"#,
         #"id > '' AND "tip.to" != 'x'"#, "id > '' AND 'tip' != 'x'", "n != '2'", "n != '2' AND revision != 2",
         "id > '' AND state->>'m' > 1", #"n != "tip""#, #"abs(n) != "tip""#, #""n" = "" OR id = "n""#,
+        "n > ''", "NOT '' = '' OR n > ''", "n = 1 AND '' = '' OR n > ''", "'true' AND n > 1", "n > 1 = '1'",
     ])
     func `a comparison that cannot be right is refused`(condition: String) {
         #expect(throws: ConditionError.self) { try ids(where: condition) }
     }
 
-    @Test(arguments: ["statuss", "stauts", "Status"])
-    func `a misspelt member in double quotes is not taken for a text`(word: String) {
-        #expect(throws: ConditionError.self) {
-            try ids(where: "\"\(word)\" != 'open' AND n = 1", members: ["n", "status"])
-        }
+    @Test(arguments: [
+        #"id LIKE 'a%' AND "status" != 'open'"#, #"id LIKE 'm%' AND "m" != "open""#, #""m" = "all" OR n = 1"#,
+        "state->>'m' > 1 AND (id = 'b' OR id = 'a')", "state->>'m' > 1 AND id IS NOT NULL",
+        "iif(revision > 0, state->>'m', NULL)", "ifnull(tip, 0) < state->>'m'",
+    ])
+    func `an unknown name is refused whatever else the condition has`(condition: String) {
+        let error = #expect(throws: ConditionError.self) { try ids(where: condition) }
+        #expect(error?.message.contains("has no member") == true)
     }
 
     @Test func `a word in double quotes is also a member that only the state has`() throws {

@@ -1,5 +1,3 @@
-import HoldfastPrimitives
-
 /// Finds the parts of a caller's SQLite expression that SQLite would silently misread.
 ///
 /// SQLite takes an unknown name in double quotes as a text, and every text is greater than every number. So
@@ -10,8 +8,6 @@ package struct ExpressionText: Sendable {
     /// The expression, with backticks around the words in double quotes that cannot be meant as texts. Backticks always
     /// enclose a name, so an owner of release 0.4 refuses what it would have misread.
     package private(set) var sql = ""
-    /// Words in double quotes that are members only if the state has them, as the first in `"bob" = "" OR id = "bob"`.
-    private var undecided: [ExpressionToken] = []
     /// Texts that stand where a member was probably meant, if the state has one of that name.
     package private(set) var doubtfulTexts: [String] = []
     /// Members that are read as in `state->>'name'`, where nothing allows for their absence.
@@ -44,47 +40,20 @@ package struct ExpressionText: Sendable {
         case chainedComparisons
     }
 
-    /// With one of these words, a member that is null need not decide the result.
-    private static let nullHandlers: Set = [
-        "or", "is", "isnull", "notnull", "null", "ifnull", "coalesce", "case", "iif", "typeof",
-    ]
-
     package init(_ text: String) {
         var bytes = Array(text.utf8)
         let tokens = ExpressionTokens(bytes)
         for term in tokens.terms { read(term, of: tokens, requoting: &bytes) }
         if tokens.hasChainedComparisons { mistake = .chainedComparisons }
-        if !tokens.all.contains(where: { Self.nullHandlers.contains($0.keyword) }) {
-            requiredMembers = tokens.all.indices.compactMap(tokens.memberOfPath)
-        }
+        requiredMembers = tokens.terms.flatMap(tokens.requiredMembers)
         // A longer one is refused later, and its nesting has no bound.
         if bytes.count <= EntitySelection.conditionBytesMax { noteTypes(in: ExpressionTokens(bytes)) }
-        undecided.removeAll { word in comparedMembers.contains { $0.name == word.text && $0.isWithNumber } }
-        for word in undecided { word.requote(in: &bytes, with: "\"") }
         sql = String(decoding: bytes, as: UTF8.self)
-    }
-
-    /// `sql` for a kind whose states declare these members. If they are unknown, any word may be one.
-    package func sql(among members: [String]?) -> String {
-        var bytes = Array(sql.utf8)
-        for word in undecided.reversed() {
-            // A misspelt member stays a name, and so is refused. As a text, it could widen an erasure.
-            let name = String(word.text.prefix { $0 != "." })
-            if members.map({ $0.contains(name) || NearestName.misspelt(as: name, among: $0) != nil }) ?? true {
-                word.requote(in: &bytes, with: "`")
-            } else {
-                // A type may write members that it does not declare.
-                let path = "'$.\"\(word.text)\"'"
-                bytes.replaceSubrange(
-                    word.range, with: " iif(state->\(path) ISNULL, '\(word.text)', state->>\(path))".utf8)
-            }
-        }
-        return String(decoding: bytes, as: UTF8.self)
     }
 
     /// Tells names from texts in one term.
     private mutating func read(_ term: Range<Int>, of tokens: ExpressionTokens, requoting bytes: inout [UInt8]) {
-        var readsEntity = term.contains(where: tokens.isColumn)
+        var hasSubject = term.contains(where: tokens.isColumn)
         var hasQuotedName = term.contains { tokens[$0].type == .name }
         let parts = term.map { tokens[$0] }.filter { $0.nesting == 0 && $0.symbol != "-" && $0.keyword != "not" }
         if parts.count == 1, parts[0].isTruthValue { return }
@@ -92,20 +61,21 @@ package struct ExpressionText: Sendable {
             let token = tokens[position]
             if tokens[position - 1].isArrow {
                 token.requote(in: &bytes, with: "'")
-            } else if tokens.isBesideNumber(position) || (!readsEntity && tokens.mayBeSubject(position)) {
-                token.requote(in: &bytes, with: "`")
-                readsEntity = true
+            } else if tokens.isBesideNumber(position) || (!hasSubject && tokens.mayBeSubject(position)) {
+                if parts.count > 1, tokens.isVariable(at: position, in: term) {
+                    doubtfulTexts.append(token.text)
+                } else {
+                    token.requote(in: &bytes, with: "`")
+                }
+                hasSubject = true
                 hasQuotedName = true
-                // If nothing else reads the entity, a text would select all or none.
-                let mayBeText = parts.count > 1 && tokens.all.indices.contains(where: tokens.isColumn)
-                if mayBeText, !tokens.isBesideNumber(position) { undecided.append(token) }
             } else if hasQuotedName || tokens[position - 1].isNumeric || tokens[position + 1].isNumeric {
                 doubtfulTexts.append(token.text)
             }
         }
-        guard !readsEntity else { return }
-        if let text = parts.first(where: { $0.type == .text })?.text, !tokens.isUsedWithColumn(text) {
-            doubtfulTexts.append(text)
+        guard !hasSubject else { return }
+        if let text = parts.first(where: { $0.type == .text }), !tokens.isUsedWithColumn(text) {
+            doubtfulTexts.append(text.text)
         }
         if parts.count == 1, parts[0].isText || (parts[0].type == .number && term.lowerBound > 0) {
             hasLoneConstant = true
@@ -118,6 +88,7 @@ package struct ExpressionText: Sendable {
         guard !tokens.all.contains(where: { $0.keyword == "select" }) else { return }
         let comparisons = tokens.comparisons
         for comparison in comparisons where !tokens.isRightForAnyType(comparison, among: comparisons) {
+            if tokens.followsEmptyFilter(comparison.sides[0].lowerBound) { continue }
             for sides in [comparison.sides, comparison.sides.reversed()] {
                 note(sides[0], beside: sides[1], isOrder: comparison.isOrder, in: tokens)
             }
@@ -145,9 +116,7 @@ package struct ExpressionText: Sendable {
         case (.member(let name), .number):
             comparedMembers.append(ComparedMember(name: name, isWithNumber: true, isOrder: isOrder))
         case (.member(let name), .text):
-            // In `"balance" = "" OR id = "balance"`, the name itself may be meant as a text.
-            let text = undecided.contains { $0.text == name } ? nil : word(other)
-            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder, word: text))
+            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder, word: word(other)))
         default: break
         }
     }

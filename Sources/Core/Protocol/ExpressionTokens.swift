@@ -21,8 +21,8 @@ struct ExpressionToken {
     /// A JSON path without the `$.` before it.
     var memberName: String { text.hasPrefix("$.") ? String(text.dropFirst(2)) : text }
     var isText: Bool { type == .text || type == .doubleQuoted }
-    /// As a script writes a switch, with or without quotes.
-    var isTruthValue: Bool { ["", "0", "1"].contains(text) || ["true", "false"].contains(keyword) }
+    /// As a script writes a switch. In quotes, `true` is none: SQLite reads every such word as false.
+    var isTruthValue: Bool { ["", "0", "1", "false"].contains(text.lowercased()) || keyword == "true" }
     var nesting: Int { symbol == "(" ? 1 : symbol == ")" ? -1 : 0 }
     var isArrow: Bool { symbol == "->" || symbol == "->>" }
     var isComparison: Bool { ["=", "==", "!=", "<>", "<", "<=", ">", ">="].contains(symbol) }
@@ -148,13 +148,57 @@ struct ExpressionTokens {
         }
     }
 
-    /// Whether a term that depends on the entity has this text.
-    func isUsedWithColumn(_ text: String) -> Bool {
-        terms.contains { $0.contains { all[$0].isText && all[$0].text == text } && $0.contains(where: isColumn) }
+    /// Whether a term that depends on the entity has this text in the same quotes, alone or with wildcards.
+    func isUsedWithColumn(_ text: Token) -> Bool {
+        terms.filter { $0.contains(where: isColumn) }.joined().contains { position in
+            let other = all[position]
+            return other.type == text.type && !self[position - 1].isArrow
+                && other.text.filter { !"*%".contains($0) } == text.text
+        }
+    }
+
+    /// Whether a term's subject is a text that a script has filled in, as in `"bob" = "" OR id = "bob"`.
+    func isVariable(at position: Int, in term: Range<Int>) -> Bool {
+        // `"paid" IS NULL` and `"status" = 'open'` are standard SQL for a name.
+        let isStandard = term.contains { isNullTest(at: $0) || (all[$0].type == .text && !all[$0].text.isEmpty) }
+        return !isStandard && !isBesideNumber(position) && isUsedWithColumn(all[position])
+    }
+
+    /// Whether `'' = '' OR` comes just before, so that what begins here cannot affect the result.
+    func followsEmptyFilter(_ position: Int) -> Bool {
+        let before = self[position - 5]
+        return (before.type == .edge || before.symbol == "(")
+            && [self[position - 4], self[position - 2]].allSatisfy { $0.isText && $0.text.isEmpty }
+            && ["=", "=="].contains(self[position - 3].symbol) && self[position - 1].keyword == "or"
+    }
+
+    /// The members that the term reads by a path, and neither tests for null nor gives a default.
+    func requiredMembers(in term: Range<Int>) -> [String] {
+        var members: [String] = []
+        var optional: Set<String> = []
+        // For each open parenthesis.
+        var handlesNull: [Bool] = []
+        for position in term {
+            if all[position].nesting > 0 {
+                handlesNull.append(["ifnull", "coalesce", "typeof"].contains(self[position - 1].keyword))
+            } else if all[position].nesting < 0 {
+                _ = handlesNull.popLast()
+            } else if let name = memberOfPath(at: position) {
+                members.append(name)
+                let next = position + (self[position + 3].symbol == ")" ? 4 : 3)
+                if handlesNull.contains(true) || isNullTest(at: next) { optional.insert(name) }
+            }
+        }
+        return members.filter { !optional.contains($0) }
+    }
+
+    private func isNullTest(at position: Int) -> Bool {
+        ["is", "isnull", "notnull"].contains(self[position].keyword)
+            || (self[position].keyword == "not" && self[position + 1].keyword == "null")
     }
 
     /// The name in `state->>'name'` or `json_extract(state, '$.name')`, if this is the position of `state`.
-    func memberOfPath(at position: Int) -> String? {
+    private func memberOfPath(at position: Int) -> String? {
         let isCall = self[position - 2].keyword == "json_extract" && self[position + 3].symbol == ")"
         let path = self[position + 2]
         guard self[position].keyword == "state", isCall || self[position + 1].isArrow, path.isText else { return nil }
@@ -184,7 +228,7 @@ struct ExpressionTokens {
     private func comparesTruths(_ first: Int, _ second: Int) -> Bool {
         guard !all[first..<second].contains(where: { ["||", "|", "&"].contains($0.symbol) }) else { return false }
         return all[first].isNumeric != all[second].isNumeric
-            || (!all[second].isNumeric && self[second + 1].isTruthValue)
+            || (!all[second].isNumeric && self[second + 1].isTruthValue && !self[second + 1].isText)
     }
 
     /// Whether the token could be what its term is about.
