@@ -152,7 +152,7 @@ struct ExpressionTokens {
     func isUsedWithColumn(_ text: Token) -> Bool {
         terms.filter { $0.contains(where: isColumn) }.joined().contains { position in
             let other = all[position]
-            return other.type == text.type && !self[position - 1].isArrow
+            return other.type == text.type && !self[position - 1].isArrow && !isBesideNumber(position)
                 && other.text.filter { !"*%".contains($0) } == text.text
         }
     }
