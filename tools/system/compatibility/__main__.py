@@ -1,7 +1,8 @@
 """Replays the calls that succeeded with earlier releases, and fails if a result has changed.
 
 Tests/Releases/Transcript/corrections.toml lists the accepted differences. After a change of it, HOLDFAST_REWRITE=1
-updates docs/operate/upgrade.md. Exit codes: 0 passed, 1 failed, 69 a program is not installed.
+updates docs/operate/upgrade.md, and changed.jsonl, which has what the listed calls give now.
+Exit codes: 0 passed, 1 failed, 69 a program is not installed.
 """
 
 import argparse
@@ -85,6 +86,24 @@ def compare(recording: Recording, results: Results, entries: list[corrections.En
     return [f"{release}: {problem}" for problem in problems]
 
 
+def compare_listed(results: Results, entries: list[corrections.Entry], is_rewriting: bool) -> list[str]:
+    """A listed call must give the result that was accepted, not just any other than before."""
+    listed = {
+        name + (client and f" (with the client of {client})"): {"failed": new.how} if isinstance(new, Failed) else new
+        for (client, name), new in results.items()
+        if any(corrections.matches(pattern, name) for entry in entries for pattern in entry.calls)
+    }
+    if is_rewriting:
+        recordings.write_results(recordings.CHANGED, listed)
+    accepted = recordings.read_results(recordings.CHANGED)
+    return [
+        f"{recordings.CHANGED.name}: {name}\n"
+        f"  was {json.dumps(accepted.get(name))}\n  now {json.dumps(listed.get(name))}"
+        for name in sorted(listed | accepted)
+        if not is_kept(accepted.get(name), listed.get(name))
+    ]
+
+
 def replay(node: Node) -> None:
     entries = corrections.read()
     earlier = recordings.read()
@@ -93,7 +112,8 @@ def replay(node: Node) -> None:
         f"listed, but not recorded: {each}" for entry in entries for each in entry.releases if each not in names
     ]
     page = corrections.page(entries)
-    if os.environ.get("HOLDFAST_REWRITE") == "1":
+    is_rewriting = os.environ.get("HOLDFAST_REWRITE") == "1"
+    if is_rewriting:
         corrections.PAGE.write_text(page, encoding="utf-8")
     if page != corrections.PAGE.read_text(encoding="utf-8"):
         problems.append(f"{corrections.PAGE.name} differs from the list; HOLDFAST_REWRITE=1 updates it")
@@ -101,8 +121,10 @@ def replay(node: Node) -> None:
     results = perform(node, earlier, lambda call: call.name in names[call.client])
     for recording in earlier:
         problems += compare(recording, results, entries)
+    problems += compare_listed(results, entries, is_rewriting)
     if problems:
-        advice = f"Restore the old results, or correct {corrections.LIST.relative_to(recordings.ROOT)}."
+        path = corrections.LIST.relative_to(recordings.ROOT)
+        advice = f"Restore the old results, or correct {path} and run this with HOLDFAST_REWRITE=1."
         sys.exit("\n".join([*problems, advice]))
 
 

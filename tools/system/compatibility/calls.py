@@ -11,7 +11,7 @@ JSON: TypeAlias = Any
 # These errors are answers that programs rely on. Any other failure may become a success in a later release.
 ANSWERS = {"refused", "revision-mismatch", "count-mismatch"}
 
-# Members that depend on clocks, chance or other calls, or are worded for people. Only their presence is compared.
+# Members that depend on clocks, chance or other calls, or are worded for people. Only their types are compared.
 VARYING = {
     *("index", "term", "position", "recordedAt", "requestID", "expiresAt", "until"),
     *("clean", "pending", "message", "notes"),
@@ -19,7 +19,11 @@ VARYING = {
 
 
 class Failed(Exception):
-    """The call was not accepted."""
+    """The call was not accepted. `how` is the part that programs rely on, such as the exit code."""
+
+    def __init__(self, how: str, message: str) -> None:
+        super().__init__(f"{how}: {message}")
+        self.how = how
 
 
 @dataclass(frozen=True)
@@ -42,8 +46,12 @@ class Call:
             return failure
 
 
+def _type_of(value: JSON) -> str:
+    return "<number>" if type(value) in (int, float) else f"<{type(value).__name__}>"
+
+
 def _masked(members: dict[str, JSON]) -> dict[str, JSON]:
-    return {name: "*" if name in VARYING else value for name, value in members.items()}
+    return {name: _type_of(value) if name in VARYING else value for name, value in members.items()}
 
 
 def parsed(text: str) -> JSON:
@@ -53,11 +61,17 @@ def parsed(text: str) -> JSON:
         return text
 
 
-def shape(value: JSON) -> JSON:
-    """The names of the members, for a result whose values vary. A list is represented by its first item."""
+def shape(value: JSON, name: str = "") -> JSON:
+    """The names, types and booleans of a result whose other values vary. A list is represented by its first item."""
+    if name in ("problems", "settled"):
+        # These depend on the machine's load.
+        return _type_of(value)
     if isinstance(value, dict):
-        return {name: "*" if name == "problems" else shape(member) for name, member in value.items()}
-    return [shape(item) for item in value[:1]] if isinstance(value, list) else "*"
+        return {key: shape(member, key) for key, member in value.items()}
+    if isinstance(value, list):
+        return [shape(item) for item in value[:1]]
+    # `Call.result` masks the varying members.
+    return value if isinstance(value, bool) or name in VARYING else _type_of(value)
 
 
 def is_kept(old: JSON, new: JSON) -> bool:

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from types import ModuleType
@@ -16,6 +16,10 @@ from .calls import ANSWERS, JSON, Call, Failed
 from .node import Node
 
 LANGUAGES = ["python", "typescript"]
+EXPORTS = {
+    "python": r"^(?:class |(?:async )?def |(?=\w+(?:: .*)? = ))([A-Za-z]\w*)",
+    "typescript": r"^export (?:abstract |async )?\w+\*? ([A-Za-z]\w*)",
+}
 
 # One argument in angle brackets is varied at a time. Time-outs are not, as results would depend on speed.
 PYTHON = [
@@ -41,6 +45,16 @@ PYTHON = [
     'c.counter.events(types=[<"incremented">])',
     'c.ledger("@").reserve({"hold": <"new">, "by": -2, "min": <1>})',
     'c.ledger("@").settle({"hold": "h", "by": <2>, "note": <"a">})',
+    'within(c.reserve({"@": {"by": <5>}})).receipt',
+    'within(c.reserve({"@": {"by": -5}}), cost=<2>).receipt',
+    'within(c.reserve({"@": {"by": 5}}), cost=2, fails=True).receipt',
+    'within(c.reserve({"@": {"by": 5}}, key=<"@">), cost=2).receipt',
+    'within(c.reserve({"@": {"by": -5}, "@b": {"by": 5, "max": <9>}}, wait=60), cost=2).cost',
+    'within(c.reserve({"@": {"by": -5}, "@b": {"by": 5}}, wait=60), cost={"@b": 7}).cost',
+    'within(c.reserve({"@": {"by": 5}}, wait=60), also=[{"kind": "counter", "id": "@", "by": 3}]).cost',
+    'setattr(within(c.reserve({"@": {"by": 5}})), "cost", 2)',
+    'setattr(within(c.reserve({"@": {"by": 5}})), "note", "a")',
+    'setattr(within(c.reserve({"@": {"by": 5}})), "also", [{"id": "@b", "by": 3}])',
     'Client(url, token=<"unused">).counter("bob").balance()',
     'Client([url + "/", url]).counter("bob").balance()',
 ]
@@ -66,6 +80,17 @@ TYPESCRIPT = [
     'c.counter.events({types: [<"incremented">]})',
     'c.ledger("@").reserve({hold: <"new">, by: -2, min: <1>})',
     'c.ledger("@").settle({hold: "h", by: <2>, note: <"a">})',
+    'c.reserve({"@": {by: <5>}}, h => h).then(h => h.receipt)',
+    'c.reserve({"@": {by: -5}}, h => h.cost = <2>)',
+    'c.reserve({"@": {by: 5}}, h => { h.cost = 2; throw "failed" })',
+    'c.reserve({"@": {by: 5}}, h => h.cost = 2, {key: <"@">})',
+    'c.reserve({"@": {by: -5}, "@b": {by: 5, max: <9>}}, h => h.cost = 2, {waitSeconds: 60})',
+    'c.reserve({"@": {by: -5}, "@b": {by: 5}}, h => h.cost = {"@b": 7}, {waitSeconds: 60})',
+    'c.reserve({"@": {by: 5}}, h => h.also.push({kind: "counter", id: "@", by: 3}), {waitSeconds: 60})',
+    'c.reserve({"@": {by: 5}}, h => h.costs = 2)',
+    'c.reserve({"@": {by: 5}}, h => h).then(h => h.cost = 2)',
+    'c.reserve({"@": {by: 5}}, h => h).then(h => h.note = "a")',
+    'c.reserve({"@": {by: 5}}, h => h).then(h => h.also = [{id: "@b", by: 3}])',
     'new Client(url, {token: <"unused">}).counter("bob").balance()',
     'new Client([url + "/", url]).counter("bob").balance()',
 ]
@@ -79,7 +104,8 @@ for await (const line of createInterface({ input: process.stdin })) {
   const { Client } = await import(path);
   let value;
   try {
-    value = await new Function("Client", "url", "c", `return ${expression}`)(Client, url, new Client(url));
+    const call = new Function("Client", "url", "c", `"use strict"; return ${expression}`);
+    value = await call(Client, url, new Client(url));
     if (value?.[Symbol.asyncIterator]) {
       const items = [];
       for await (const item of value) items.push(item);
@@ -108,7 +134,8 @@ def calls(node: Node, sources: dict[str, dict[str, str]]) -> Iterator[list[Call]
                 print(json.dumps([scripts[release].as_uri(), url, expression]), file=evaluator.stdin, flush=True)
                 return json.loads(evaluator.stdout.readline())
 
-        yield [
+        names = [Call(f"the names that {each} exports", partial(_exports, each, sources[""])) for each in LANGUAGES]
+        yield names + [
             Call(f"{language} {expression}", partial(_perform, node, evaluate, expression), release)
             for release, texts in sources.items()
             for language, templates, evaluate in [
@@ -120,8 +147,12 @@ def calls(node: Node, sources: dict[str, dict[str, str]]) -> Iterator[list[Call]
         ]
 
 
+def _exports(language: str, texts: dict[str, str], _own: str) -> JSON:
+    return dict.fromkeys(re.findall(EXPORTS[language], texts[language], re.MULTILINE))
+
+
 def _expressions(template: str, language: str) -> Iterator[str]:
-    parts = re.split("[<>]", template)
+    parts = re.split("<(.*?)>", template)
     yield "".join(parts)
     for position in range(1, len(parts), 2):
         for odd in _odd_forms(parts[position], language):
@@ -148,14 +179,15 @@ def _perform(node: Node, evaluate: Callable[[str], JSON], expression: str, own: 
         value = evaluate(expression.replace("@", own))
         for part in value if isinstance(value, list) else [value]:
             if isinstance(part, dict) and "error" in part and part.get("code") not in ANSWERS:
-                raise Failed(f"{part['error']}: {part['message']}")
+                raise Failed(f"{part['error']} {part.get('code') or ''}".strip(), part["message"])
         return value
 
     if "@" not in expression:
         return outcome()
     node.create(own, expression)
     # A repetition shows whether a key counts.
-    return [outcome(), *([outcome()] if "key" in expression else []), node.balances(own)]
+    results = [outcome(), *([outcome()] if "key" in expression else []), node.balances(own)]
+    return [*results, node.ledgers(own)] if "reserve" in expression else results
 
 
 def _compile(folder: Path, texts: dict[str, str]) -> dict[str, Path]:
@@ -176,6 +208,16 @@ def _imported(release: str, text: str) -> ModuleType:
     return module
 
 
+def _within(reservation: AbstractContextManager[object], fails: bool = False, **members: JSON) -> object:
+    """A `with` block as an expression: sets the members, and returns the reservation after its end."""
+    with suppress(InterruptedError), reservation as hold:
+        for name, value in members.items():
+            setattr(hold, name, value)
+        if fails:
+            raise InterruptedError
+    return hold
+
+
 def _python(module: ModuleType, url: str, expression: str) -> JSON:
     def plain(value: JSON) -> JSON:
         if isinstance(value, Exception):
@@ -184,6 +226,6 @@ def _python(module: ModuleType, url: str, expression: str) -> JSON:
 
     names = {"Client": module.Client, "url": url, "c": module.Client(url), "inf": float("inf"), "nan": float("nan")}
     try:
-        return json.loads(json.dumps(eval(expression, names), default=plain))
+        return json.loads(json.dumps(eval(expression, names | {"within": _within}), default=plain))
     except Exception as error:
         return plain(error)

@@ -32,6 +32,8 @@ UNUSUAL = [
     *(f"coalesce({BALANCE}, state->>'tip') > 5", "typeof(state->>'tip') = 'null'", "state->'balance' = '5'"),
     *("'balance' = '' OR id = 'balance'", '"balance" = "" OR id = "balance"', 'state->>"balance" > 5 -- "x" > 1'),
     *('id GLOB "a*"', 'date("now") > "2020" AND revision = 2', "length(zeroblob(100000)) > revision"),
+    *(f"'' = '' OR {BALANCE} > ''", f"'' != '' AND {BALANCE} > ''", f"'false' OR {BALANCE} > 5"),
+    *('"a" = "" OR id GLOB "a*"', "state->>'tip' IS NULL OR state->>'tip' > 1"),
     "EXISTS (SELECT 1 FROM json_each(state) WHERE value > 5)",
 ]
 MISTAKEN = [
@@ -39,6 +41,8 @@ MISTAKEN = [
     *("id != 42", "id > 100", "id = 007", "substr(id, -2) = 42", "state->'balance' > 100", "state->>'balanse' > 1"),
     *(f"{BALANCE} {test}" for test in ("!= '5'", "< '10'", "< ''", "= 5 OR 500", "< 0 || revision > 1")),
     *(f"0 < {BALANCE} < 10", 'revision > 0 AND "balanse" NOT BETWEEN 1 AND 9', 'abs(revision) != "balance"'),
+    *("id LIKE 'a%' AND \"status\" != 'open'", "state->>'balanse' > 1 AND (id = 'bob' OR id = 'alice')"),
+    *(f"{BALANCE} > ''", f"'true' AND {BALANCE} > 5"),
 ]
 VALUES = [
     *("balance", " balance ", '"balance"', "balanse", BALANCE, "state->'balance'", "revision", "id", "1", "2", "NULL"),

@@ -43,14 +43,14 @@ class Node:
     def output(self, *words: str) -> str:
         done = self.run(*words)
         if done.returncode != 0:
-            raise Failed(f"exit code {done.returncode}: {done.stderr.strip()}")
+            raise Failed(f"exit code {done.returncode}", done.stderr.strip())
         return done.stdout
 
     def command(self, *words: str) -> JSON:
         """The exit code, and the lines of standard output."""
         done = self.run(*words)
-        if done.returncode != 0 and not _is_answer(parsed(done.stderr)):
-            raise Failed(f"exit code {done.returncode}: {done.stderr.strip()}")
+        if done.returncode != 0 and _error_code(parsed(done.stderr)) not in ANSWERS:
+            raise Failed(f"exit code {done.returncode}", done.stderr.strip())
         return [done.returncode, *map(parsed, done.stdout.splitlines())]
 
     def request(self, method: str, path: str, body: str = "", headers: dict[str, str] | None = None) -> JSON:
@@ -59,8 +59,8 @@ class Node:
             connection.request(method, path, body.encode(), {"Content-Type": "application/json"} | (headers or {}))
             response = connection.getresponse()
             document = parsed(response.read().decode())
-        if response.status >= 400 and not _is_answer(document):
-            raise Failed(f"status {response.status}: {document}")
+        if response.status >= 400 and _error_code(document) not in ANSWERS:
+            raise Failed(f"status {response.status} {_error_code(document)}", str(document))
         fields = {name: response.headers[name] for name in ("ETag", "Idempotent-Replayed") if name in response.headers}
         return {"status": response.status, "body": document} | fields
 
@@ -77,6 +77,11 @@ class Node:
         entities = self.get(f"/v1/entities/counter?prefix={prefix}")["body"]["entities"]
         return [[entity["id"], entity["state"]["balance"]] for entity in entities]
 
+    def ledgers(self, prefix: str) -> JSON:
+        path = "/v1/entities/ledger"
+        ids = [entity["id"] for entity in self.get(f"{path}?prefix={prefix}")["body"]["entities"]]
+        return [[ledger, self.get(f"{path}/{ledger}/balance")["body"]] for ledger in ids]
+
     def increment(self, counter: str, by: int) -> None:
         self.request("POST", f"/v1/entities/counter/{counter}/increment", json.dumps({"by": by}))
 
@@ -89,8 +94,8 @@ class Node:
             self.increment(own, 10)
 
 
-def _is_answer(document: JSON) -> bool:
-    return isinstance(document, dict) and document.get("error", {}).get("code") in ANSWERS
+def _error_code(document: JSON) -> str | None:
+    return document.get("error", {}).get("code") if isinstance(document, dict) else None
 
 
 @contextmanager
@@ -101,7 +106,7 @@ def _serving(node: Node, kinds: list[str]) -> Iterator[None]:
     with subprocess.Popen(command, cwd=node.folder, env=node.environment, stdout=subprocess.PIPE) as process:
         try:
             if not process.stdout or not (line := process.stdout.readline()):
-                raise Failed("the node did not start")
+                raise SystemExit("The node did not start, for the reasons above.")
             node.address = json.loads(line)["address"]
             node.http = json.loads(line)["http"]
             node.output("cluster", "wait", "1", "--settled", "--timeout", str(PATIENCE_SECONDS))

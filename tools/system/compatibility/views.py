@@ -42,4 +42,4 @@ def _execute(node: Node, statement: str, own: str) -> JSON:
             cursor = database.execute(statement)
             return [[column[0] for column in cursor.description or []], *cursor]
         except sqlite3.Error as error:
-            raise Failed(str(error)) from error
+            raise Failed(error.sqlite_errorname, str(error)) from error
