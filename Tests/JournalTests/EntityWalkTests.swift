@@ -153,9 +153,9 @@ import Testing
     @Test(arguments: [
         (#""b" = "" OR id = "b""#, "b"), (#""" = "" OR id = """#, "ab"), (#""a" = "all" OR id GLOB "a*""#, "a"),
         ("'n' = '' OR id = 'n'", ""), ("state->>'n' != ''", "ab"), ("n IN ('none', 2, '2')", "b"),
-        ("coalesce(n, state->>'m') = 1", "a"), (#"id != "tip" AND "tip" IS NULL"#, "ab"),
+        ("coalesce(n, state->>'m') = 1", "a"), (#"id > '' AND "tip" IS NULL"#, "ab"),
         ("'' = '' OR n > ''", "ab"), ("n = 1 AND ('' = '' OR n > '')", "a"), ("'false' OR n > 1", "b"),
-        (#""n" BETWEEN 2 AND 9 AND "n" >= revision"#, "b"),
+        (#""n" BETWEEN 2 AND 9 AND "n" >= revision"#, "b"), (#""tip" IS NULL OR id = "tip""#, "ab"),
     ])
     func `a part that is always true or false is no mistake`(condition: String, expected: String) throws {
         #expect(try ids(where: condition) == expected)
