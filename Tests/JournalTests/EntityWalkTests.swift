@@ -185,6 +185,10 @@ import Testing
         #expect(try ids(where: #"id > '' AND "n" = 'y'"#, members: [], [#""x""#, #""y""#]) == "b")
     }
 
+    @Test func `a member in double quotes is no script's variable`() throws {
+        #expect(try ids(where: #""n" != "" AND id = "n""#, [#""x""#, #""b""#]) == "b")
+    }
+
     @Test func `a text differs from a number unless it spells one`() throws {
         #expect(try ids(where: "n = 5", [#""unlimited""#, "5"]) == "b")
         #expect(try ids(where: "ifnull(n, 0) != 0", ["null", #""5""#]) == "b")

@@ -21,6 +21,10 @@ package struct ExpressionText: Sendable {
     /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
     package private(set) var isJSONPath = false
 
+    private let members: [String]
+    /// Members that stand where a script's variable could, as in `"owner" = "" OR id = "owner"`.
+    private var ambiguousMembers: [String] = []
+
     package struct ComparedMember: Sendable {
         package var name: String
         package var isWithNumber: Bool
@@ -40,7 +44,9 @@ package struct ExpressionText: Sendable {
         case chainedComparisons
     }
 
-    package init(_ text: String) {
+    /// - Parameter members: those that the kind's states declare, if they are known.
+    package init(_ text: String, members: [String]? = nil) {
+        self.members = members ?? []
         var bytes = Array(text.utf8)
         let tokens = ExpressionTokens(bytes)
         for term in tokens.terms { read(term, of: tokens, requoting: &bytes) }
@@ -62,9 +68,11 @@ package struct ExpressionText: Sendable {
             if tokens[position - 1].isArrow {
                 token.requote(in: &bytes, with: "'")
             } else if tokens.isBesideNumber(position) || (!hasSubject && tokens.mayBeSubject(position)) {
-                if parts.count > 1, tokens.isVariable(at: position, in: term) {
+                let mayBeVariable = parts.count > 1 && tokens.isVariable(at: position, in: term)
+                if mayBeVariable, !members.contains(token.text) {
                     doubtfulTexts.append(token.text)
                 } else {
+                    if mayBeVariable { ambiguousMembers.append(token.text) }
                     token.requote(in: &bytes, with: "`")
                 }
                 hasSubject = true
@@ -116,7 +124,8 @@ package struct ExpressionText: Sendable {
         case (.member(let name), .number):
             comparedMembers.append(ComparedMember(name: name, isWithNumber: true, isOrder: isOrder))
         case (.member(let name), .text):
-            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder, word: word(other)))
+            let text = ambiguousMembers.contains(name) ? nil : word(other)
+            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder, word: text))
         default: break
         }
     }

@@ -11,7 +11,7 @@ export interface ClusterOptions {
   /** The most bytes in one part of a batch; 1 MiB by default. */
   batchBytesMax?: number;
   /**
-   * How many calls are under way at once; 256 by default. Others wait for their turn, within their time-out.
+   * How many calls are under way at once; no limit by default. Others wait for their turn, within their time-out.
    * Open feeds and calls with `waitSeconds` do not count.
    */
   connectionsMax?: number;

@@ -22,8 +22,6 @@ const checkMilliseconds = 2_000;
 // What a node takes in one request.
 const batchCountMax = 1_000;
 const batchBytesMax = 1 << 20;
-// A quarter of the usual limit of open files.
-const connectionsMax = 256;
 // How many keys of unknown outcome a client remembers.
 const doubtsMax = 100_000;
 
@@ -158,7 +156,7 @@ export class _Caller {
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
     this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
-    this.queue = new _Queue(within("connectionsMax", options.connectionsMax ?? connectionsMax, 1, Infinity));
+    this.queue = new _Queue(within("connectionsMax", options.connectionsMax ?? Infinity, 1, Infinity));
     // Programs that make a single call must not all choose the first node.
     this.turn = Math.floor(Math.random() * this.nodes.length);
     this.local = first;

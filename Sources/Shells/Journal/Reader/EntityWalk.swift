@@ -13,7 +13,6 @@ struct EntityWalk {
     private var result: Result
     /// The expressions of `result`.
     private let values: [RowCondition]
-    private let stateMembers: [String]?
     private var hasCheckedNames = false
     private let end = ContinuousClock.now + Self.timeMax
     private var count = 0
@@ -40,16 +39,17 @@ struct EntityWalk {
     private static let rowsPerCheck = 64
 
     init(_ selection: EntitySelection) throws(ConditionError) {
+        let members = selection.stateMembers
         func value(_ text: String) throws(ConditionError) -> RowCondition? {
-            text.isEmpty ? nil : try RowCondition(value: text)
+            text.isEmpty ? nil : try RowCondition(value: text, among: members)
         }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
-        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition)
-        select = selection.select.isEmpty ? nil : try RowCondition(select: selection.select)
+        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition, among: members)
+        select = selection.select.isEmpty ? nil : try RowCondition(select: selection.select, among: members)
         func key(_ text: String) throws(ConditionError) -> RowCondition {
             // In SQL it would be the number of a column.
             guard Int(text.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
-            return try RowCondition(value: text)
+            return try RowCondition(value: text, among: members)
         }
         var values: [RowCondition?] = []
         switch selection.result {
@@ -74,7 +74,6 @@ struct EntityWalk {
         isExact = if case .list = result { false } else { true }
         self.values = values.compactMap { $0 }
         needsStates = self.values.contains(where: \.usesState)
-        stateMembers = selection.stateMembers
     }
 
     /// Whether to poll `isWanted` now.
@@ -98,10 +97,8 @@ struct EntityWalk {
             try add(row.entity, stored, state)
         }
         if !hasCheckedNames, let state, stored.revision > 0 {
-            hasCheckedNames = try condition?.checkNames(among: stateMembers, state: state) ?? true
-            for value in values {
-                hasCheckedNames = try value.checkNames(among: stateMembers, state: state) && hasCheckedNames
-            }
+            hasCheckedNames = try condition?.checkNames(state: state) ?? true
+            for value in values { hasCheckedNames = try value.checkNames(state: state) && hasCheckedNames }
         }
         // An expression may use up the page's time with a single row.
         let readsClock = isCheckDue || condition != nil || select != nil || !values.isEmpty

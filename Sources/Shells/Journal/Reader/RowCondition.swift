@@ -16,6 +16,8 @@ final class RowCondition {
     private let statement: OpaquePointer
     private let budget: ExpressionBudget
     private let text: ExpressionText
+    /// The members that the kind's states can have; nil if they are unknown.
+    private let known: [String]?
     /// The members that it names like columns.
     private let members: [String]
     /// False if the expression surely does not depend on the state.
@@ -26,26 +28,28 @@ final class RowCondition {
     private static let scalarBytesMax = 1_024
 
     /// A condition, for `holds`.
-    convenience init(_ expression: String) throws(ConditionError) {
+    convenience init(_ expression: String, among known: [String]? = nil) throws(ConditionError) {
         // The line breaks end any comment in the expression.
-        try self.init(expression) { "(\n\($0)\n) IS TRUE" }
+        try self.init(expression, known) { "(\n\($0)\n) IS TRUE" }
         guard !text.hasLoneConstant else { throw .loneConstant }
     }
 
     /// An expression, or names of the state's members with commas between, for `value`.
-    convenience init(select text: String) throws(ConditionError) {
+    convenience init(select text: String, among known: [String]? = nil) throws(ConditionError) {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         let names = parts.compactMap(Self.name(in:))
         let members = names.map { "'\($0)', state->'$.\($0)'" }.joined(separator: ", ")
-        try self.init(text) { names.count == parts.count ? "json_object(\(members))" : "json_quote((\n\($0)\n))" }
+        try self.init(text, known) {
+            names.count == parts.count ? "json_object(\(members))" : "json_quote((\n\($0)\n))"
+        }
     }
 
     /// An expression, or the name of one of the state's members, for `scalar` and `integer`.
-    convenience init(value text: String) throws(ConditionError) {
+    convenience init(value text: String, among known: [String]? = nil) throws(ConditionError) {
         let member = Self.name(in: text[...]).flatMap { name in
             name.allSatisfy(\.isNumber) || ["id", "revision"].contains(name) ? nil : name
         }
-        try self.init(member.map { "state->>'$.\($0)'" } ?? text) { "(\n\($0)\n)" }
+        try self.init(member.map { "state->>'$.\($0)'" } ?? text, known) { "(\n\($0)\n)" }
         plainMember = member.map(PlainMember.init)
         guard !self.text.hasLoneConstant else { throw .loneConstant }
     }
@@ -60,13 +64,13 @@ final class RowCondition {
     }
 
     /// - Parameter column: makes the statement's only column of the expression.
-    private init(_ expression: String, column: (String) -> String) throws(ConditionError) {
+    private init(_ expression: String, _ known: [String]?, column: (String) -> String) throws(ConditionError) {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
             throw ConditionError(
                 "it has \(expression.utf8.count) bytes, and \(EntitySelection.conditionBytesMax) are allowed")
         }
         guard !expression.utf8.contains(0) else { throw .zeroByte }
-        let text = ExpressionText(expression)
+        let text = ExpressionText(expression, members: known)
         if let mistake = text.mistake { throw ConditionError(mistake) }
         let column = column(text.sql)
         let connection: Connection
@@ -85,6 +89,7 @@ final class RowCondition {
         let (prepared, members) = try Self.prepare(column, in: handle)
         statement = prepared
         self.members = members
+        self.known = known
         self.text = text
         self.connection = connection
         usesState = !members.isEmpty || column.lowercased().utf8.firstRange(of: "state".utf8) != nil
@@ -132,11 +137,9 @@ final class RowCondition {
     }
 
     /// Refuses names that would silently be null, texts that were meant as members, and constants of the wrong type.
-    /// - Parameters:
-    ///   - known: the members that the kind's states can have; nil if they are unknown.
-    ///   - state: any state of the kind, as a type may write members that it does not read.
+    /// - Parameter state: any state of the kind, as a type may write members that it does not read.
     /// - Returns: false if further states must be checked: a text is tested against a number, and may spell it.
-    func checkNames(among known: [String]?, state: [UInt8]) throws(ConditionError) -> Bool {
+    func checkNames(state: [UInt8]) throws(ConditionError) -> Bool {
         let declared = Set(known ?? [])
         // Without the kind's members, a path may name an optional one that this state lacks.
         // `order-by NULL` is SQL for no order.

@@ -33,8 +33,7 @@ _CHECK_SECONDS = 2.0
 # What a node takes in one request.
 _BATCH_COUNT_MAX = 1_000
 _BATCH_BYTES_MAX = 1 << 20
-# A quarter of the usual limit of open files.
-_CONNECTIONS_MAX = 256
+_UNLIMITED = 2**63
 # How many keys of unknown outcome a client remembers.
 _DOUBTS_MAX = 100_000
 
@@ -150,14 +149,14 @@ class _Caller:
         context: ssl.SSLContext | None = None,
         batch_count_max: int = _BATCH_COUNT_MAX,
         batch_bytes_max: int = _BATCH_BYTES_MAX,
-        connections_max: int = _CONNECTIONS_MAX,
+        connections_max: int | None = None,
     ) -> None:
         """`urls`: a list, or one text with commas between them.
 
         `timeout`: seconds for a call with all its attempts.
         `context`: TLS settings; by default the system's CAs are trusted.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
-        `connections_max`: how many calls are under way at once. Others wait for their turn, within their time-out.
+        `connections_max`: a limit on the calls under way. Others wait for their turn, within their time-out.
         Open feeds and calls with a `wait` do not count.
         """
         listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
@@ -168,8 +167,8 @@ class _Caller:
         _require("timeout", timeout, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
-        _require("connections_max", connections_max, 1, math.inf)
-        self._connections_max = connections_max
+        self._connections_max = _UNLIMITED if connections_max is None else connections_max
+        _require("connections_max", self._connections_max, 1, math.inf)
         self._nodes = [_Node(_plain_url(url)) for url in listed]
         self._fields = {"Content-Type": "application/json"} | _token_field(token)
         self._timeout = timeout
