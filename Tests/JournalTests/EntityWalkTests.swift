@@ -152,7 +152,7 @@ import Testing
 
     @Test(arguments: [
         (#""b" = "" OR id = "b""#, "b"), (#""" = "" OR id = """#, "ab"), (#""a" = "all" OR id GLOB "a*""#, "a"),
-        ("'n' = '' OR id = 'n'", ""), ("state->>'n' != ''", "ab"), ("n IN ('none', 2, '2')", "b"),
+        ("'n' = '' OR id = 'n'", ""), ("state->>'n' != ''", "ab"), ("n IN ('null', 2, '2')", "b"),
         ("coalesce(n, state->>'m') = 1", "a"), (#"id > '' AND "tip" IS NULL"#, "ab"),
         ("'' = '' OR n > ''", "ab"), ("n = 1 AND ('' = '' OR n > '')", "a"), ("'false' OR n > 1", "b"),
         (#""n" BETWEEN 2 AND 9 AND "n" >= revision"#, "b"), (#""tip" IS NULL OR id = "tip""#, "ab"),
@@ -166,6 +166,7 @@ import Testing
         #"id > '' AND "tip.to" != 'x'"#, "id > '' AND 'tip' != 'x'", "n != '2'", "n != '2' AND revision != 2",
         "id > '' AND state->>'m' > 1", #"n != "tip""#, #"abs(n) != "tip""#, #""n" = "" OR id = "n""#,
         "n > ''", "NOT '' = '' OR n > ''", "n = 1 AND '' = '' OR n > ''", "'true' AND n > 1", "n > 1 = '1'",
+        #"n != "revison""#, "n != '5 EUR'", "abs(n) != '$keep'",
     ])
     func `a comparison that cannot be right is refused`(condition: String) {
         #expect(throws: ConditionError.self) { try ids(where: condition) }
@@ -183,6 +184,14 @@ import Testing
 
     @Test func `a word in double quotes is also a member that only the state has`() throws {
         #expect(try ids(where: #"id > '' AND "n" = 'y'"#, members: [], [#""x""#, #""y""#]) == "b")
+    }
+
+    @Test func `select does not read an unknown word in double quotes as null`() throws {
+        var selection = EntitySelection(condition: "", limit: 9)
+        selection.select = #"iif("all" = "all" OR id = "b", n, 0)"#
+        selection.stateMembers = ["n"]
+        var walk = try EntityWalk(selection)
+        #expect(throws: ConditionError.self) { try walk.take(row("a", "1"), isHidden: false, StaleStates()) }
     }
 
     @Test func `a member in double quotes is no script's variable`() throws {

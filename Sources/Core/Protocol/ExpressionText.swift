@@ -10,6 +10,8 @@ package struct ExpressionText: Sendable {
     package private(set) var sql = ""
     /// Texts that stand where a member was probably meant, if the state has one of that name.
     package private(set) var doubtfulTexts: [String] = []
+    /// The words in double quotes that are read as members.
+    package private(set) var quotedMembers: [String] = []
     /// Members that are read as in `state->>'name'`, where nothing allows for their absence.
     package private(set) var requiredMembers: [String] = []
     /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
@@ -29,8 +31,6 @@ package struct ExpressionText: Sendable {
         package var name: String
         package var isWithNumber: Bool
         package var isOrder: Bool
-        /// The other side, if it is a text that rightly differs from every number, unless it was meant as a name.
-        package var word: String?
     }
 
     package enum Mistake: Sendable {
@@ -72,6 +72,7 @@ package struct ExpressionText: Sendable {
                 if mayBeVariable, !members.contains(token.text) {
                     doubtfulTexts.append(token.text)
                 } else {
+                    quotedMembers.append(token.text)
                     if mayBeVariable { ambiguousMembers.append(token.text) }
                     token.requote(in: &bytes, with: "`")
                 }
@@ -106,14 +107,13 @@ package struct ExpressionText: Sendable {
     /// Finds comparisons of a text with a number, whose result does not depend on their values.
     private mutating func note(_ side: Range<Int>, beside other: Range<Int>, isOrder: Bool, in tokens: ExpressionTokens)
     {
-        func word(_ part: Range<Int>) -> String? {
-            let text = tokens[part.lowerBound].text
-            return isOrder || part.count > 1 || Self.spellsNumber(text) ? nil : text
+        // A test for a missing value, as in `balance != ''`. Any other text could be a misspelt name or number.
+        func isNoValue(_ part: Range<Int>) -> Bool {
+            !isOrder && part.count == 1 && ["", "null", "none"].contains(tokens[part.lowerBound].text.lowercased())
         }
         switch (tokens.type(of: side), tokens.type(of: other)) {
         case (.json, .number): mistake = mistake ?? .jsonWithNumber
-        case (.text, .number):
-            if let word = word(side) { doubtfulTexts.append(word) } else { mistake = mistake ?? .textWithNumber }
+        case (.text, .number) where !isNoValue(side): mistake = mistake ?? .textWithNumber
         case (.id, .number):
             // SQLite turns the number into a text, but `007` into “7”.
             let isConstant = !other.contains(where: tokens.isColumn)
@@ -123,9 +123,8 @@ package struct ExpressionText: Sendable {
             }
         case (.member(let name), .number):
             comparedMembers.append(ComparedMember(name: name, isWithNumber: true, isOrder: isOrder))
-        case (.member(let name), .text):
-            let text = ambiguousMembers.contains(name) ? nil : word(other)
-            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder, word: text))
+        case (.member(let name), .text) where !isNoValue(other) || ambiguousMembers.contains(name):
+            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder))
         default: break
         }
     }

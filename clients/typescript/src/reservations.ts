@@ -64,7 +64,7 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
 /** The node would refuse these only after the work is done. */
 function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
   checkOptions(options, ["key", "releaseIn", "note", "waitSeconds"]);
-  const { key, releaseIn, note, waitSeconds } = options;
+  const { key, waitSeconds } = options;
   if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
     throw new RangeError("waitSeconds is a whole number");
   }
@@ -73,7 +73,8 @@ function checkedReservationOptions(options: LedgerReservationOptions): LedgerRes
       `the key ${JSON.stringify(key)} is not a text of 1 to 248 visible ASCII characters, without spaces`,
     );
   }
-  return { key, releaseIn, note, waitSeconds };
+  // No copy: a caller may learn the key during the work.
+  return options;
 }
 
 /** A copy of another class's object would lack its methods. */

@@ -97,6 +97,7 @@ struct EntityWalk {
             try add(row.entity, stored, state)
         }
         if !hasCheckedNames, let state, stored.revision > 0 {
+            try select?.checkQuotedNames(state: state)
             hasCheckedNames = try condition?.checkNames(state: state) ?? true
             for value in values { hasCheckedNames = try value.checkNames(state: state) && hasCheckedNames }
         }

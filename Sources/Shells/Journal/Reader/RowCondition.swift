@@ -159,12 +159,19 @@ final class RowCondition {
                 }
                 isSettled = false
             } else if !member.isWithNumber, "-0123456789".utf8.contains(first) {
-                guard let word = member.word, !columns.contains(word) else {
-                    throw .otherType(member.name, isNumber: true)
-                }
+                throw .otherType(member.name, isNumber: true)
             }
         }
         return isSettled
+    }
+
+    /// For `select`, which shows an unknown name as null. A word in double quotes may have been meant as a text.
+    func checkQuotedNames(state: [UInt8]) throws(ConditionError) {
+        guard let known, let present = try? JSON.decode([String: JSONText].self, from: state) else { return }
+        let names = Set(known).union(present.keys)
+        for name in members where text.quotedMembers.contains(name) && !names.contains(name) {
+            throw .noMember(name, among: names.sorted())
+        }
     }
 
     /// Answers SQLite's authorizer for each operation in the expression.

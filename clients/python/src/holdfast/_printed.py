@@ -7,11 +7,13 @@ from typing import Any, Literal, NotRequired, TypedDict
 
 # Pickles of release 0.5.0 look here for the names that are imported with `as`.
 from ._attempts import _Command as _Command
+from ._attempts import _Node as _Node
 from ._entities import Entity, Kind
 from ._errors import HoldfastError as HoldfastError
 from ._errors import NotCommitted as NotCommitted
 from ._errors import OutcomeUnknown as OutcomeUnknown
 from ._errors import Refused as Refused
+from ._requests import _EntityRequests as _EntityRequests
 from ._requests import _Preparer
 from ._requests import _receipt as _receipt
 from ._requests import _reply as _reply
@@ -19,6 +21,7 @@ from ._reservations import _open_reservation, _reserve
 from ._results import Change, Erased, Prepared, Receipt, Recorded
 from ._results import Snapshot as Snapshot
 from ._transport import Cluster
+from ._transport import _Pool as _Pool
 
 
 class CounterState(TypedDict):

@@ -184,6 +184,10 @@ class _Caller:
         # Since when each of these ledgers has refused all reservations.
         self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
 
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        """Pickles of release 0.5.0 lack these two."""
+        vars(self).update({"_connections_max": _UNLIMITED, "_refusing_since": collections.OrderedDict()} | state)
+
     async def _enter(self, seconds: float) -> Callable[[], None] | None:
         """Waits in the queue of calls. Returns what to call at the call's end, or None if the time is up."""
         raise builtins.NotImplementedError
