@@ -1,19 +1,23 @@
 -- The journal's views. Change them here, and in docs/reference/journal-format.md: a journal that is opened for writing gets these
 -- definitions if its own differ. The views in the numbered migrations are those of older files, and stay as they are.
 -- A released view keeps its columns, as scripts rely on them. New facts go into new views.
+-- A computed column needs a CAST: without a type, SQLite does not convert a text that a number is compared with.
+-- DuckDB knows only the types of tables' columns. In `(SELECT number UNION ALL SELECT id FROM file)`, the first row is the
+-- value, and the second lends it such a type.
+-- NOT INDEXED keeps SQLite from indexing the whole table `journal` for one query, instead of reading a range of it.
 
 -- One row per committed event of the groups that this node has, oldest first.
 -- Numbers are cut out of the text, as `json_quote` keeps only 15 digits and the operator `->` needs SQLite 3.38.
 CREATE VIEW events AS
 SELECT
   j.position,
-  CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS shard,
+  CAST(CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS TEXT) AS shard,
   j.log_index AS "index",
   j.term,
-  CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS kind,
+  CAST(CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS TEXT) AS kind,
   j.entity,
-  j.first_revision + e.key AS revision,
-  CASE e.type WHEN 'object' THEN (SELECT t.key FROM json_each(e.value) AS t LIMIT 1) END AS type,
+  (SELECT CAST(j.first_revision + e.key AS INTEGER) UNION ALL SELECT id FROM file) AS revision,
+  CAST(CASE e.type WHEN 'object' THEN (SELECT t.key FROM json_each(e.value) AS t LIMIT 1) END AS TEXT) AS type,
   CASE e.type
     WHEN 'object' THEN (
       SELECT CASE
@@ -26,14 +30,105 @@ SELECT
     ELSE CASE typeof(e.value)
       WHEN 'real' THEN trim(json_extract(j.events, e.fullkey, '$.none'), '[,nul]') ELSE json_quote(e.value) END
   END AS data,
-  coalesce(j.request_key, printf('%016x', j.session_client) || '/' || j.request_number) AS request_id,
-  strftime('%Y-%m-%dT%H:%M:%S', j.recorded_at / 1000, 'unixepoch') || printf('.%03dZ', j.recorded_at % 1000)
+  CAST(coalesce(j.request_key, printf('%016x', j.session_client) || '/' || j.request_number) AS TEXT) AS request_id,
+  CAST(strftime('%Y-%m-%dT%H:%M:%S', j.recorded_at / 1000, 'unixepoch') || printf('.%03dZ', j.recorded_at % 1000) AS TEXT)
     AS recorded_at
 FROM journal AS j
 CROSS JOIN groups AS g ON g.replica = j.replica
-CROSS JOIN json_each(
-  CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
 WHERE j.type = 2 AND j.log_index <= g.commit_index AND j.log_index >= g.first_index;
+
+-- The entities' events that this node has stored, but does not know to be committed. The columns are those of `events`.
+CREATE VIEW unconfirmed_events AS
+SELECT
+  j.position,
+  CAST(g.kind || '/' || g.number AS TEXT) AS shard,
+  j.log_index AS "index",
+  j.term,
+  g.kind,
+  j.entity,
+  (SELECT CAST(j.first_revision + e.key AS INTEGER) UNION ALL SELECT id FROM file) AS revision,
+  CAST(CASE e.type WHEN 'object' THEN (SELECT t.key FROM json_each(e.value) AS t LIMIT 1) END AS TEXT) AS type,
+  CASE e.type
+    WHEN 'object' THEN (
+      SELECT CASE
+        WHEN t.type IN ('null', 'true', 'false') THEN t.type
+        WHEN typeof(t.value) = 'real' AND (SELECT count(*) FROM json_each(e.value)) = 1
+          THEN rtrim(substr(e.value, length(rtrim(e.value, '0123456789+-.eE}')) + 1), '}')
+        ELSE json_quote(t.value) END
+      FROM json_each(e.value) AS t LIMIT 1)
+    WHEN 'null' THEN 'null' WHEN 'true' THEN 'true' WHEN 'false' THEN 'false'
+    ELSE CASE typeof(e.value)
+      WHEN 'real' THEN trim(json_extract(j.events, e.fullkey, '$.none'), '[,nul]') ELSE json_quote(e.value) END
+  END AS data,
+  CAST(coalesce(j.request_key, printf('%016x', j.session_client) || '/' || j.request_number) AS TEXT) AS request_id,
+  CAST(strftime('%Y-%m-%dT%H:%M:%S', j.recorded_at / 1000, 'unixepoch') || printf('.%03dZ', j.recorded_at % 1000) AS TEXT)
+    AS recorded_at
+FROM journal AS j
+CROSS JOIN groups AS g ON g.replica = j.replica
+CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+WHERE j.type = 2 AND j.log_index > g.commit_index AND g.kind != ''
+  AND j.position >= (
+    SELECT min(coalesce(b.first_position, 0)) FROM groups AS g LEFT JOIN view_bounds AS b ON b.replica = g.replica
+    WHERE g.replica NOT NULL);
+
+-- One row: whether the other views have all that the cluster had at `newest_entry_at`, as far as this file can tell.
+CREATE VIEW journal_status AS
+WITH replicas AS MATERIALIZED (
+  SELECT
+    g.replica, g.group_id, c.log_index AS checkpoint_index, coalesce(b.first_position, 0) AS first_position,
+    max(c.log_index, coalesce(b.erased_through, 0)) AS erased_through,
+    g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AS is_whole,
+    CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.now') END AS checkpoint_time
+  FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica),
+since_checkpoints AS MATERIALIZED (
+  SELECT
+    max(j.recorded_at) AS newest,
+    count(*) FILTER (WHERE j.entity = '' AND j.log_index > r.erased_through AND instr(j.actions, '{"erase":')) AS erasures
+  FROM journal AS j CROSS JOIN replicas AS r ON r.replica = j.replica
+  WHERE j.position >= (SELECT min(first_position) FROM replicas) AND r.group_id != 0),
+directory_events AS MATERIALIZED (
+  SELECT j.log_index, e.value AS event
+  FROM replicas AS r
+  CROSS JOIN journal AS j NOT INDEXED
+    ON j.position >= r.first_position AND j.replica = r.replica AND j.log_index > r.checkpoint_index
+  CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+  WHERE r.group_id = 0 AND j.type = 2 AND e.type = 'object'),
+-- The cluster's shards, each with the voters that the directory has recorded last.
+shards AS MATERIALIZED (
+  SELECT group_id, voters, max(log_index)
+  FROM (
+    SELECT json_extract(s.value, '$.group') AS group_id, json_extract(s.value, '$.reported.voters') AS voters, 0 AS log_index
+    FROM replicas AS r CROSS JOIN entities AS e ON e.replica = r.replica
+    CROSS JOIN json_each(CASE WHEN json_valid(e.state) THEN e.state ELSE '{}' END, '$.shards') AS s
+    WHERE r.group_id = 0
+    UNION ALL
+    SELECT json_extract(event, '$.kindRegistered.firstGroup') + s.key, s.value, log_index
+    FROM directory_events CROSS JOIN json_each(event, '$.kindRegistered.voters') AS s
+    UNION ALL
+    SELECT json_extract(s.value, '$.group'), json_extract(s.value, '$.voters'), log_index
+    FROM directory_events CROSS JOIN json_each(coalesce(
+      json_extract(event, '$.configurationsReported.configurations'), json_extract(event, '$.recovered.recovery.takeovers'))) AS s)
+  WHERE group_id != 0 GROUP BY group_id),
+facts AS MATERIALIZED (
+  SELECT
+    (SELECT count(*) FROM unconfirmed_events) AS unconfirmed,
+    erasures + (SELECT count(*) FROM scrubs WHERE replica IN (SELECT replica FROM replicas)) AS erasures,
+    -- A replica that does not vote is still being copied, or has been left behind. A backup has the highest node number.
+    (SELECT (
+       SELECT count(*) FROM shards AS s LEFT JOIN replicas AS r ON r.group_id = s.group_id CROSS JOIN file AS f
+       WHERE r.is_whole IS NOT 1 OR (f.node != 4294967295 AND f.node NOT IN (SELECT value FROM json_each(s.voters))))
+     FROM replicas WHERE group_id = 0 AND is_whole AND (checkpoint_index > 0 OR EXISTS (SELECT 1 FROM directory_events))
+    ) AS missing,
+    nullif(max(coalesce(newest, 0), (SELECT coalesce(max(checkpoint_time), 0) FROM replicas)), 0) AS newest
+  FROM since_checkpoints)
+SELECT
+  (SELECT CAST(unconfirmed = 0 AND erasures = 0 AND missing IS 0 AS INTEGER) UNION ALL SELECT id FROM file) AS complete,
+  (SELECT CAST(unconfirmed AS INTEGER) UNION ALL SELECT id FROM file) AS unconfirmed_events,
+  (SELECT CAST(erasures AS INTEGER) UNION ALL SELECT id FROM file) AS erasures_under_way,
+  (SELECT CAST(missing AS INTEGER) UNION ALL SELECT id FROM file) AS shards_missing,
+  CAST(strftime('%Y-%m-%dT%H:%M:%S', newest / 1000, 'unixepoch') || printf('.%03dZ', newest % 1000) AS TEXT) AS newest_entry_at
+FROM facts;
 
 -- The rows of `events`, found through the index for `WHERE entity = …`. Rows after the last complete run are scanned.
 CREATE VIEW entity_events AS
@@ -53,12 +148,12 @@ CREATE VIEW entity_states AS
 WITH shards AS MATERIALIZED (
   SELECT
     g.replica,
-    CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS kind,
-    CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS shard,
+    CAST(CASE g.kind WHEN '' THEN 'directory' ELSE g.kind END AS TEXT) AS kind,
+    CAST(CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS TEXT) AS shard,
     c.log_index AS as_of_index,
-    CASE WHEN json_valid(CAST(c.meta AS TEXT))
-      THEN strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(CAST(c.meta AS TEXT), '$.now') / 1000.0, 'unixepoch') END AS as_of,
-    g.commit_index - c.log_index AS entries_behind,
+    CAST(CASE WHEN json_valid(CAST(c.meta AS TEXT))
+      THEN strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(CAST(c.meta AS TEXT), '$.now') / 1000.0, 'unixepoch') END AS TEXT) AS as_of,
+    (SELECT CAST(g.commit_index - c.log_index AS INTEGER) UNION ALL SELECT id FROM file) AS entries_behind,
     EXISTS (SELECT 1 FROM staged_checkpoints AS p WHERE p.replica = g.replica AND p.is_complete) AS has_staged
   FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica)
 SELECT g.kind, e.entity, e.revision, e.state, g.shard, g.as_of_index, g.as_of, g.entries_behind
@@ -70,25 +165,80 @@ SELECT g.kind, s.entity, s.revision, s.state, g.shard, g.as_of_index, g.as_of, g
 FROM shards AS g CROSS JOIN staged_states AS s ON s.replica = g.replica
 WHERE g.has_staged;
 
--- Each counter's current balance: its stored state, plus the events since. A gap in the revisions means an erasure that no
--- checkpoint has yet. The halves of the amounts are added separately, as another order than the events' may overflow.
--- Windows, unlike GROUP BY, let SQLite pass `WHERE entity = …` on to the indexes.
+-- The committed events that `entity_states` does not include yet, each as its whole JSON. Finds an entity as `entity_events` does.
+CREATE VIEW events_since_checkpoints AS
+WITH shards AS MATERIALIZED (
+  SELECT
+    g.replica, g.kind, g.commit_index, c.log_index AS checkpoint_index, coalesce(b.first_position, 0) AS first_position,
+    EXISTS (SELECT 1 FROM staged_checkpoints AS p WHERE p.replica = g.replica AND p.is_complete) AS has_staged
+  FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica
+  -- Not so in a range that was fetched from an archive, which has neither the states nor the earlier events.
+  WHERE g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1),
+kinds AS MATERIALIZED (SELECT kind, min(first_position) AS first_position FROM shards GROUP BY kind)
+SELECT
+  k.kind, p.entity, (SELECT CAST(j.first_revision + e.key AS INTEGER) UNION ALL SELECT id FROM file) AS revision, e.value AS event
+FROM kinds AS k
+CROSS JOIN index_runs AS r ON r.last_position >= k.first_position
+CROSS JOIN entity_positions AS p ON p.run = r.last_position
+CROSS JOIN shards AS g ON g.replica = p.replica AND g.kind = k.kind AND p.position >= g.first_position
+CROSS JOIN json_each(p.distances) AS d
+CROSS JOIN journal AS j ON j.position = p.position - d.value AND j.replica = p.replica
+CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+WHERE r.is_complete AND j.type = 2 AND j.log_index > g.checkpoint_index AND j.log_index <= g.commit_index
+UNION ALL
+SELECT k.kind, j.entity, CAST(j.first_revision + e.key AS INTEGER), e.value
+FROM kinds AS k
+CROSS JOIN journal AS j NOT INDEXED
+  ON j.position >= max(k.first_position, (SELECT coalesce(max(last_position), 0) + 1 FROM index_runs WHERE is_complete))
+CROSS JOIN shards AS g ON g.replica = j.replica AND g.kind = k.kind
+CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
+WHERE j.type = 2 AND j.log_index > g.checkpoint_index AND j.log_index <= g.commit_index
+UNION ALL
+-- Events that the node could not apply, as it does not run the kind, lie beside the state: in one array, or one for each version.
+SELECT
+  s.kind, s.entity,
+  CAST(s.revision + 1 + e.key + (
+    SELECT coalesce(sum(json_array_length(o.value)), 0) FROM json_each(s.runs) AS o WHERE o.id < v.id) AS INTEGER),
+  e.value
+FROM (
+  SELECT g.kind, s.entity, s.revision, iif(s.unapplied GLOB '{*', s.unapplied, '[' || s.unapplied || ']') AS runs
+  FROM shards AS g CROSS JOIN entities AS s ON s.replica = g.replica
+  WHERE s.unapplied NOT NULL
+    AND NOT (g.has_staged AND EXISTS (SELECT 1 FROM staged_states AS t WHERE t.replica = s.replica AND t.entity = s.entity))
+  UNION ALL
+  SELECT g.kind, s.entity, s.revision, iif(s.unapplied GLOB '{*', s.unapplied, '[' || s.unapplied || ']') AS runs
+  FROM shards AS g CROSS JOIN staged_states AS s ON s.replica = g.replica
+  WHERE s.unapplied NOT NULL AND g.has_staged) AS s
+CROSS JOIN json_each(s.runs) AS v
+CROSS JOIN json_each(v.value) AS e;
+
+-- Each counter's current balance: its stored state, plus the events since.
+-- - An erasure leaves a gap in the revisions, and the id then starts at 0. So the sum runs from the newest back to the first gap.
+-- - The halves of the amounts are added separately, as another order than the events' may overflow.
+-- - Windows, unlike GROUP BY, let SQLite pass `WHERE entity = …` on to the indexes.
 CREATE VIEW counters AS
-SELECT entity, CASE WHEN known = parts THEN ((high + (low >> 32)) << 32) | (low & 4294967295) END AS balance, revision
+SELECT
+  entity,
+  (SELECT CAST(CASE WHEN known = parts THEN ((high + (low >> 32)) << 32) | (low & 4294967295) END AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  (SELECT CAST(newest AS INTEGER) UNION ALL SELECT id FROM file) AS revision
 FROM (
   SELECT
-    entity, revision, min(revision) OVER own AS oldest, max(revision) OVER own AS newest, count(*) OVER own AS parts,
-    count(amount) OVER own AS known, sum(amount >> 32) OVER own AS high, sum(amount & 4294967295) OVER own AS low
+    entity, revision, lead(revision) OVER back AS older, max(revision) OVER back AS newest, count(*) OVER back AS parts,
+    count(amount) OVER back AS known, sum(amount >> 32) OVER back AS high, sum(amount & 4294967295) OVER back AS low
   FROM (
-    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS amount FROM entity_states WHERE kind = 'counter'
+    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS amount FROM entity_states
+    WHERE kind = 'counter' AND state != '{}'
     UNION ALL
     SELECT entity, revision + 0, json_extract(event, '$.incremented.by') FROM events_since_checkpoints WHERE kind = 'counter')
-  WINDOW own AS (PARTITION BY entity))
-WHERE revision = newest AND newest - oldest + 1 = parts AND revision > 0;
+  WINDOW back AS (PARTITION BY entity ORDER BY revision DESC ROWS UNBOUNDED PRECEDING))
+WHERE newest - revision + 1 = parts AND older IS NOT revision - 1 AND newest > 0;
 
 -- Each ledger's current balance, which its newest event or else its stored state has.
 CREATE VIEW ledgers AS
-SELECT entity, balance, revision
+SELECT
+  entity,
+  (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
 FROM (
   SELECT entity, balance, revision, max(revision) OVER (PARTITION BY entity) AS newest
   FROM (
@@ -98,41 +248,61 @@ FROM (
     FROM events_since_checkpoints WHERE kind = 'ledger'))
 WHERE revision = newest AND revision > 0;
 
--- The committed events that `entity_states` does not include yet, each as its whole JSON. Finds an entity as `entity_events` does.
-CREATE VIEW events_since_checkpoints AS
-SELECT g.kind, p.entity, j.first_revision + e.key AS revision, e.value AS event
-FROM index_runs AS r
-CROSS JOIN entity_positions AS p ON p.run = r.last_position
-CROSS JOIN groups AS g ON g.replica = p.replica
-CROSS JOIN checkpoints AS c ON c.replica = g.replica
-CROSS JOIN json_each(p.distances) AS d
-CROSS JOIN journal AS j ON j.position = p.position - d.value AND j.replica = p.replica
-CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
-WHERE r.is_complete AND j.type = 2 AND j.log_index > c.log_index AND j.log_index <= g.commit_index
-UNION ALL
-SELECT g.kind, j.entity, j.first_revision + e.key, e.value
-FROM journal AS j
-CROSS JOIN groups AS g ON g.replica = j.replica
-CROSS JOIN checkpoints AS c ON c.replica = g.replica
-CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'text' AND json_valid(j.events) THEN j.events ELSE '[]' END) AS e
-WHERE j.position > (SELECT coalesce(max(last_position), 0) FROM index_runs WHERE is_complete)
-  AND j.type = 2 AND j.log_index > c.log_index AND j.log_index <= g.commit_index
-  -- Not so in a range that was fetched from an archive, which has neither the states nor the earlier events.
-  AND g.first_index <= c.log_index + 1;
+-- The ledgers' open holds: those that the stored state or an event has opened, and no later event has ended.
+CREATE VIEW ledger_holds AS
+WITH sources AS (
+  SELECT entity, revision, is_state, document, max(revision) OVER back - revision + 1 = count(*) OVER back AS is_after_gap
+  FROM (
+    SELECT entity, revision + 0 AS revision, 1 AS is_state, json_extract(state, '$.holds') AS document FROM entity_states
+    WHERE kind = 'ledger'
+    UNION ALL
+    SELECT entity, revision + 0, 0, +event FROM events_since_checkpoints WHERE kind = 'ledger')
+  WINDOW back AS (PARTITION BY entity ORDER BY revision DESC ROWS UNBOUNDED PRECEDING)),
+-- Only a state, `reserved` and `extended` have `until`.
+mentions AS (
+  SELECT
+    s.entity, s.revision, CASE WHEN is_state THEN h.key ELSE json_extract(h.value, '$.hold') END AS hold,
+    json_extract(h.value, CASE WHEN is_state THEN '$.by' ELSE '$.estimate' END) AS estimate,
+    json_extract(h.value, '$.until') AS until
+  FROM sources AS s CROSS JOIN json_each(s.document) AS h
+  WHERE is_after_gap AND h.type = 'object')
+SELECT
+  entity, CAST(hold AS TEXT) AS hold,
+  (SELECT CAST(estimate AS INTEGER) UNION ALL SELECT id FROM file) AS estimate,
+  CAST(strftime('%Y-%m-%dT%H:%M:%S', until / 1000, 'unixepoch') || printf('.%03dZ', until % 1000) AS TEXT) AS expires_at
+FROM (SELECT *, max(revision) OVER (PARTITION BY entity, hold) AS newest FROM mentions)
+WHERE revision = newest AND until NOT NULL;
+
+-- The rows of `ledgers`, with what is held and available.
+CREATE VIEW ledger_balances AS
+SELECT
+  entity,
+  (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  (SELECT CAST(held AS INTEGER) UNION ALL SELECT id FROM file) AS held,
+  (SELECT CAST(balance + estimates AS INTEGER) UNION ALL SELECT id FROM file) AS available,
+  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
+FROM (
+  SELECT entity, balance, revision, sum(abs(estimate)) OVER own AS held, sum(estimate) OVER own AS estimates
+  FROM (
+    SELECT entity, balance + 0 AS balance, revision + 0 AS revision, 0 AS estimate FROM ledgers
+    UNION ALL
+    SELECT entity, NULL, NULL, estimate + 0 FROM ledger_holds)
+  WINDOW own AS (PARTITION BY entity))
+WHERE revision NOT NULL;
 
 -- One row per group that this node has.
 CREATE VIEW shard_status AS
 SELECT
-  CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS shard,
+  CAST(CASE g.kind WHEN '' THEN 'directory' ELSE g.kind || '/' || g.number END AS TEXT) AS shard,
   g.group_id,
   g.term,
   g.vote,
   g.first_index,
-  max(
+  (SELECT CAST(max(
     coalesce(t.last_index, 0), c.log_index, g.first_index - 1,
     coalesce(
       (SELECT s.first_index + s.count - 1 FROM segments AS s WHERE s.replica = g.replica
-       ORDER BY s.first_index DESC LIMIT 1), 0)) AS last_index,
+       ORDER BY s.first_index DESC LIMIT 1), 0)) AS INTEGER) UNION ALL SELECT id FROM file) AS last_index,
   g.commit_index,
   c.log_index AS checkpoint_index,
   c.configuration AS checkpoint_configuration
@@ -144,39 +314,56 @@ LEFT JOIN (
 ORDER BY g.group_id;
 
 -- What the shards have to do by themselves, as of each shard's newest checkpoint. One from below format floor 3 has it in `meta`.
--- A file gets this view and the three after it with `user_version` 7.
 CREATE VIEW open_work AS
-SELECT g.kind || '/' || g.number AS shard, g.kind, w.item FROM groups AS g CROSS JOIN work AS w ON w.replica = g.replica
+SELECT CAST(g.kind || '/' || g.number AS TEXT) AS shard, g.kind, w.item
+FROM groups AS g CROSS JOIN work AS w ON w.replica = g.replica
 UNION ALL
-SELECT g.kind || '/' || g.number, g.kind, w.value
+SELECT CAST(g.kind || '/' || g.number AS TEXT), g.kind, w.value
 FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica
 CROSS JOIN json_each(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN CAST(c.meta AS TEXT) ELSE '{}' END, '$.work') AS w;
 
 -- `parked`: why it waits for a person.
 CREATE VIEW messages AS
 SELECT
-  w.shard, json_extract(w.item, '$.id') AS id, w.kind, json_extract(w.item, '$.entity') AS entity,
-  json_extract(w.item, '$.order.tell.kind') AS to_kind, json_extract(w.item, '$.order.tell.id') AS to_entity,
-  json_extract(w.item, '$.order.tell.command') AS command, json_extract(w.item, '$.order.tell.payload') AS payload,
-  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.since') / 1000.0, 'unixepoch') AS sent_at, json_extract(w.item, '$.parked') AS parked
+  w.shard,
+  (SELECT CAST(json_extract(w.item, '$.id') AS INTEGER) UNION ALL SELECT id FROM file) AS id,
+  w.kind,
+  CAST(json_extract(w.item, '$.entity') AS TEXT) AS entity,
+  CAST(json_extract(w.item, '$.order.tell.kind') AS TEXT) AS to_kind,
+  CAST(json_extract(w.item, '$.order.tell.id') AS TEXT) AS to_entity,
+  CAST(json_extract(w.item, '$.order.tell.command') AS TEXT) AS command,
+  json_extract(w.item, '$.order.tell.payload') AS payload,
+  CAST(strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.since') / 1000.0, 'unixepoch') AS TEXT) AS sent_at,
+  CAST(json_extract(w.item, '$.parked') AS TEXT) AS parked
 FROM open_work AS w
 WHERE json_type(w.item, '$.order.tell') IS NOT NULL;
 
 CREATE VIEW timers AS
 SELECT
-  w.shard, json_extract(w.item, '$.id') AS id, w.kind, json_extract(w.item, '$.entity') AS entity,
-  json_extract(w.item, '$.order.timer.name') AS name, json_extract(w.item, '$.order.timer.command') AS command,
+  w.shard,
+  (SELECT CAST(json_extract(w.item, '$.id') AS INTEGER) UNION ALL SELECT id FROM file) AS id,
+  w.kind,
+  CAST(json_extract(w.item, '$.entity') AS TEXT) AS entity,
+  CAST(json_extract(w.item, '$.order.timer.name') AS TEXT) AS name,
+  CAST(json_extract(w.item, '$.order.timer.command') AS TEXT) AS command,
   json_extract(w.item, '$.order.timer.payload') AS payload,
-  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.due') / 1000.0, 'unixepoch') AS due_at,
-  json_extract(w.item, '$.order.timer.every') AS every_milliseconds, json_extract(w.item, '$.order.timer.schedule.cron') AS cron,
-  json_extract(w.item, '$.order.timer.schedule.zone') AS zone, json_extract(w.item, '$.parked') AS parked
+  CAST(strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.due') / 1000.0, 'unixepoch') AS TEXT) AS due_at,
+  (SELECT CAST(json_extract(w.item, '$.order.timer.every') AS INTEGER) UNION ALL SELECT id FROM file) AS every_milliseconds,
+  CAST(json_extract(w.item, '$.order.timer.schedule.cron') AS TEXT) AS cron,
+  CAST(json_extract(w.item, '$.order.timer.schedule.zone') AS TEXT) AS zone,
+  CAST(json_extract(w.item, '$.parked') AS TEXT) AS parked
 FROM open_work AS w
 WHERE json_type(w.item, '$.order.timer') IS NOT NULL;
 
 CREATE VIEW effects AS
 SELECT
-  w.shard, json_extract(w.item, '$.id') AS id, w.kind, json_extract(w.item, '$.entity') AS entity,
-  json_extract(w.item, '$.order.perform.effect') AS effect, json_extract(w.item, '$.order.perform.payload') AS payload,
-  strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.since') / 1000.0, 'unixepoch') AS asked_at, json_extract(w.item, '$.parked') AS parked
+  w.shard,
+  (SELECT CAST(json_extract(w.item, '$.id') AS INTEGER) UNION ALL SELECT id FROM file) AS id,
+  w.kind,
+  CAST(json_extract(w.item, '$.entity') AS TEXT) AS entity,
+  CAST(json_extract(w.item, '$.order.perform.effect') AS TEXT) AS effect,
+  json_extract(w.item, '$.order.perform.payload') AS payload,
+  CAST(strftime('%Y-%m-%dT%H:%M:%fZ', json_extract(w.item, '$.since') / 1000.0, 'unixepoch') AS TEXT) AS asked_at,
+  CAST(json_extract(w.item, '$.parked') AS TEXT) AS parked
 FROM open_work AS w
 WHERE json_type(w.item, '$.order.perform') IS NOT NULL;

@@ -51,7 +51,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a journal with entries that are not marked as committed says so`() async throws {
+        @Test func `a journal with events that are not known to be committed says so`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()
                 _ = try await stage.increment("alice", by: 1, at: node)
@@ -59,20 +59,26 @@ extension EndToEnd {
                 let data = ["--data", node.launch.data]
                 #expect(try await stage.run(["journal", "events"] + data).errors.isEmpty)
 
-                // As a kill leaves it.
+                // As a kill leaves a member of a cluster.
                 let file = try JournalFile.openRecovered(directory: node.launch.data)
                 let shard = try #require(file.replicas.values.first { $0.group != .directory })
+                let record = EntryRecord(
+                    entity: Array("bob".utf8), firstRevision: 1, events: Array(#"[{"incremented":{"by":1}}]"#.utf8),
+                    request: nil, fingerprint: 0, reply: Array("1".utf8), recordedAt: .zero)
                 let next = Entry(
-                    following: shard.last.checksum, term: shard.last.term, index: shard.last.index.next, type: .empty,
-                    payload: [])
+                    following: shard.last.checksum, term: shard.last.term, index: shard.last.index.next, type: .record,
+                    payload: record.encoded())
                 var batch = WriteBatch()
                 batch.append(shard.group, [next])
                 try file.write([batch])
                 try file.close()
-                for command in [["events"], ["verify"], ["backup", "--to", stage.folder + "/b.db"]] {
+                for command in [["status"], ["events"], ["verify"], ["backup", "--to", stage.folder + "/b.db"]] {
                     let result = try await stage.run(["journal"] + command + data)
                     #expect(result.exit == .code(0), "\(result)")
-                    #expect(result.errors.contains("of 1 shard are not marked as committed"), "\(result)")
+                    #expect((result.output + result.errors).contains("1 event not known to be committed"), "\(result)")
+                    try? FileManager.default.removeItem(atPath: stage.folder + "/b.db")
+                    let json = try await stage.run(["journal"] + command + data + ["--json"])
+                    #expect((json.output + json.errors).contains(#""unconfirmedEvents":1"#), "\(json)")
                 }
             }
         }

@@ -50,7 +50,7 @@ import Testing
         }
     }
 
-    @Test func `commit indexes go to the journal when the disk is quiet, and not between commands`() throws {
+    @Test func `commit indexes reach all journals when the disks are quiet, ahead of the heartbeat`() throws {
         let cluster = try cluster(shards: 3)
         func lagging(in role: Role) -> Int {
             cluster.engines.flatMap(\.replicas).count {
@@ -63,9 +63,24 @@ import Testing
             try send("ring", to: cluster)
             #expect(lagging(in: .leader) == 3)
             try cluster.pass(.milliseconds(50))
-            #expect(lagging(in: .leader) == 0)
-            try cluster.pass(.milliseconds(150))
-            #expect(lagging(in: .follower) == 0)
+            #expect(lagging(in: .leader) == 0 && lagging(in: .follower) == 0)
+        }
+    }
+
+    @Test func `a busy node stores what it knows with its next batch, and never a batch for that alone`() throws {
+        let cluster = try cluster(shards: 3)
+        cluster.performs = { _, outputs in
+            #expect(outputs.batch?.needsFlush != false)
+            return false
+        }
+        let replicas = cluster.engines.flatMap(\.replicas)
+        for round: Int64 in 1...3 {
+            let known = replicas.map(\.raft.commit)
+            for engine in cluster.engines {
+                engine.beginTurn(now: cluster.now + .milliseconds(round), wall: engine.wall)
+            }
+            try send("ring", to: cluster)
+            #expect(zip(replicas, known).allSatisfy { ($1...$0.raft.commit).contains($0.journaledCommit) })
         }
     }
 

@@ -351,7 +351,6 @@ extension JournalOptions {
     fileprivate static var smallRuns: JournalOptions {
         var options = JournalOptions()
         (options.rowsPerFlush, options.rowsPerIndexRun, options.indexRowsPerStep) = (10, 24, 4)
-        options.commitDelayMilliseconds = 0
         return options
     }
 }

@@ -47,7 +47,6 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
         options.rowsPerFlush = 12
         (options.rowsPerIndexRun, options.indexRowsPerStep) = (16, 4)
         options.walIdleBytes = 0
-        options.commitDelayMilliseconds = 0
         return options
     }
 

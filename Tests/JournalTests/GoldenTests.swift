@@ -24,7 +24,6 @@ import Testing
         options.process = UniqueID(high: 0x2222_3333_4444_4555, low: 0x8666_7777_8888_9999)
         options.rowsPerFlush = 6
         options.rowsPerIndexRun = 8
-        options.commitDelayMilliseconds = 0
         let (file, _) = try JournalFile.opened(folder, options)
         file.mayUseNewestSchema = version >= 8
         try file.write(
@@ -119,11 +118,6 @@ import Testing
             try FileManager.default.copyItem(atPath: now.file, toPath: Self.golden(version).path)
         }
         try then.put([UInt8](Data(contentsOf: Self.golden(version))))
-        // The views of work stay those of version 6 until the file has rows in `work`.
-        let views = """
-            SELECT sql FROM sqlite_schema WHERE name IN ('messages', 'timers', 'effects', 'open_work') ORDER BY name
-            """
-        if version == 6 { #expect(try now.rows(views) == then.rows(views)) }
         // Views may have gained columns since, but the shipped ones show the same.
         for view in try then.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
             let columns = try then.rows("SELECT '[' || name || ']' FROM pragma_table_info('\(view)')")

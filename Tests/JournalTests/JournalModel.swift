@@ -18,6 +18,8 @@ struct JournalModel {
         var before = LogPoint.zero
         var base = SnapshotPoint.origin(voters)
         var commit = LogIndex.zero
+        /// As of the last batch that was flushed. No kill or power cut may lose it.
+        var durableCommit = LogIndex.zero
         /// The positions at which earlier replicas' logs ended.
         var promised: LogPosition?
         var states: [String: UInt64] = [:]
@@ -51,6 +53,7 @@ struct JournalModel {
                 node: node, address: "host:\(start)", start: start, process: UniqueID(using: &generator))
             batch.meet(peers[node]!)
         }
+        for (id, group) in groups where batch.needsFlush { groups[id]?.durableCommit = group.commit }
         return batch
     }
 
@@ -212,7 +215,8 @@ struct JournalModel {
             guard log.entries == group.entries.filter({ $0.index > group.base.index }) else {
                 return "\(name): it ends at \(log.entries.last?.index ?? log.base.index) and not at \(group.last.index)"
             }
-            guard log.commit >= group.base.index, log.commit <= group.commit, isKilled || log.commit == group.commit
+            guard log.commit >= max(group.base.index, group.durableCommit), log.commit <= group.commit,
+                isKilled || log.commit == group.commit
             else { return "\(name): commit \(log.commit) and not \(group.commit)" }
         }
         return nil

@@ -33,7 +33,6 @@ private struct ModelRun {
     init(seed: UInt64) {
         generator = RandomGenerator(seed: seed)
         options.rowsPerFlush = [5, 17, 64].randomElement(using: &generator)!
-        options.commitDelayMilliseconds = [0, 3_600_000].randomElement(using: &generator)!
     }
 
     mutating func start() throws { try open(isKilled: false) }

@@ -122,9 +122,7 @@ import Testing
     }
 
     @Test func `commit indexes alone are answered at once and reach the file without another batch`() async throws {
-        var options = JournalOptions()
-        options.commitDelayMilliseconds = 20
-        let (journal, _) = try open(options)
+        let (journal, _) = try open()
         try await birth(journal)
         var log = LogMaker()
         try await write(journal, batch { $0.append(group1, log.increments(3)) })

@@ -139,11 +139,9 @@ import Testing
         try again.close()
     }
 
-    @Test func `commit indexes alone cost no write and are on disk after their delay`() throws {
+    @Test func `commit indexes alone cost no write, and any other batch stores them`() throws {
         let folder = Folder()
-        var options = JournalOptions()
-        options.commitDelayMilliseconds = 3_600_000
-        let file = try JournalFile.withGroup(folder, options)
+        let file = try JournalFile.withGroup(folder)
         var log = LogMaker()
         try file.write(batch { $0.append(group1, log.increments(5)) })
         let frames = file.connection.walFrames
@@ -154,12 +152,8 @@ import Testing
         try file.writeCommits()
         #expect(!file.hasCommits)
         #expect(try folder.rows("SELECT commit_index FROM groups") == ["3"])
-        // A row that is written for another reason includes the newest commit index.
-        try file.write(
-            batch {
-                $0.commit(group1, LogIndex(4))
-                $0.hardState(group1, term: Term(2), vote: nil)
-            })
+        try file.write(batch { $0.commit(group1, LogIndex(4)) })
+        try file.write(batch { $0.append(group1, log.increments(1, from: 6)) })
         #expect(try folder.rows("SELECT commit_index FROM groups") == ["4"])
         try file.close()
     }

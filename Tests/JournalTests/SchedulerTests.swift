@@ -134,6 +134,16 @@ private let mebibyte = 1 << 20
         #expect((scheduler.ownCopy(situation).map { "\($0)" } ?? other) == action)
     }
 
+    @Test func `an idle node copies even one page of its WAL, once`() {
+        var situation = Scheduler.Situation(now: 0)
+        (situation.wal.bytes, situation.wal.uncopiedBytes, situation.wal.idleMilliseconds) = (4_120, 4_120, 1_999)
+        #expect(!scheduler.wantsCopier(situation))
+        situation.wal.idleMilliseconds = 2_000
+        #expect(scheduler.wantsCopier(situation))
+        situation.wal.uncopiedBytes = 0
+        #expect(!scheduler.wantsCopier(situation) && scheduler.ownCopy(situation) == nil)
+    }
+
     @Test mutating func `a copy that a reader has blocked is tried again without a new batch`() {
         var situation = Scheduler.Situation(now: 0, wal: wal(mebibytes: 200, uncopied: 1))
         scheduler.beganOwnCopy(situation)

@@ -122,7 +122,7 @@ extension ShardCheckpoint {
         #expect(try folder.rows("SELECT count(*) FROM journal WHERE entity = 'alice'") == ["56"])
         let given = try reader.entries(group1, from: LogIndex(1), through: LogIndex(63), bytesMax: .max).entries
         #expect(given.count { BlankRecord($0.payload) != nil } == 60)
-        #expect(try reader.hasUnfinishedErasures())
+        #expect(try JournalStatus(ofFile: folder.file).erasuresUnderWay == 1)
         #expect(try reader.traces(group1, of: Array("alice".utf8), through: LogIndex(63)).entries == [])
         #expect(try reader.traces(group1, of: Array("bob".utf8), through: LogIndex(63)).entries == [61, 62, 63])
         #expect(try reader.verify(replaying: [KindRuntime(Counter.self)]).problems == [])
@@ -137,7 +137,7 @@ extension ShardCheckpoint {
         #expect(try folder.rows("SELECT count(*) FROM scrubs") == ["0"])
         reader = try JournalReader(path: file.path, index: file.index)
         #expect(try reader.verify(replaying: []).problems == [])
-        #expect(try !reader.hasUnfinishedErasures())
+        #expect(try JournalStatus(ofFile: folder.file).erasuresUnderWay == 0)
         reader.close()
         try file.close()
     }

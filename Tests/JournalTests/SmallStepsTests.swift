@@ -9,7 +9,6 @@ import Testing
     private static let keptOptions = [
         "reserveBytes": "lives use the machine's disk",
         "busyTimeoutMilliseconds": "a time",
-        "commitDelayMilliseconds": "a time",
         "walAlarmBytes": "it only reports a problem",
         "listedKeysMax": "beyond it an erasure promises less",
     ]

@@ -56,6 +56,7 @@ import Testing
                 $0.append(.directory, [joined])
             })
         #expect(try folder.rows("SELECT * FROM events") == [])
+        let unconfirmed = try folder.rows("SELECT * FROM unconfirmed_events")
         try file.write(
             batch {
                 $0.commit(group1, LogIndex(4))
@@ -69,6 +70,8 @@ import Testing
                 #"4|counter/0|4|1|counter|bob|5|closed|{}|00000000000000ab/12|1970-01-01T00:00:00.000Z"#,
                 #"6|directory|1|1|directory||1|joined|{"node":1}|NULL|1970-01-01T00:00:00.000Z"#,
             ])
+        let both = "SELECT * FROM events WHERE kind = 'counter' UNION ALL SELECT * FROM unconfirmed_events"
+        #expect(try unconfirmed.count == 4 && folder.rows(both) == unconfirmed)
         let names = try Connection(path: folder.file, access: .readOnly)
             .prepare("SELECT group_concat(name) FROM pragma_table_info('events')")
         #expect(try names.step())
@@ -275,16 +278,33 @@ import Testing
             "entity_states": "kind,entity,revision,state,shard,as_of_index,as_of,entries_behind",
             "shard_status":
                 "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
-            "open_work": "shard,kind,item",
+            "open_work": "shard,kind,item", "unconfirmed_events": events,
+            "journal_status": "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at",
+            "ledger_balances": "entity,balance,held,available,revision",
+            "ledger_holds": "entity,hold,estimate,expires_at",
             "messages": "shard,id,kind,entity,to_kind,to_entity,command,payload,sent_at,parked",
             "timers": "shard,id,kind,entity,name,command,payload,due_at,every_milliseconds,cron,zone,parked",
             "effects": "shard,id,kind,entity,effect,payload,asked_at,parked",
         ]
-        let connection = try Connection(path: folder.file, access: .readWrite)
-        try connection.execute("PRAGMA user_version = \(Migrations.newest)")
-        try JournalSchema.updateViews(connection)
         for name in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
             #expect(try folder.rows("SELECT group_concat(name) FROM pragma_table_info('\(name)')") == [columns[name]])
+        }
+    }
+
+    @Test func `numbers and texts have their types in every view`() throws {
+        let numbers = """
+            position index term revision balance held available estimate as_of_index entries_behind group_id vote id \
+            first_index last_index commit_index checkpoint_index every_milliseconds complete unconfirmed_events \
+            erasures_under_way shards_missing
+            """.split(separator: " ").map(String.init)
+        for view in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
+            // Such a table declares the affinities of the view's columns.
+            try folder.sql("DROP TABLE IF EXISTS copy; CREATE TABLE copy AS SELECT * FROM \(view)")
+            let columns = "FROM pragma_table_info('copy') WHERE name NOT IN ('data', 'event', 'payload', 'item')"
+            let expected = try folder.rows("SELECT name " + columns).map {
+                $0 + (numbers.contains($0) ? "|INT" : "|TEXT")
+            }
+            #expect(try folder.rows("SELECT name, type " + columns) == expected, "\(view)")
         }
     }
 

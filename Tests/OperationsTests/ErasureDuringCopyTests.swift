@@ -45,9 +45,7 @@ import Testing
         let reader = try JournalReader(file: "\(folder)/one/journal.db")
         defer { reader.close() }
         let shard = try #require(try reader.shards().first { $0.shard == "\(kind)/0" })
-        // The file's commit index lags, but a lone node has committed all that it has written.
-        return try reader.events(shard.group, entity: Array(id.utf8), after: 0, limit: 99, committed: shard.lastIndex)
-            .map(\.recordedAt)
+        return try reader.events(shard.group, entity: Array(id.utf8), after: 0, limit: 99).map(\.recordedAt)
     }
 
     @Test func `a backup includes an erasure that overwrites entries before they are copied`() async throws {
@@ -72,6 +70,22 @@ import Testing
         let receipt = try await again.entities(Counter.self, shards: 1)["c"].send(Counter.Increment(by: 1))
         #expect(receipt.revision == (try await #require(erasure).value) + 1)
         await again.stop()
+    }
+
+    @Test func `a backup counts the messages that are under way`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one")
+        // The receiver's kind is not registered, so the message waits.
+        let payer = try await node.entities(Payer.self, shards: 1)["alice"]
+        let cluster = try await Cluster.connect(to: [node.address])
+        for count in 0...1 {
+            let taken = try await Backups.copy(
+                cluster, into: "\(folder)/\(count)", within: hangLimit, copying: { _, _ in })
+            #expect(taken.messagesUnderWay == count)
+            try await payer.send(Payer.Pay(to: "bob"))
+        }
+        await cluster.close()
+        await node.stop()
     }
 
     @Test func `a restore to an earlier moment keeps a message whose sender was erased later`() async throws {

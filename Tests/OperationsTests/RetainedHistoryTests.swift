@@ -92,7 +92,7 @@ import Testing
         defer { load.cancel() }
         while try shard("one/journal.db").firstIndex == LogIndex(1) { try await Task.sleep(for: .milliseconds(20)) }
         let cluster = try await Cluster.connect(to: [node.address])
-        let (manifest, _) = try await Backups.copy(
+        let (manifest, _, _) = try await Backups.copy(
             cluster, into: "\(folder)/backup", within: hangLimit,
             released: {
                 // Several checkpoints, and ticks that would trim behind them.

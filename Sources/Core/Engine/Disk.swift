@@ -16,11 +16,7 @@ struct Disk {
     private(set) var batchesDurable: UInt64 = 0
     /// Since when the oldest of them is being written.
     private(set) var writingSince: Instant?
-    /// When commit indexes were last written.
-    private var lastCommit: Instant
-    /// Whether a commit index has advanced since then.
-    var hasNewCommits = false
-    /// When the last batch became durable.
+    /// When the last batch with entries or votes became durable.
     private var lastWrite: Instant
     /// Reported by the shell: less free space than the reserve.
     fileprivate(set) var isFull = false
@@ -31,10 +27,7 @@ struct Disk {
     /// Under load, the next batch comes sooner than this.
     static let quietSpan = Span.milliseconds(10)
 
-    init(now: Instant) {
-        lastCommit = now
-        lastWrite = now
-    }
+    init(now: Instant) { lastWrite = now }
 
     /// The node accepts no new commands and wants to lead nothing.
     var isImpaired: Bool { isFull || isStuck }
@@ -45,19 +38,17 @@ struct Disk {
     /// Why new entries are refused while it is impaired.
     var failure: RequestFailure { isFull ? .diskFull : .diskStuck }
 
-    /// Whether it is time to write commit indexes again: after each interval, and as soon as the disk is quiet.
-    mutating func isCommitDue(now: Instant, interval: Span) -> Bool {
-        let isQuiet = hasNewCommits && !isWriting && now - lastWrite >= Self.quietSpan
-        guard isQuiet || now - lastCommit >= interval else { return false }
-        lastCommit = now
-        hasNewCommits = false
-        return true
+    /// Whether no batch is expected soon.
+    func isQuiet(now: Instant) -> Bool { !isWriting && now - lastWrite >= Self.quietSpan }
+
+    /// - Parameter earlyBytes: a smaller batch keeps growing while others are under way.
+    func isBatchReady(earlyBytes: Int) -> Bool {
+        !batch.isEmpty && (underWay.isEmpty || batch.payloadBytes >= earlyBytes)
     }
 
-    /// Hands out the batch, if there is something to write.
-    /// - Parameter earlyBytes: a smaller batch keeps growing while others are under way.
+    /// Hands out the batch, if it is ready.
     mutating func begin(now: Instant, earlyBytes: Int) -> WriteBatch? {
-        guard !batch.isEmpty, underWay.isEmpty || batch.payloadBytes >= earlyBytes else { return nil }
+        guard isBatchReady(earlyBytes: earlyBytes) else { return nil }
         if underWay.isEmpty { writingSince = now }
         underWay.append(exchange(&after, with: AfterWrite()))
         // The next batch will be of about the same size.
@@ -71,7 +62,7 @@ struct Disk {
         guard let done = underWay.popFirst() else { preconditionFailure("no batch is under way") }
         writingSince = underWay.isEmpty ? nil : now
         batchesDurable += 1
-        lastWrite = now
+        if !done.points.isEmpty { lastWrite = now }
         return done
     }
 

@@ -42,6 +42,7 @@ public final class Engine {
     var coordinator = Coordinator()
     var archiveWatch = ArchiveWatch()
     var copyBudget = CopyBudget()
+    var commitPace: CommitPace
     var reporter: Reporter
     var addressBook: AddressBook
 
@@ -148,6 +149,7 @@ public final class Engine {
         clock = ClusterClock(wall)
         lastTick = now
         disk = Disk(now: now)
+        commitPace = CommitPace(now: now)
         reporter = Reporter(now: now)
         forwarded = ForwardedRequests(
             firstID: settings.broken.contains(.reuseForwardNumbers) ? 1 : identity.starts.count << 40 | 1)
@@ -342,7 +344,7 @@ extension Engine {
 
     /// Whether the replica needs the next tick even if nothing happens to it.
     private func isWaiting(_ replica: Replica, floor: UInt32) -> Bool {
-        guard replica.raft.isQuiescent, replica.raft.commit == replica.journaledCommit, !replica.hasCallers,
+        guard replica.raft.isQuiescent, replica.raft.commit <= replica.journaledCommit, !replica.hasCallers,
             replica.fence == nil, !replica.isBusyWithStates, replica.rebuilds.isEmpty
         else { return true }
         guard replica.raft.role == .leader else { return false }

@@ -87,7 +87,7 @@ public struct EngineSettings: Sendable {
     public var comparisonInterval: Span = .seconds(600)
     /// A comparison is abandoned after this long.
     public var comparisonPatience: Span = .seconds(30)
-    /// How often a busy node passes its commit indexes to the journal, whose views show entries up to them.
+    /// A busy node passes its commit indexes to the journal at least this often. The views show entries up to them.
     public var commitFlushInterval: Span = .milliseconds(250)
     /// Entries and bytes read from the journal at once for a follower that is far behind.
     public var catchUpBytesMax = 1 << 20

@@ -67,8 +67,8 @@ public struct WriteBatch: Sendable {
         operations.append(.append(group, entries))
     }
 
-    /// Stores how far the group is committed: at once if the batch contains more than commit indexes, otherwise within
-    /// half a second. Recovery uses it as a lower bound, and the view `events` shows entries up to it.
+    /// Stores how far the group is committed: at once if the batch contains more than commit indexes, otherwise with the next
+    /// one, or when the journal is idle. Recovery uses it as a lower bound, and the views show entries up to it.
     public mutating func commit(_ group: GroupID, _ index: LogIndex) { operations.append(.commit(group, index)) }
 
     /// Writes what changed since the last checkpoint. The log stays.

@@ -38,8 +38,10 @@ final class Replica {
     var lastLeader: NodeID?
     /// How often this node will still stand for election in a new group that it should lead.
     var campaigns = 0
-    /// The commit index that the journal has.
+    /// The commit index that the journal has been given.
     var journaledCommit: LogIndex
+    /// The newest one that this node has sent ahead of a heartbeat, if it led.
+    var announcedCommit = LogIndex.zero
     // Unchecked: as in `Engine`.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)

@@ -172,9 +172,9 @@ extension Engine {
             replica.callers.closeRound()
         }
         if next > 0 { due.steps.removeAll(keepingCapacity: true) }
-        gatherCommits()
         gatherLoads()
         gatherTrials()
+        gatherCommits()
         if let batch = disk.begin(now: now, earlyBytes: settings.earlyBatchBytes) {
             tally.batchOperations.record(Int64(batch.operations.count))
             outputs.batch = batch
@@ -189,20 +189,6 @@ extension Engine {
 
     /// Whether a batch is under way or waiting: what a shutdown waits for.
     public var isWriting: Bool { disk.isWriting }
-
-    /// When the shell should run another turn, so that new commit indexes need not wait for the next tick; nil if
-    /// there are none.
-    package var commitDelay: Span? { disk.hasNewCommits ? Disk.quietSpan : nil }
-
-    /// The journal's views need commit indexes. Under load they join a batch, and cause no flush of their own. A node
-    /// that stops writes them at once, so that the views show everything that was answered.
-    private func gatherCommits() {
-        guard isStopping || disk.isCommitDue(now: now, interval: settings.commitFlushInterval) else { return }
-        for replica in activeReplicas where replica.raft.commit != replica.journaledCommit {
-            replica.journaledCommit = replica.raft.commit
-            disk.batch.commit(replica.group, replica.raft.commit)
-        }
-    }
 }
 
 /// Applies what is committed, and answers those who waited for it.
@@ -223,7 +209,7 @@ extension Engine {
             if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
         }
         replica.raft.applied(through: replica.applied)
-        disk.hasNewCommits = true
+        commitPace.hasNews = true
         releaseConfirmed(replica)
         noteUnsavedChanges(of: replica)
         if directoryMoved { directoryChanged() }

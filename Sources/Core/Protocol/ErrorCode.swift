@@ -185,7 +185,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("unstorable", 500, [65], "The entity's code made a state or event that has no JSON: fix the code."),
         ErrorCode("unsupported-media-type", 415, [], "The body must be JSON, not compressed."),
         ErrorCode("usage", nil, [64], "An argument is invalid."),
-        ErrorCode("workload-failed", nil, [1], "`crash-test --run` has failed; its output says which part, and why."),
+        ErrorCode(
+            "workload-failed", nil, [1],
+            "`crash-test --test` or `--run` has failed; its output says which part, and why."),
         ErrorCode("version-goes-back", 409, [65], "A later version of the kind's code has served the shard."),
         ErrorCode("version-not-run", 409, [65], "No node of the shard that can be reached runs this version."),
         ErrorCode("version-not-supported", 505, [], "The request is of another version than HTTP/1.1."),

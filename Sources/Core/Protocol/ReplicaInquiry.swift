@@ -115,6 +115,8 @@ public struct FencePoint: Codable, Hashable, Sendable {
     public var term: Term
     /// The chained checksum at `index`.
     public var checksum: UInt64
+    /// When commands resume: the messages that the shard had sent and not seen arrive. Nil for none, and before 0.6.0.
+    package var messages: Int?
 
     public init(index: LogIndex, term: Term, checksum: UInt64) {
         self.index = index

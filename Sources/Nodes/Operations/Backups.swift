@@ -50,13 +50,15 @@ public enum Backups {
     /// Each further cut copies only what is new, so the second is nearly always the last.
     private static let cutsMax = 20
 
+    package typealias Taken = (manifest: BackupManifest, verified: Verification, messagesUnderWay: Int)
+
     /// Like `take`, but the caller creates and removes the folder.
     /// - Parameter released: called after each pause, once the shards accept commands again.
     package static func copy(
         _ cluster: Cluster, into folder: String, within limit: Duration, withStates: Bool = false,
         released: () -> Void = {}, copying: @escaping OperationProgress,
         verifying: @escaping OperationProgress = { _, _ in }
-    ) async throws -> (manifest: BackupManifest, verified: Verification) {
+    ) async throws -> Taken {
         let file = try JournalFile.openRecovered(directory: folder)
         let (cut, time): (ConsistentCut, String)
         do {
@@ -76,6 +78,7 @@ public enum Backups {
                     "entities were erased faster than their entries could be copied. Nothing was made; try again "
                         + "when fewer are being erased.")
             }
+            try file.finishErasures()
             try file.close()
         } catch {
             try? file.close()
@@ -98,7 +101,7 @@ public enum Backups {
         // Reads the result like a restore does.
         let backup = try BackupSource(folder: folder)
         defer { backup.reader.close() }
-        return (manifest, try backup.verify(progress: verifying))
+        return (manifest, try backup.verify(progress: verifying), cut.messagesUnderWay)
     }
 
     /// The oldest schema whose release can restore a backup. Until a cluster is finalized, that is the previous one.

@@ -31,6 +31,9 @@ package struct ConsistentCut {
     /// From the first owner's pause to the last one's release.
     package var heldMilliseconds: Int64
 
+    /// Messages between entities that were sent before the cut, and may arrive after it.
+    package var messagesUnderWay: Int { shards.reduce(0) { $0 &+ ($1.point.messages ?? 0) } }
+
     /// A pause expires after this long, in case this process dies.
     private static let pauseMilliseconds: UInt32 = 1_000
     private static let timeLimit = Duration.milliseconds(1_000)
@@ -94,11 +97,11 @@ package struct ConsistentCut {
             let released = try await each(shards) { (shard) throws(Failure) in
                 try await cluster.liftFence(shard.group, on: shard.owner, backup: token, timeout: timeLimit)
             }
-            guard released.map(\.point) == shards.map(\.point) else {
+            guard released.map(\.point.checksum) == shards.map(\.point.checksum) else {
                 throw Failure(.unavailable, "a shard accepted commands while it was paused")
             }
             return ConsistentCut(
-                cluster: status.cluster, shards: shards, directory: directory.committed,
+                cluster: status.cluster, shards: released, directory: directory.committed,
                 coordinator: status.coordinator,
                 directoryMembers: status.shards.first { $0.group == .directory }?.voters ?? [],
                 heldMilliseconds: Int64((clock.now - begun) / .milliseconds(1)))

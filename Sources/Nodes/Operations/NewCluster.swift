@@ -27,6 +27,7 @@ enum NewCluster {
         do {
             try fill(file, UniqueID.random())
             absent = try checkpoints.write(to: file, in: folder)
+            try file.finishErasures()
             try file.close()
         } catch {
             try? file.close()

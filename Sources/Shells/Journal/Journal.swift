@@ -251,14 +251,12 @@ public struct JournalOptions: Sendable {
     public var reserveBytes: UInt64 = 64 << 20
     /// How long a write waits for a lock that another process holds.
     public var busyTimeoutMilliseconds: Int32 = 2_000
-    /// The WAL is copied into the database in the background whenever this much of it is new.
+    /// The WAL is copied into the database in the background whenever this much of it is new, or the node is idle.
     public var walIdleBytes = 4 << 20
     /// Writes wait if the WAL grows by this much during one copy. Under load it starts over at a quarter of this length.
     public var walBytesMax = 64 << 20
     /// Above this length, `health.isWALHeld` reports that a long read keeps the WAL from being reset.
     public var walAlarmBytes = 128 << 20
-    /// How soon commit indexes are written if no batch includes them.
-    public var commitDelayMilliseconds: Int64 = 500
     /// Rows between two flushes of the index of positions. Recovery scans at most this many.
     public var rowsPerFlush = 32_768
     /// The entries from before the checkpoint that an erasure lists, and those that one slice overwrites.

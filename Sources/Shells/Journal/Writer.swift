@@ -228,30 +228,17 @@ final class Writer: @unchecked Sendable {
     /// Under load the next batch comes sooner than this, and would wait for work that begins meanwhile.
     private static let quietMilliseconds: Int64 = 3
 
-    /// After so long without a batch, commit indexes are written at once, so that the views show the last command.
-    private static let commitPauseMilliseconds: Int64 = 30
-
     /// Maintains the file in small steps while no batches wait. Returns when to run again.
     func idle() -> Int64? {
         guard file.failure == nil else { return nil }
         guard monotonicMilliseconds() - writtenAt >= Self.quietMilliseconds else { return Self.quietMilliseconds }
         maintain { () throws(JournalError) in try file.watchFolder() }
         guard file.failure == nil else { return nil }
+        maintain { () throws(JournalError) in try file.writeCommits() }
         let hasStepped = takeStep(after: nil)
         copyWAL()
         observe()
-        var pause = hasStepped ? 0 : idlePause
-        if file.hasCommits {
-            let due = min(
-                file.committedSince + file.options.commitDelayMilliseconds, writtenAt + Self.commitPauseMilliseconds)
-            let left = due - monotonicMilliseconds()
-            if left > 0 {
-                pause = min(pause, left)
-            } else {
-                maintain { () throws(JournalError) in try file.writeCommits() }
-            }
-        }
-        return pause
+        return hasStepped ? 0 : idlePause
     }
 
     /// How soon the scheduler may have something to do, without a new batch.

@@ -2,6 +2,7 @@ internal import HoldfastEntities
 public import HoldfastPrimitives
 internal import HoldfastProtocol
 public import HoldfastRaft
+internal import HoldfastShards
 
 /// Answers to operators' tools. The shell reads what is on disk.
 extension Engine {
@@ -91,7 +92,12 @@ extension Engine {
             return refuseFence(pending, "its commands have resumed already")
         }
         if isFenced(replica), replica.servingTerm == fence.point.term {
-            respondOnceConfirmed(.json(fence.point), after: fence.point.index, for: pending, in: replica)
+            var point = fence.point
+            let outbox = replica.shard!.backlogs(floor: formatFloor).filter {
+                $0.queue.type == .message && $0.count > 0
+            }
+            if !outbox.isEmpty { point.messages = outbox.reduce(0) { $0 + $1.count } }
+            respondOnceConfirmed(.json(point), after: point.index, for: pending, in: replica)
         } else {
             refuseFence(pending, "the time is over, or its owner has changed")
         }

@@ -93,6 +93,20 @@ extension RaftGroup {
         outputs.committed = index
     }
 
+    /// The commit index to store in the transaction that makes the whole log durable.
+    ///
+    /// A sole voter's disk is a majority. A voter that is added before the flush changes nothing, as it can campaign only
+    /// with the entry that promotes it, which follows these.
+    package var commitOnceDurable: LogIndex { role == .leader && isSoleVoter ? log.last.index : commit }
+
+    /// Sends the commit index to the peers that have those entries, ahead of the next heartbeat.
+    package func announceCommit(into outputs: inout Outputs) {
+        guard role == .leader, !isQuiescent else { return }
+        for slot in peers.indices where peers[slot].match >= commit && !peers[slot].isLost {
+            sendHeartbeat(slot, into: &outputs)
+        }
+    }
+
     /// The state machine has applied `index`: earlier entries may leave memory.
     public mutating func applied(through index: LogIndex) {
         precondition(

@@ -30,18 +30,23 @@ struct ClusterBackup: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let (manifest, verified) = try await Self.make(to, from: cluster, isQuiet: output.json)
+        let (manifest, verified, messages) = try await Self.make(to, from: cluster, isQuiet: output.json)
         let shards = counted(manifest.shards.count, "shard")
         let entries = counted(verified.shardEntries, "entry", "entries")
         output.show(
-            BackupReport(manifest),
+            BackupReport(manifest, messagesUnderWay: messages),
             text: "\(to): \(shards) of cluster \(manifest.cluster) with \(entries), verified; commands paused for "
                 + "\(manifest.heldMilliseconds) ms",
             "Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
+        guard messages > 0, !output.json else { return }
+        StandardError.line(
+            "note: the backup has \(counted(messages, "message")) under way between entities, which a restored cluster "
+                + "delivers. In its SQL views such an amount may be in neither balance. For a bill, back up while "
+                + "`holdfast outbox list` is empty.")
     }
 
     static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool, withStates: Bool = false) async throws
-        -> (manifest: BackupManifest, verified: Verification)
+        -> Backups.Taken
     {
         let folder = try NewFolder(path, for: "backup")
         defer { folder.discard() }
@@ -70,8 +75,10 @@ struct ClusterBackup: AsyncParsableCommand {
         var file: String
         var fileBytes: Int
         var shards: [BackupManifest.Shard]
+        var messagesUnderWay: Int
 
-        init(_ manifest: BackupManifest) {
+        init(_ manifest: BackupManifest, messagesUnderWay: Int) {
+            self.messagesUnderWay = messagesUnderWay
             cluster = manifest.cluster
             takenAt = manifest.takenAt
             heldMilliseconds = manifest.heldMilliseconds
@@ -104,7 +111,7 @@ struct JournalBackup: ParsableCommand {
         // Keeps a link, and creates the file that it points to.
         let target = try DurableFile.resolved(to)
         let draft = target + "." + DraftName.make(for: "backup")
-        let drafts = ["", "-journal", "-wal", "-shm"].map { draft + $0 }
+        let drafts = ["", "-journal", "-wal", "-shm", JournalReader.workFolderSuffix].map { draft + $0 }
         drafts.forEach(Drafts.add)
         defer { drafts.forEach(Drafts.remove) }
         let found = try reader.backup(
@@ -115,15 +122,7 @@ struct JournalBackup: ParsableCommand {
                 ProcessPriority.lower()
             },
             verifying: { verifying.show($0, of: total) })
-        output.show(VerificationReport(found, path: to), text: "\(to): \(found.text), verified")
-        let copy = try JournalReader(file: target)
-        defer { copy.close() }
-        try output.noteUncommittedEntries(of: copy)
-        if !output.json, try copy.hasUnfinishedErasures() {
-            StandardError.line(
-                "note: the backup has bytes of erased entities, which the node has yet to overwrite; a restore leaves them "
-                    + "out. For a backup without them, first run `holdfast entity erasure KIND --wait`.")
-        }
+        try output.show(found, ofFile: to, lines: ["\(to): \(found.text), verified"])
     }
 }
 

@@ -4,6 +4,7 @@ import HoldfastArchive
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
+import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
@@ -21,7 +22,7 @@ struct JournalCommand: AsyncParsableCommand {
             be running.
             """,
         subcommands: [
-            JournalStatus.self, JournalEvents.self, JournalVerify.self, JournalBackup.self, JournalRestore.self,
+            JournalStatusCommand.self, JournalEvents.self, JournalVerify.self, JournalBackup.self, JournalRestore.self,
             JournalExport.self, JournalImport.self, JournalRetention.self, JournalCompact.self,
         ])
 }
@@ -32,11 +33,11 @@ struct JournalOption: ParsableArguments {
     var data: String
 }
 
-struct JournalStatus: ShowingCommand {
+struct JournalStatusCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show the journal's node and cluster, and the extent of each shard's log.",
-        discussion: "COMMITTED is at most a second behind a running node; entities are stored as of CHECKPOINT.")
+        abstract: "Show whose journal it is, whether its views are complete, and the extent of each shard's log.",
+        discussion: "The views show events up to COMMITTED; entities are stored as of CHECKPOINT.")
 
     @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
@@ -44,7 +45,9 @@ struct JournalStatus: ShowingCommand {
     func run() throws {
         let reader = try JournalReader(directory: journal.data)
         defer { reader.close() }
-        let report = Report(path: reader.path, identity: try reader.identity(), shards: try reader.shards())
+        let report = Report(
+            path: reader.path, identity: try reader.identity(), shards: try reader.shards(),
+            status: try JournalStatus(ofFile: reader.path))
         if output.json { StandardOutput.json(report) } else { report.print() }
     }
 
@@ -56,6 +59,7 @@ struct JournalStatus: ShowingCommand {
         var name: String?
         var startCounter: UInt64
         var shards: [ShardLine]
+        var journalStatus: JournalStatus
 
         struct ShardLine: Encodable {
             var shard: String
@@ -67,7 +71,8 @@ struct JournalStatus: ShowingCommand {
             var checkpoint: UInt64
         }
 
-        init(path: String, identity: FileIdentity, shards: [ShardStatus]) {
+        init(path: String, identity: FileIdentity, shards: [ShardStatus], status: JournalStatus) {
+            journalStatus = status
             self.path = path
             file = identity.file.description
             cluster = identity.cluster?.description
@@ -87,6 +92,7 @@ struct JournalStatus: ShowingCommand {
             StandardOutput.line("file     \(file), opened \(counted(startCounter, "time"))")
             StandardOutput.line("cluster  \(cluster ?? "none yet")")
             StandardOutput.line("node     \(node.map { "\($0)" } ?? "none yet")\(name.map { " (\($0))" } ?? "")")
+            StandardOutput.line("views    \(journalStatus.text)")
             StandardOutput.line("")
             var table = TextTable(
                 ("SHARD", .left), ("TERM", .right), ("FIRST", .right), ("LAST", .right), ("COMMITTED", .right),
@@ -140,7 +146,12 @@ struct JournalEvents: ShowingCommand {
         if let entity, !hasEvents, !output.json {
             StandardError.line("this journal has no event of “\(Printable.text(entity))”")
         }
-        try output.noteUncommittedEntries(of: reader)
+        let status = try JournalStatus(ofFile: reader.path)
+        output.note(status)
+        // Every line of the standard output is an event.
+        if output.json, !status.complete {
+            StandardError.line(String(decoding: try JSON.encode(["journalStatus": status]), as: UTF8.self))
+        }
     }
 
     private func list(_ ids: [String], _ reader: JournalReader) throws {
@@ -328,8 +339,7 @@ struct JournalVerify: AsyncParsableCommand {
         let found = try output.withProgress("verifying") {
             try source.verify(replaying: Verification.kinds, progress: $0.show)
         }
-        output.show(
-            VerificationReport(found, path: source.path), text: "sound, and matches its manifest: \(found.text)")
+        try output.show(found, ofFile: source.path, lines: ["sound, and matches its manifest: \(found.text)"])
     }
 
     private func verify(_ reader: JournalReader) throws {
@@ -338,7 +348,7 @@ struct JournalVerify: AsyncParsableCommand {
         var lines = found.problems
         if found.hasMoreProblems { lines.append("… and more") }
         if found.isSound { lines.append("sound: \(found.text)") }
-        output.show(VerificationReport(found, path: reader.path), lines: lines)
+        try output.show(found, ofFile: reader.path, lines: lines)
         guard found.isSound else {
             let count = "\(found.hasMoreProblems ? "more than " : "")\(counted(found.problems.count, "problem"))"
             throw CommandFailure.corrupt(
@@ -347,7 +357,6 @@ struct JournalVerify: AsyncParsableCommand {
                         + "node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
                 } ?? "\(reader.path) is damaged: \(count). Use another backup.")
         }
-        try output.noteUncommittedEntries(of: reader)
     }
 }
 
@@ -360,6 +369,8 @@ struct VerificationReport: Encodable {
     /// How many of them were rebuilt from their events.
     var replayed: Int64 = 0
     var problems: [String]
+    /// Nil for an archive, and for a damaged file.
+    var journalStatus: JournalStatus?
 
     init(path: String, problems: [String]) {
         self.path = path
@@ -386,15 +397,35 @@ extension OutputOptions {
         }
     }
 
-    /// A node stores its commit indexes later than its entries, so its journal may show less than it has.
-    func noteUncommittedEntries(of reader: JournalReader) throws {
-        guard !json else { return }
-        let shards = try reader.shards().filter { $0.group != .directory && $0.lastIndex > $0.commitIndex }
-        guard !shards.isEmpty else { return }
+    /// Shows the result of verifying a file. A sound one may still lack something, so this adds its status.
+    func show(_ found: Verification, ofFile path: String, lines: [String]) throws {
+        var report = VerificationReport(found, path: path)
+        if found.isSound { report.journalStatus = try JournalStatus(ofFile: path) }
+        show(report, lines: lines)
+        if let status = report.journalStatus { note(status) }
+    }
+
+    fileprivate func note(_ status: JournalStatus) {
+        guard !json, !status.complete else { return }
         StandardError.line(
-            "note: the newest entries of \(counted(shards.count, "shard")) are not marked as committed yet, so "
-                + "`journal events` and the SQL views leave them out. They can include answered commands. A running "
-                + "node marks them within a second, so start one that is down.")
+            "note: this file's views are \(status.text). For complete numbers, ask the cluster, or read a new "
+                + "`holdfast cluster backup`.")
+    }
+}
+
+extension JournalStatus {
+    fileprivate var text: String {
+        if complete { return "complete" + (newestEntryAt.map { " up to the newest entry, of \($0)" } ?? "") }
+        var reasons: [String] = []
+        if unconfirmedEvents > 0 {
+            reasons.append(
+                "\(counted(unconfirmedEvents, "event")) not known to be committed (view `unconfirmed_events`)")
+        }
+        if erasuresUnderWay > 0 { reasons.append("\(counted(erasuresUnderWay, "erasure")) under way") }
+        if shardsMissing != 0 {
+            reasons.append("\(shardsMissing.map { counted($0, "shard") } ?? "the directory") missing")
+        }
+        return "incomplete: " + reasons.joined(separator: ", ")
     }
 }
 

@@ -111,6 +111,7 @@ struct LocalFileSystem: FileSystem {
     }
 
     func remove(_ path: String) { unlink(path) }
+    func removeEmptyFolder(_ path: String) { rmdir(path) }
 
     func size(_ path: String) -> Int? { status(path)?.bytes }
 

@@ -8,9 +8,7 @@ extension JournalFile {
     public func compact(verifying progress: @escaping (_ entries: Int64) -> Void = { _ in }) throws(JournalError)
         -> Compaction
     {
-        // Dropped entries can be deleted only once segments list them.
-        rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush)
-        try transaction {}
+        try listAllRows()
         try reclaimAll()
         let draft = path + ".compact"
         options.files.removeDatabase(draft)
@@ -41,6 +39,12 @@ extension JournalFile {
         isDone = true
         try options.files.flushFolder(directory)
         return Compaction(bytesBefore: before, bytesAfter: options.files.size(path) ?? 0, verification: verification)
+    }
+
+    /// Dropped entries can be deleted only once segments list them.
+    func listAllRows() throws(JournalError) {
+        rowsSinceFlush = max(rowsSinceFlush, options.rowsPerFlush)
+        try transaction {}
     }
 
     /// Every journal is in WAL mode from the start. Changing the mode flushes the file.

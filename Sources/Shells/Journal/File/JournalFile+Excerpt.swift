@@ -5,7 +5,8 @@ extension JournalFile {
     /// Writes committed entries that need not follow each other, in one transaction, so that the views show them.
     ///
     /// The file is then only for SQLite's readers: no node can use a log with gaps.
-    /// - Parameter logs: of groups that the file has, each in ascending order, with verified checksums.
+    /// - Parameter logs: of groups that the file has, each in ascending order, with verified checksums, and without
+    ///   erased entities.
     package func writeExcerpt(_ logs: [(group: GroupID, entries: [Entry])]) throws(JournalError) {
         try requireHealthy()
         try requireSpace()
@@ -18,6 +19,8 @@ extension JournalFile {
                     _ = try statements.insertEntry.add(entry, of: replica, at: nextPosition)
                     nextPosition += 1
                 }
+                if last.index != group.commit + entries.count { try noteGap(in: replica) }
+                try noteErased(through: last.index, in: replica)
                 if group.commit == .zero { group.first = first.index }
                 group.commit = last.index
                 touch(group)

@@ -23,6 +23,7 @@ extension JournalFile {
         group.startLog(freshReplica(), after: .zero)
         group.commit = .zero
         replicas[descriptor.group] = group
+        outdatedBounds.insert(group.group)
         touch(group)
         try CheckpointRow(initial: descriptor.configuration).write(group.replica!, with: statements.replaceCheckpoint)
     }
@@ -71,6 +72,7 @@ extension JournalFile {
     private func discard(_ replica: Int64) throws(JournalError) {
         try dropSlicedCheckpoint(of: replica)
         try statements.deleteCheckpoint.run([.integer(replica)])
+        try connection.execute("DELETE FROM view_bounds WHERE replica = \(replica)")
         try discard(replica, before: Self.wholeReplica)
     }
 
@@ -99,7 +101,7 @@ extension JournalFile {
                     "entry \(entry.index) of term \(entry.term) does not follow entry \(last.index) of term \(last.term) in "
                         + group.name)
             }
-            if version < Migrations.details, entry.hasDetails { try raiseVersion(to: Migrations.details) }
+            if version < Migrations.details, entry.hasDetails { try requireVersion(Migrations.details) }
             let insert = several.boundRows > 0 || entriesLeft >= several.rows ? several : single
             hashes.append(try insert.add(entry, of: replica, at: nextPosition))
             bytesSinceFlush += entry.payload.count
@@ -110,12 +112,6 @@ extension JournalFile {
         group.last = last
         rowsSinceFlush += entries.count
         index.append(replica, at: entries[0].index, positions: start..<nextPosition, hashes: hashes)
-    }
-
-    /// Makes older versions refuse the file, from the current transaction on.
-    private func raiseVersion(to newer: Int) throws(JournalError) {
-        try connection.execute("PRAGMA user_version = \(newer)")
-        version = newer
     }
 
     /// Deletes the entries from `from` on, and shortens the segments that listed them.
@@ -132,6 +128,7 @@ extension JournalFile {
             try rewrite(segment, keeping: 0..<kept)
         }
         group.last = try verifiedPoint(at: from.previous, in: group)
+        group.isBoundAtRecord = false
     }
 
     /// Shortens a segment's row to a part of its entries.
@@ -218,6 +215,7 @@ extension JournalFile {
         try CheckpointRow(point, state).write(replica, with: statements.replaceCheckpoint)
         try scrub(state.scrubs, of: group, names)
         group.base = LogPoint(point)
+        outdatedBounds.insert(group.group)
         group.commit = max(group.commit, point.index)
         // Recovery treats a commit index before the checkpoint as damage.
         if point.index > group.writtenCommit { touch(group) }
@@ -276,6 +274,7 @@ extension JournalFile {
             group.beforeFirst = parts.beforeFirst
         }
         group.commit = point.index
+        outdatedBounds.insert(group.group)
         touch(group)
         try write(state, of: fresh)
         KillPoint.pass(.install)
@@ -321,7 +320,7 @@ extension JournalFile {
     /// Keeps older programs out of the file, as it gets rows that they would ignore.
     func requireVersion(_ needed: Int) throws(JournalError) {
         guard version < needed else { return }
-        try raiseVersion(to: needed)
-        try JournalSchema.updateViews(connection)
+        try connection.execute("PRAGMA user_version = \(needed)")
+        version = needed
     }
 }

@@ -61,7 +61,7 @@ extension JournalFile {
 
     /// When `sqlite3` copies a killed node's WAL, old copies of rows come along in the pages' free space, where no later
     /// erasure would find them. Flushed before the first commit replaces the note that tells of the kill.
-    private static func wipeFreeSpace(_ connection: Connection) throws(JournalError) {
+    static func wipeFreeSpace(_ connection: Connection) throws(JournalError) {
         try connection.wipeFreeSpace(pageBytes: pageBytes)
         let result = connection.flushWritten()
         guard result == SQLITE_OK else { throw connection.error(result, doing: "wipe free space") }

@@ -28,6 +28,8 @@ extension JournalFile {
         for number in recovering.active { try check(recovering, number) }
         try connection.execute("COMMIT")
         hasRecovered = true
+        // An earlier release may have written the file last.
+        outdatedBounds = Set(replicas.keys)
         try scheduleChecks(recovering)
         return Recovery(
             identity: identity, peers: peers, groups: recovering.active.map { recovering.groups[$0]!.recovered },

@@ -25,6 +25,7 @@ extension JournalFile {
     /// - Throws: if a copy has failed.
     func walState(_ space: DiskSpace) throws(JournalError) -> Scheduler.WALState {
         var state = Scheduler.WALState(hasErasedData: walHasErasedData)
+        state.idleMilliseconds = monotonicMilliseconds() - writtenAt
         if let wal = connection.walExtent() {
             state.round = wal.salt
             state.bytes = wal.bytes

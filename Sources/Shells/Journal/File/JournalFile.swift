@@ -47,9 +47,12 @@ public final class JournalFile {
     /// Groups whose rows the current transaction must write.
     private var touched: [StoredGroup] = []
     var fileRowChanged = false
-    /// Groups whose commit index is newer than the one in their row, and since when.
+    /// Groups whose commit index is newer than the one in their row.
     private var committed: [StoredGroup] = []
-    var committedSince: Int64 = 0
+    /// Groups whose rows of `view_bounds` the current transaction must write.
+    var outdatedBounds: Set<GroupID> = []
+    /// When the last transaction ended.
+    private(set) var writtenAt = monotonicMilliseconds()
 
     /// Only a node's journal has one.
     var copier: WALCopier?
@@ -172,7 +175,6 @@ public final class JournalFile {
             for batch in batches { try perform(batch.operations) }
             let pages = batches.reduce(0) { $0 + $1.payloadBytes } / Self.pageBytes
             try maintainInBatch(appended: Int(nextPosition - start) + pages)
-            if monotonicMilliseconds() - committedSince >= options.commitDelayMilliseconds { touchCommitted() }
         }
     }
 
@@ -181,7 +183,7 @@ public final class JournalFile {
     /// Writes commit indexes that did not get written along with a batch.
     public func writeCommits() throws(JournalError) {
         try requireHealthy()
-        if hasCommits { try transaction(touchCommitted) }
+        if hasCommits { try transaction {} }
     }
 
     public var hasCommits: Bool { !committed.isEmpty }
@@ -215,9 +217,11 @@ public final class JournalFile {
             try GroupRow.write(group, with: statements.replaceGroup)
         }
         touched.removeAll(keepingCapacity: true)
+        try updateCommits()
         let isDue = rowsSinceFlush >= options.rowsPerFlush || bytesSinceFlush >= options.bytesPerFlush
         let isFlushing = exchange(&isLastRowDeleted, with: false) || isDue
         if isFlushing { try flushPositions() }
+        try updateBounds(ofIdleGroupsToo: isFlushing)
         if fileRowChanged {
             fileRowChanged = false
             let row = FileRow(
@@ -229,6 +233,7 @@ public final class JournalFile {
         KillPoint.pass(.committed)
         try requireFolder()
         noteWAL()
+        writtenAt = monotonicMilliseconds()
         if isFlushing {
             // Until this commit, readers did not find these positions in `segments`.
             index.removeAll()
@@ -303,15 +308,16 @@ public final class JournalFile {
         guard index > group.commit else { return }
         group.commit = index
         guard !group.isCommitNoted else { return }
-        if committed.isEmpty { committedSince = monotonicMilliseconds() }
         group.isCommitNoted = true
         committed.append(group)
     }
 
-    private func touchCommitted() {
+    private func updateCommits() throws(JournalError) {
         for group in committed {
             group.isCommitNoted = false
-            if group.replica != nil, group.commit != group.writtenCommit { touch(group) }
+            guard group.commit != group.writtenCommit else { continue }
+            group.writtenCommit = group.commit
+            try GroupRow.writeCommit(of: group, with: statements.updateCommit)
         }
         committed.removeAll(keepingCapacity: true)
     }
@@ -336,6 +342,8 @@ final class StoredGroup {
     var promised: LogPosition?
     var isTouched = false
     var isCommitNoted = false
+    /// Whether `view_bounds.first_position` is that of a record, and so stays until the next checkpoint.
+    var isBoundAtRecord = false
 
     init(_ descriptor: GroupDescriptor) { self.descriptor = descriptor }
 
@@ -378,6 +386,7 @@ struct WriterStatements {
     let deleteRow: Statement
     let replaceFile: Statement
     let replaceGroup: Statement
+    let updateCommit: Statement
     let replacePeer: Statement
     let insertSegment: Statement
     let updateSegment: Statement
@@ -402,6 +411,7 @@ struct WriterStatements {
         deleteRow = try connection.prepare("DELETE FROM journal WHERE position = ?1 AND replica = ?2")
         replaceFile = try connection.prepare(FileRow.replace)
         replaceGroup = try connection.prepare(GroupRow.replace)
+        updateCommit = try connection.prepare(GroupRow.updateCommit)
         replacePeer = try connection.prepare(PeerRow.replace)
         insertSegment = try connection.prepare(
             "INSERT INTO segments (replica, first_index, count, positions, entities) VALUES (?1, ?2, ?3, ?4, ?5)")

@@ -30,22 +30,16 @@ enum JournalSchema {
     /// Leaves other views and the schema version alone, so the previous release can still open the file. Keeps a copy of
     /// each new definition, so that a release with other views can distinguish it from a damaged one.
     static func updateViews(_ connection: Connection, to sql: String = Migrations.views) throws(JournalError) {
+        try connection.execute("CREATE TABLE IF NOT EXISTS " + ViewBounds.table)
         let found = try definitions(connection)
-        var wanted = try views(createdBy: [sql])
-        if try connection.userVersion() < Migrations.workRows {
-            // Until then all work is in `checkpoints.meta`, where the shipped views find it.
-            let shipped = try views(createdBy: Migrations.all.map(\.sql))
-            for name in ["messages", "timers", "effects"] { wanted[name] = shipped[name] }
-            wanted["open_work"] = nil
-        }
+        let wanted = try views(createdBy: [sql])
         // A user may have had a table or view under a name that a later release took.
         let ours = try writtenViews(connection, through: Migrations.newest)
         let others = try definitions(connection, from: "sqlite_schema WHERE type IN ('table', 'view', 'index')")
         let taken = Set(others.keys.filter { ours[$0] == nil && others[$0] != wanted[$0] }.map { $0.lowercased() })
         let changed = wanted.filter { !taken.contains($0.key) }.filter { found[$0.key] != $0.value }
         guard !changed.isEmpty else { return }
-        // It may be part of a batch's transaction.
-        try connection.execute("SAVEPOINT views")
+        try connection.execute("BEGIN IMMEDIATE")
         try connection.execute(
             "CREATE TABLE IF NOT EXISTS view_definitions (name TEXT PRIMARY KEY, sql TEXT NOT NULL) STRICT")
         let copy = try connection.prepare("INSERT OR REPLACE INTO view_definitions VALUES (?1, ?2)")
@@ -54,7 +48,7 @@ enum JournalSchema {
             try copy.run([.text(Array(name.utf8)), .text(Array(definition.utf8))])
         }
         KillPoint.pass(.migration)
-        try connection.execute("RELEASE views")
+        try connection.execute("COMMIT")
     }
 
     /// Describes the views that are neither current nor as a migration or `updateViews` left them. Ignores users' views.

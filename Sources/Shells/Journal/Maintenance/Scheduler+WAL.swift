@@ -14,6 +14,8 @@ extension Scheduler {
         /// `bytes` when the copier's unfinished copy was requested.
         var bytesAtRequest: Int?
         var hasErasedData = false
+        /// Since the last transaction.
+        var idleMilliseconds: Int64 = 0
     }
 
     /// A copy that the writer makes itself.
@@ -38,6 +40,8 @@ extension Scheduler {
     static let wipePauseMilliseconds: Int64 = 50
     /// The pause after a copy that a reader has blocked, unless the WAL grows.
     private static let retryMilliseconds: Int64 = 250
+    /// After so long without a transaction, all of the WAL is copied, so that `journal.db` alone is current.
+    private static let idleMilliseconds: Int64 = 2_000
 
     /// Under load, the WAL starts over soon after this length.
     private var roundBytes: Int { max(options.walBytesMax / 4, 1) }
@@ -72,7 +76,8 @@ extension Scheduler {
             return false
         }
         let isEnding = wal.bytes > roundBytes && !hasJustCopied(situation) && !walHistory.isWaitingForReads
-        return wal.uncopiedBytes > (isEnding ? 0 : options.walIdleBytes)
+        return wal.uncopiedBytes
+            > (isEnding || wal.idleMilliseconds >= Self.idleMilliseconds ? 0 : options.walIdleBytes)
     }
 
     /// New reads do not wait for one that is older than this. It grows with the WAL, so that reads of any length end up

@@ -5,7 +5,8 @@ import HoldfastRaft
 import HoldfastShards
 
 extension JournalReader {
-    /// Copies the journal as of one moment into a new file with SQLite's backup API, and verifies the copy.
+    /// Copies the journal as of one moment into a new file with SQLite's backup API, finishes the erasures that were
+    /// under way, and verifies the copy.
     ///
     /// The node may write meanwhile. The copy gets its final name only when it is complete, verified and flushed; after
     /// a failure it is removed.
@@ -30,6 +31,9 @@ extension JournalReader {
         try copy(to: draft, progress)
         try Self.makeSingleFile(draft)
         copied()
+        if try JournalStatus(ofFile: draft).erasuresUnderWay > 0 {
+            try JournalFile.finishErasures(inCopy: draft, using: draft + Self.workFolderSuffix)
+        }
         let copy = try JournalReader(path: draft, index: nil)
         let verification = try copy.verify(progress: verifying)
         copy.close()
@@ -45,10 +49,8 @@ extension JournalReader {
         return verification
     }
 
-    /// Whether the file has rows of erased entities that are still to be overwritten. Readers and restores skip them.
-    package func hasUnfinishedErasures() throws(JournalError) -> Bool {
-        try reading { log.erased?.hasScrubs ?? false }
-    }
+    /// A backup finishes erasures in a folder that has the draft's name with this suffix.
+    package static let workFolderSuffix = "-work"
 
     /// The schema version that a program must know to use this file, whose cluster has this format floor. Migrations
     /// that only add something count once the cluster may use it.

@@ -72,6 +72,16 @@ enum GroupRow {
         try statement.run(columns(group) + [.unsigned(checksum(group))])
     }
 
+    /// Unlike `replace`, it leaves the table's index alone, which saves a page in each transaction.
+    static let updateCommit = "UPDATE groups SET commit_index = ?2, checksum = ?3 WHERE group_id = ?1"
+
+    static func writeCommit(of group: StoredGroup, with statement: Statement) throws(JournalError) {
+        statement.bind(1, UInt64(group.group.rawValue))
+        statement.bind(2, group.commit.rawValue)
+        statement.bind(3, checksum(group))
+        try statement.run()
+    }
+
     /// Reads the current row of `select`, without its configuration.
     static func read(_ row: Statement) throws(JournalError) -> StoredGroup {
         guard let group = UInt32(exactly: row.integer(0)),

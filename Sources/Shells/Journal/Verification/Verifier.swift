@@ -118,6 +118,8 @@ final class Verifier {
         /// Set after damage, so that one problem is reported once.
         var isBroken = false
         var forms = ShardForms()
+        /// As `view_bounds.first_position`.
+        var firstPosition: Int64 = 0
         /// The first entry that may belong to an erasure.
         var firstErasure: LogIndex?
         /// In how many parts its entities are replayed after the pass over the journal; 0 if that pass does it.
@@ -254,6 +256,7 @@ final class Verifier {
                 order.append(replica)
                 let chain = Chain(group, base: base)
                 if replay != nil { chain.forms = ShardForms(meta: checkpoint.meta) }
+                chain.firstPosition = try ViewBounds.firstPosition(of: replica, reader.connection)
                 chains[replica] = chain
                 if chain.hasEntities { replay?.addReplica(replica, group, base: base.index) }
             } catch {
@@ -395,6 +398,10 @@ final class Verifier {
         }
         if point.index == chain.base.index, point != chain.base {
             note("it is not the entry that the checkpoint names")
+        }
+        if position < chain.firstPosition, point.index > chain.base.index, head.type == .record {
+            note("table `view_bounds` hides it from the views; the node corrects that when it starts")
+            chain.firstPosition = 0
         }
         chain.last = point
     }

@@ -59,6 +59,10 @@ struct CommitWatch {
         return "two leaders of group \(group) in term \(term): machines \(known.host) and \(leader.host)"
     }
 
+    func isLeader(_ host: SimulatedHost, of group: GroupID, in term: Term) -> Bool {
+        leaders[group]?[term] == Leader(host: host.number, start: host.starts)
+    }
+
     /// The newest term in which the group had a leader.
     func newestTerm(of group: GroupID) -> Term { leaders[group]?.keys.max() ?? .zero }
 
@@ -165,6 +169,29 @@ extension Simulation {
                 + "when it started")
     }
 
+    /// The journal's views show the entries up to the stored commit index: only committed ones, and all of a sole voter.
+    func checkStoredCommits(after batch: WriteBatch, on host: SimulatedHost) {
+        guard !host.isDamaged, let node = host.node else { return }
+        for case .commit(let group, let index) in batch.operations where index > watch.end(group) {
+            guard index.rawValue > recovery.committedBefore[group] ?? 0, let disk = host.disk.groups[group],
+                disk.voters(at: index) != [node]
+            else { continue }
+            let checksum = disk.entry(index)?.checksum ?? disk.base.checksum
+            guard !isMajority(of: disk.voters(at: index), where: { $0.contains(group, index, checksum) }) else {
+                continue
+            }
+            fail("node \(host.name) stores entry \(index) of group \(group) as committed, which no majority has")
+        }
+        for case .append(let group, _) in batch.operations {
+            // A recovery appends before its election, and a follower may be reading of a time when it voted alone.
+            guard let disk = host.disk.groups[group], disk.commit < disk.last.index, disk.vote == node,
+                watch.isLeader(host, of: group, in: disk.last.term), disk.term == disk.last.term,
+                disk.voters(at: disk.last.index) == [node]
+            else { continue }
+            fail("node \(host.name), the only voter of group \(group), stores entry \(disk.last.index) as unconfirmed")
+        }
+    }
+
     /// A replica knows how far the logs of this node's earlier replicas of the group went.
     private func checkPromise(_ group: GroupID, _ host: SimulatedHost, _ engine: Engine) {
         guard !host.isDamaged, let farthest = host.givenUp[group], let raft = engine.raft(of: group) else { return }
@@ -237,5 +264,12 @@ extension Simulation {
         fail(
             "the leader of group \(view.group) in term \(view.term) commits entry \(entry.index) of term \(entry.term) by count"
         )
+    }
+}
+
+extension SimulatedDisk.Group {
+    fileprivate func voters(at index: LogIndex) -> [NodeID] {
+        let change = entries.last { $0.type == .configuration && $0.index <= index }
+        return (change.flatMap { try? Configuration(decoding: $0.payload) } ?? base.configuration).voters
     }
 }

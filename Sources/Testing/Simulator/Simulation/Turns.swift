@@ -181,6 +181,7 @@ extension Simulation {
             fail("node \(host.name) would write what its journal refuses: \(problem)")
         }
         for case .installSnapshot(let group, _, _) in batch.operations { checkRetained(host, group) }
+        checkStoredCommits(after: batch, on: host)
     }
 
     /// A replica that starts from a checkpoint must have as many entries as the others keep.

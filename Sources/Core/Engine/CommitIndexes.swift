@@ -1,0 +1,73 @@
+package import HoldfastPrimitives
+internal import HoldfastRaft
+
+/// Limits what a busy node spends on storing commit indexes: the more it has stored at once, the longer the next ones wait.
+struct CommitPace {
+    /// Whether a commit index has advanced since the disk was last quiet.
+    var hasNews = false
+    fileprivate var storedAt: Instant
+    fileprivate var storedCount: Int64 = 0
+
+    /// About a hundred times what it costs to store one.
+    private static let pauseForEach = Span(nanoseconds: 250_000)
+
+    init(now: Instant) { storedAt = now }
+
+    fileprivate var pause: Span { Self.pauseForEach * storedCount }
+}
+
+/// Passes commit indexes to the journal, whose views show the entries up to them.
+///
+/// - A sole voter stores its commit index with the entries, so its views never lag.
+/// - A member of a larger group learns of a commit later, and stores it with its next batch.
+/// - If no batch follows, it stores the commit index alone, and a leader tells its followers.
+extension Engine {
+    /// When the shell should run another turn, so that new commit indexes need not wait for the next tick; nil if
+    /// there are none.
+    package var commitDelay: Span? { commitPace.hasNews ? Disk.quietSpan : nil }
+
+    /// Call it when the batch has all entries of the turn.
+    func gatherCommits() {
+        let isBatchReady = disk.isBatchReady(earlyBytes: settings.earlyBatchBytes)
+        let waited = now - commitPace.storedAt
+        if isStopping || (commitPace.hasNews && disk.isQuiet(now: now)) {
+            commitPace.hasNews = false
+            storeCommits()
+            announceCommits()
+        } else if waited >= settings.commitFlushInterval || (isBatchReady && waited >= commitPace.pause) {
+            storeCommits()
+        } else if isBatchReady {
+            for (group, _) in disk.after.points {
+                guard let replica = replica(group), replica.commitOnceDurable > replica.raft.commit else { continue }
+                storeCommit(of: replica)
+            }
+        }
+    }
+
+    private func storeCommits() {
+        let before = disk.batch.operations.count
+        for replica in activeReplicas { storeCommit(of: replica) }
+        commitPace.storedAt = now
+        commitPace.storedCount = Int64(disk.batch.operations.count - before)
+    }
+
+    private func storeCommit(of replica: Replica) {
+        let commit = replica.commitOnceDurable
+        guard commit > replica.journaledCommit else { return }
+        replica.journaledCommit = commit
+        disk.batch.commit(replica.group, commit)
+    }
+
+    private func announceCommits() {
+        for replica in activeReplicas where replica.raft.commit > replica.announcedCommit {
+            replica.announcedCommit = replica.raft.commit
+            var announcement = Outputs()
+            replica.readRaft { $0.announceCommit(into: &announcement) }
+            for item in announcement.messages { send(item.message, of: replica.group, to: item.to) }
+        }
+    }
+}
+
+extension Replica {
+    fileprivate var commitOnceDurable: LogIndex { readRaft { $0.commitOnceDurable } }
+}

@@ -1,0 +1,42 @@
+import CHoldfastSQLite
+import HoldfastMigrations
+
+/// Whether the numbers in a file's views are complete: the row of the view `journal_status`.
+package struct JournalStatus: Encodable, Hashable, Sendable {
+    package let complete: Bool
+    package let unconfirmedEvents: Int64
+    package let erasuresUnderWay: Int64
+    /// Nil if the file lacks the directory, which lists the shards.
+    package let shardsMissing: Int64?
+    /// ISO 8601, UTC; nil if no shard has decided anything.
+    package let newestEntryAt: String?
+
+    /// Uses this program's views, as temporary ones, so it also reads the files of earlier releases.
+    /// - Complexity: reads the rows after the oldest checkpoint; in those files, all rows.
+    package init(ofFile path: String) throws(JournalError) {
+        let options = JournalOptions()
+        let connection = try Connection(path: path, access: Connection.readingAccess(path, options.files))
+        defer { connection.close() }
+        sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
+        try connection.execute("PRAGMA temp_store = MEMORY")
+        for (table, column, substitute) in Self.additions where try !connection.hasColumn(column, in: table) {
+            try connection.execute("CREATE TEMP " + substitute)
+        }
+        try connection.execute(Migrations.views.split(separator: "CREATE VIEW").joined(separator: "CREATE TEMP VIEW"))
+        let row = try connection.prepare("SELECT * FROM journal_status")
+        guard try row.step() else { throw .corrupt(path, "the view `journal_status` has no row") }
+        defer { row.reset() }
+        complete = row.integer(0) != 0
+        unconfirmedEvents = row.integer(1)
+        erasuresUnderWay = row.integer(2)
+        shardsMissing = row.isNull(3) ? nil : row.integer(3)
+        newestEntryAt = row.isNull(4) ? nil : row.text(4)
+    }
+
+    /// What the view reads and an older file may lack.
+    private static let additions = [
+        ("view_bounds", "replica", "TABLE " + ViewBounds.table),
+        ("scrubs", "replica", "TABLE scrubs (replica)"),
+        ("journal", "actions", "VIEW journal AS SELECT *, NULL AS actions FROM main.journal"),
+    ]
+}

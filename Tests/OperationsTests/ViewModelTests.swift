@@ -1,0 +1,117 @@
+import Foundation
+import HoldfastEngine
+import HoldfastEntities
+import HoldfastLedger
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import TestSupport
+import Testing
+
+@testable import HoldfastJournal
+
+/// Holds the views of a single node, its backups and their restores against a model of random commands.
+@Suite(.queued, .endsIfHung) struct ViewModelTests {
+    private let folder = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-\(UUID().uuidString)")
+        .path
+    /// A counter and a ledger of each id get the same amounts.
+    private var balances: [String: Int64] = [:]
+    private var holds: [String: [String: Int64]] = [:]
+
+    private static let ids = (10..<22).map { "customer-\($0)" }
+
+    private func start(_ name: String, retaining: Int? = nil) async throws -> Node {
+        var configuration = NodeConfiguration(dataDirectory: "\(folder)/\(name)")
+        configuration.listenAddress = "127.0.0.1:0"
+        configuration.engine.retainedEntries = retaining
+        configuration.engine.checkpointEntries = 8
+        configuration.engine.unreadEntriesMax = 0
+        let node = try await Node.start(configuration, kinds: [Counter.self, Ledger.self])
+        try await node.waitUntilReady()
+        return node
+    }
+
+    private mutating func change(_ id: String, on node: Node, _ generator: inout RandomGenerator) async throws {
+        let ledger = try await node.entities(Ledger.self, shards: 4)[id]
+        let (hold, amount) = (
+            "h\(Int.random(in: 1...3, using: &generator))", Int64.random(in: 1...99, using: &generator)
+        )
+        var added: Int64 = 0
+        if holds[id]?.removeValue(forKey: hold) == nil {
+            let estimate = amount % 2 == 0 ? amount : -amount
+            try await ledger.send(Ledger.Reserve(hold: hold, by: estimate, releaseIn: 86_400))
+            holds[id, default: [:]][hold] = estimate
+        } else if amount % 2 == 0 {
+            try await ledger.send(Ledger.Release(hold: hold))
+        } else {
+            try await ledger.send(Ledger.Settle(hold: hold, by: 0))
+        }
+        if amount % 3 != 0 {
+            try await ledger.send(Ledger.Add(by: amount))
+            added = amount
+        }
+        try await node.entities(Counter.self, shards: 4)[id].send(Counter.Increment(by: added))
+        balances[id, default: 0] += added
+    }
+
+    private mutating func erase(_ id: String, on node: Node) async throws {
+        guard balances.removeValue(forKey: id) != nil else { return }
+        holds[id] = nil
+        _ = try await node.entities(Counter.self, shards: 4)[id].erase()
+        _ = try await node.entities(Ledger.self, shards: 4)[id].erase()
+    }
+
+    private func expectModel(in path: String, of ids: [String] = Self.ids) throws {
+        var expected: [String] = []
+        for (id, balance) in balances where ids.contains(id) {
+            let open = holds[id] ?? [:]
+            let (held, available) = (open.values.reduce(0) { $0 + abs($1) }, open.values.reduce(balance, +))
+            expected +=
+                ["\(id) \(balance)", "\(id) \(balance) \(held) \(available)"] + open.map { "\(id) \($0) \($1)" }
+        }
+        let connection = try Connection(path: "\(folder)/\(path)", access: .readOnly)
+        defer { connection.close() }
+        let row = try connection.prepare(
+            """
+            SELECT entity, balance FROM counters UNION ALL SELECT entity, hold || ' ' || estimate FROM ledger_holds
+            UNION ALL SELECT entity, balance || ' ' || held || ' ' || available FROM ledger_balances
+            """)
+        var found: [String] = []
+        while try row.step() { if ids.contains(row.text(0)) { found.append("\(row.text(0)) \(row.text(1))") } }
+        #expect(found.sorted() == expected.sorted(), "\(path), seed \(firstSeed)")
+    }
+
+    @Test(arguments: [nil, 4] as [Int?])
+    mutating func `the views have each answer at once, and copies have no erased id`(retaining: Int?) async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var generator = RandomGenerator(seed: firstSeed)
+        let node = try await start("one", retaining: retaining)
+        let cluster = try await Cluster.connect(to: [node.address])
+        for round in 1...80 {
+            let id = try #require(Self.ids.randomElement(using: &generator))
+            if round % 10 == 0 { try await erase(id, on: node) }
+            try await change(id, on: node, &generator)
+            try expectModel(in: "one/journal.db", of: [id])
+        }
+        // One shard has its checkpoint in each tick, so the copies meet erasures that are under way.
+        for id in Self.ids[..<8] { try await erase(id, on: node) }
+        for id in Self.ids[6..<8] { try await change(id, on: node, &generator) }
+        try await Backups.take(of: cluster, to: "\(folder)/backup", timeout: hangLimit)
+        _ = try JournalReader(directory: "\(folder)/one").backup(to: "\(folder)/node.db")
+        await cluster.close()
+        await node.stop()
+
+        try Backups.restore("\(folder)/backup", to: "\(folder)/two")
+        try Backups.restore("\(folder)/node.db", to: "\(folder)/three")
+        for path in ["backup/shards.db", "node.db", "two/journal.db", "three/journal.db"] {
+            try expectModel(in: path)
+            #expect(try JournalStatus(ofFile: "\(folder)/\(path)").complete, "\(path)")
+        }
+        let bytes = try #require(FileManager.default.contents(atPath: "\(folder)/backup/shards.db"))
+        #expect(Self.ids[..<6].filter { bytes.range(of: Data($0.utf8)) != nil } == [])
+        let restored = try await start("two")
+        for id in Self.ids { try await change(id, on: restored, &generator) }
+        await restored.stop()
+        try expectModel(in: "two/journal.db")
+    }
+}
