@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from . import books
+from . import books, views
 from .cluster import UNAVAILABLE, Archive, query
 from .life import Life
 from .processes import shell
@@ -157,6 +157,7 @@ def fetch(life: Life, archive: Archive, *selection: str) -> list[Any]:
         """SELECT kind, shard, "index", entity, revision, type, coalesce(request_id, ''), recorded_at, data
         FROM events WHERE kind IN ('account', 'order', 'counter') ORDER BY shard, "index", revision""",
     )
+    views.check_fetched(life, path, is_selection=bool(selection))
     os.remove(path)
     return [dict(zip(columns, (*row[:-1], json.loads(row[-1])), strict=True)) for row in rows]
 

@@ -5,7 +5,7 @@ import signal
 import time
 from datetime import UTC, datetime
 
-from . import archive, books, claims, counters, ledgers, questions
+from . import archive, books, claims, counters, ledgers, questions, views
 from .cluster import Node, query
 from .descriptions import DESCRIPTIONS, difference
 from .life import Life, Moment
@@ -132,6 +132,8 @@ def last_audit(life: Life) -> None:
         worker.stop()
     for node in life.cluster.nodes:
         life.cluster.stop(node)
+    if life.cluster.is_upgraded:
+        views.check_stopped(life)
     claims.erased_ids_are_gone(life, *(["models"] if life.has_read_models else []))
     verified = life.cluster.run("journal verify", "--data", life.dice.choice(life.cluster.nodes).folder)
     life.judge.expect("verified", verified.code == 0, str(verified))

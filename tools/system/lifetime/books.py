@@ -87,6 +87,9 @@ def current_values(life: Life) -> str | None:
                 }
                 if different := served ^ set(query(node.journal, f"SELECT * FROM {kind}s")):
                     return f"the view {kind}s of {node.journal} and the list differ in {sorted(different, key=str)[:4]}"
+            ledgers = {(each.id, state["held"], state["available"]) for each, state in states(life, "ledger").items()}
+            if different := ledgers ^ set(query(node.journal, "SELECT entity, held, available FROM ledger_balances")):
+                return f"the view ledger_balances of {node.journal} and the list differ in {list(different)[:4]}"
             break
     return None
 

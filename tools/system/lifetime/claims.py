@@ -67,7 +67,7 @@ def every_node_answers(life: Life) -> None:
     at_once(*[functools.partial(ask, node) for node in life.cluster.nodes])
 
 
-def _traces(entities: Sequence[Entity], folders: Sequence[str]) -> list[str]:
+def traces(entities: Sequence[Entity], folders: Sequence[str]) -> list[str]:
     """Lines of the form FILE:ID."""
     if not entities or not folders:
         return []
@@ -84,10 +84,10 @@ def nothing_is_left_of(life: Life, entity: Entity) -> None:
     if not life.cluster.is_upgraded or life.model.may_be_named(entity):
         return
     nodes = [node for node in life.cluster.nodes if node.must_run]
-    traces = _traces([entity], [node.folder for node in nodes])
+    found = traces([entity], [node.folder for node in nodes])
     # Another customer may have used the id meanwhile.
     if not life.model.may_be_named(entity):
-        life.judge.expect("nothing-is-left", not traces, f"nothing is said to be left of {entity}, but: {traces}")
+        life.judge.expect("nothing-is-left", not found, f"nothing is said to be left of {entity}, but: {found}")
 
 
 def erased_ids_are_gone(life: Life, *more_folders: str) -> None:
@@ -95,8 +95,8 @@ def erased_ids_are_gone(life: Life, *more_folders: str) -> None:
     erased += [entity for load in life.model.loads for entity in load.erased]
 
     def problem() -> str | None:
-        traces = _traces(erased, [*(node.folder for node in life.cluster.nodes), *more_folders])
-        return f"files still have erased ids: {traces[:5]}" if traces else None
+        found = traces(erased, [*(node.folder for node in life.cluster.nodes), *more_folders])
+        return f"files still have erased ids: {found[:5]}" if found else None
 
     life.judge.eventually("nothing-is-left", problem)
 

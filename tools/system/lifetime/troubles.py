@@ -7,7 +7,7 @@ import sqlite3
 import time
 from collections.abc import Callable, Iterator
 
-from . import archive, claims
+from . import archive, claims, views
 from .cluster import UNAVAILABLE, Node
 from .life import Life
 from .operations.copies import take_backup
@@ -39,8 +39,7 @@ def _restart(life: Life, nodes: list[Node]) -> None:
 
 def a_crash(life: Life, dice: random.Random) -> None:
     with _victims(life, dice, dice.choice([1, 1, 2])) as nodes:
-        for node in nodes:
-            node.end()
+        views.end_and_read(life, nodes)
         time.sleep(dice.choice([0, 0.5, 1.5, 4]))
         if nodes and dice.random() < 0.3:
             claims.not_settled_without(life, nodes[0])
@@ -49,8 +48,7 @@ def a_crash(life: Life, dice: random.Random) -> None:
 
 def a_power_cut(life: Life, dice: random.Random) -> None:
     with _victims(life, dice, len(life.cluster.nodes)) as nodes:
-        for node in nodes:
-            node.end()
+        views.end_and_read(life, nodes)
         _restart(life, nodes)
 
 

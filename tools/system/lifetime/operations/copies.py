@@ -9,7 +9,7 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from .. import archive, books, sharding
+from .. import archive, books, sharding, views
 from ..audit import audit, audit_followers, await_copies
 from ..cluster import Node, exists, query
 from ..life import Backup, Life, Moment
@@ -43,6 +43,7 @@ def _check_copy(life: Life, database: str, cut: Cut, trimmed: Mapping[str, int])
     life.judge.expect("backup-complete", not command, f"{database} ends at {cut.entries}, which does not fit {command}")
     problem = books.missing([each for each in _recorded(life) if cut.has(each[1])], events, trimmed)
     life.judge.expect("backup-complete", not problem, f"{database} is called verified, and {problem}")
+    views.check_copy(life, database, cut)
 
 
 def take_backup(life: Life) -> None:
@@ -124,8 +125,8 @@ def go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_pa
     cluster, count = life.cluster, len(life.cluster.nodes)
     for worker in life.workers:
         worker.stop()
-    for old in cluster.nodes:
-        old.end()
+    views.end_and_read(life, cluster.nodes)
+    views.check_copy(life, node.journal, cut, erased)
     archive.stop_archiver(life, signal.SIGKILL)
     shell(life.judge, f"rm -r {' '.join(old.folder for old in cluster.nodes)}")
     text = said.output + said.errors
@@ -172,6 +173,8 @@ def restore(life: Life) -> None:
         words += ["--erasures", "erasures.json"]
         erased = erased_between(life, cut, None)
     said = make(life, node, "journal restore", words)
+    if words == ["--from", backup.path]:
+        views.check_restored(life, f"{backup.path}/shards.db", node.journal)
     if "--until" in words:
         # The backup has the entries that were retained at its end, not at that moment.
         life.cluster.note_beginnings([node])
@@ -208,6 +211,7 @@ def restore_a_journal(life: Life) -> None:
         life.cluster.operate_on_files("journal backup", "--data", source.folder, "--to", path, is_done=exists(path))
         _check_copy(life, path, moment.cut, life.cluster.trimmable(life.cluster.log_ends()))
         said = make(life, node, "journal restore", ["--from", path])
+        views.check_restored(life, path, node.journal)
         go_on_with(life, node, moment.cut, [], was_paused=life.is_paused, said=said)
 
 

@@ -8,7 +8,7 @@ import sqlite3
 import time
 from pathlib import Path
 
-from .. import claims
+from .. import claims, views
 from ..audit import audit, await_copies
 from ..cluster import DAMAGED, Node
 from ..life import Life
@@ -39,7 +39,7 @@ def remove_side_files(life: Life) -> None:
     node = life.dice.choice(life.cluster.nodes)
     with node.lock:
         time.sleep(life.dice.uniform(0, 1))
-        node.end(life.dice.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGTERM]))
+        views.end_and_read(life, [node], life.dice.choice([signal.SIGKILL, signal.SIGKILL, signal.SIGTERM]))
         shell(life.judge, f"rm -rf intact; cp -a {node.folder} intact; (cd {node.folder}; rm -f {' '.join(names)})")
         verified = life.cluster.run("journal verify", "--data", node.folder)
         is_accepted = _is_accepted(life, node)
@@ -66,7 +66,7 @@ def put_back_a_copy(life: Life) -> None:
     # A node that has forgotten what it acknowledged must not be part of a majority for it.
     audit(life)
     await_copies(life)
-    node.end()
+    views.end_and_read(life, [node])
     shell(life.judge, f"rm -r {node.folder}; mv snapshot {node.folder}")
     life.cluster.launch(node)
     time.sleep(1.5)
@@ -91,7 +91,7 @@ def start_a_copy(life: Life) -> None:
 def compact(life: Life) -> None:
     node = life.dice.choice(life.cluster.nodes)
     with node.lock:
-        node.end(life.dice.choice([signal.SIGKILL, signal.SIGTERM]))
+        views.end_and_read(life, [node], life.dice.choice([signal.SIGKILL, signal.SIGTERM]))
         life.cluster.operate_on_files("journal compact", "--data", node.folder)
         life.cluster.start(node)
         life.cluster.await_ready(node)

@@ -5,7 +5,7 @@ import random
 import signal
 import time
 
-from .. import claims
+from .. import claims, views
 from ..audit import audit, audit_followers, await_copies
 from ..chores import complete_loads
 from ..cluster import NODES_MAX, REMOVED, Node
@@ -93,7 +93,7 @@ def replace_a_node(life: Life) -> None:
     old = life.dice.choice(life.cluster.nodes)
     with old.lock:
         number = life.cluster.number(old)
-        old.end()
+        views.end_and_read(life, [old])
         _drop(life, old)
         if life.dice.random() < 0.5:
             life.cluster.join(1)
@@ -133,7 +133,7 @@ def repair_a_node(life: Life) -> None:
     grow_to(life, 3)
     node = life.dice.choice(life.cluster.nodes)
     with node.lock:
-        node.end(life.dice.choice([signal.SIGKILL, signal.SIGTERM]))
+        views.end_and_read(life, [node], life.dice.choice([signal.SIGKILL, signal.SIGTERM]))
         if life.dice.random() < 0.3:
             shell(life.judge, f"truncate -s 0 {node.journal}")
         repair(life, node)
@@ -164,11 +164,11 @@ def recover(life: Life) -> None:
     numbers = [life.cluster.number(node) for node in lost]
     absent = life.dice.choice([node for node in life.cluster.nodes if node not in lost])
     if len(life.cluster.nodes) > 2:
-        absent.end()
+        views.end_and_read(life, [absent])
     for account in life.probes.values():
         life.customers.send(account, "deposit", {"cents": life.dice.randint(1, 1_000)})
+    views.end_and_read(life, lost)
     for node in lost:
-        node.end()
         _drop(life, node)
     if not absent.is_running:
         life.cluster.start(absent)
