@@ -12,7 +12,7 @@ internal import Synchronization
 /// The settings of a crash test.
 package struct CrashTestSettings: Sendable {
     package var nodes = 3
-    /// How long faults go on under load.
+    /// How long faults go on under load, or the time limit of the user's test.
     package var duration = Duration.seconds(30)
     var minimum: CrashTestMinimum?
     package var faults: [Fault] = [.kill, .killall]
@@ -46,8 +46,11 @@ package struct CrashTestSettings: Sendable {
         self.folder = folder
     }
 
-    /// How long to wait for what a node promises within `promised`. A run with a minimum does not judge speed.
-    func limit(promised: Duration) -> Duration { minimum == nil ? promised : timeout }
+    /// How long to wait for what a node promises within `promised`. A user's test, or a run with a minimum, does not
+    /// judge speed.
+    func limit(promised: Duration) -> Duration { minimum == nil && !isTest ? promised : timeout }
+
+    var isTest: Bool { workload?.isTest ?? false }
 
     /// The most nodes that may be down at a time, so that the others still serve. One or two nodes cannot serve then
     /// anyway.
@@ -83,7 +86,8 @@ package final class CrashTest: Sendable {
     let progress: @Sendable (String) -> Void
     /// Several, as real callers belong to several programs.
     private let clients: [Cluster]
-    private let start = ContinuousClock.now
+    let clock: RunClock
+    private let toolFailure = Mutex<String?>(nil)
     private let faultsEnded = Atomic<Int64>(.max)
     private let commandsAnswered = Atomic(0)
     private let findings = Mutex(Findings())
@@ -92,6 +96,7 @@ package final class CrashTest: Sendable {
     /// The time-out of one call, in which the client makes several attempts.
     static let callTimeout = Duration.seconds(5)
 
+    /// With a workload, cancelling the task ends the run early, with a report.
     /// - Throws: if the test cannot be set up. Later problems are in the report.
     package static func run(
         _ load: inout some CrashLoad, settings: CrashTestSettings, progress: @escaping @Sendable (String) -> Void
@@ -115,7 +120,12 @@ package final class CrashTest: Sendable {
             await fleet.endAll()
             throw error
         }
-        var report = await test.run(&load)
+        let report = await test.run(&load)
+        return await withoutCancellation { await end(fleet, after: report) }
+    }
+
+    private static func end(_ fleet: Fleet, after result: CrashTestReport) async -> CrashTestReport {
+        var report = result
         await fleet.endAll()
         if report.passed {
             for disk in fleet.disks { await disk.unmount() }
@@ -149,31 +159,42 @@ package final class CrashTest: Sendable {
         }
         self.settings = settings
         self.fleet = fleet
-        workload = settings.workload.map { ShellWorkload($0, fleet: fleet, folder: settings.folder) }
+        workload = settings.workload.map { ShellWorkload($0, in: settings, fleet: fleet) }
         self.map = map
         self.progress = progress
         self.clients = clients
+        clock = RunClock()
+        fleet.proxy?.use(clock)
     }
 
     private func run(_ load: inout some CrashLoad) async -> CrashTestReport {
         let minimum = settings.minimum.map { " and at least \(counted($0.faults, "fault"))" } ?? ""
-        progress("load and faults for \(settings.duration)\(minimum), seed \(settings.seed)")
+        let course = settings.isTest ? "faults until the test ends, which it must within" : "load and faults for"
+        progress("\(course) \(settings.duration)\(minimum), seed \(settings.seed)")
         async let faults = causeFaults()
         await load.runCallers(in: self)
         var report = await faults
         report.attemptsUnanswered = unanswered.withLock { $0 }
 
-        progress("waiting for the cluster to recover")
-        await waitForRecovery()
-        if load.waitsForWork { await waitForWork() }
-        await load.readAll(in: self)
         let folders = await fleet.folders
-        await waitForCommits(in: folders, areLogsStill: load.waitsForWork)
+        if !isAbandoned {
+            progress("waiting for the cluster to recover")
+            await waitForRecovery()
+            if load.waitsForWork { await waitForWork() }
+            if settings.isTest { await waitForMessages() }
+            await load.readAll(in: self)
+            await waitForCommits(in: folders, areLogsStill: load.waitsForWork)
+            progress("checking answers and journals")
+        }
         for client in clients { await client.close() }
 
-        progress("checking answers and journals")
         do { try await load.check(folders, in: self, &report) } catch { fail("\(error)") }
-        await stopNodes()
+        report.isInterrupted = workload != nil && Task.isCancelled
+        if workload != nil {
+            do { try await fleet.checkAlive() } catch { await abandon(after: error) }
+        }
+        for finding in await withoutCancellation({ await self.stopNodes() }) { fail(finding) }
+        report.toolFailure = toolFailure.withLock { $0 }
         (report.findings, report.findingsCount) = findings.withLock { ($0.texts, $0.count) }
         report.conclude()
         return report
@@ -187,16 +208,27 @@ package final class CrashTest: Sendable {
     // MARK: For callers and checks
 
     /// Nanoseconds since the test began.
-    package var now: Int64 { time(of: .now) }
-
-    func time(of instant: ContinuousClock.Instant) -> Int64 { (instant - start).nanoseconds }
+    package var now: Int64 { clock.now }
 
     /// Whether faults are over, so that callers begin nothing new.
     package var isEnding: Bool { faultsEnded.load(ordering: .relaxed) != .max }
 
-    package func fail(_ finding: String) { findings.withLock { $0.add(finding) } }
+    /// Whether a run with a workload was interrupted, or the tool has failed. What goes wrong then is no finding.
+    var isAbandoned: Bool { workload != nil && (Task.isCancelled || toolFailure.withLock { $0 != nil }) }
 
-    package func fail(_ more: Findings) { findings.withLock { $0.add(more) } }
+    /// Notes why the run cannot go on. With a workload, that is a finding only if a node has crashed.
+    func abandon(after error: any Error) async {
+        guard workload != nil, await !fleet.hasCrashedNode else { return fail("\(error)") }
+        if !isAbandoned { toolFailure.withLock { $0 = "\(error)" } }
+    }
+
+    package func fail(_ finding: String) {
+        if !isAbandoned { findings.withLock { $0.add(finding) } }
+    }
+
+    package func fail(_ more: Findings) {
+        if !isAbandoned { findings.withLock { $0.add(more) } }
+    }
 
     package func generator(of caller: Int) -> RandomGenerator {
         RandomGenerator(seed: settings.seed &+ UInt64(caller + 1) &* 0x9E37_79B9)
@@ -290,6 +322,31 @@ package final class CrashTest: Sendable {
         if !isDone { for text in left { fail("left undone \(settings.timeout) after the last fault: \(text)") } }
     }
 
+    /// Waits until the messages of answered commands have arrived, such as a ledger's `also`, and then those that report
+    /// their refusal. It does not wait for later ones, as a server may never stop sending.
+    private func waitForMessages() async {
+        for _ in 0..<2 {
+            var left: Set<String>?
+            while left?.isEmpty != true {
+                let before = left
+                let hasProgressed = await waitUntil(within: settings.timeout, every: .milliseconds(200)) {
+                    if let pending = try? await pendingMessages() { left = pending.intersection(left ?? pending) }
+                    return left != before
+                }
+                guard hasProgressed else { return fail("no pending message has arrived for \(settings.timeout)") }
+            }
+        }
+    }
+
+    private func pendingMessages() async throws -> Set<String> {
+        var pending: Set<String> = []
+        for kind in try await clients[0].clusterMap(timeout: .seconds(5)).kinds.map(\.name) {
+            let outbox = try await clients[0].questions(about: kind, timeout: .seconds(5)).work(.outbox)
+            for (shard, work) in outbox where work.parked == nil { pending.insert("\(shard)-\(work.number)") }
+        }
+        return pending
+    }
+
     /// The files must show within seconds that everything is committed.
     /// - Parameter areLogsStill: false if timers may go on appending. Then only what is there now must be committed.
     private func waitForCommits(in folders: [String], areLogsStill: Bool) async {
@@ -349,14 +406,22 @@ package final class CrashTest: Sendable {
         }
     }
 
-    /// Every node must end on SIGTERM.
-    private func stopNodes() async {
+    /// Every node must end on SIGTERM. Returns the findings.
+    private func stopNodes() async -> [String] {
+        var findings: [String] = []
         for position in 0..<fleet.count {
             let (exit, time) = await fleet.terminate(position)
             guard exit != .code(0) else { continue }
-            fail("node\(position + 1): \(exit.map { "\($0)" } ?? "no end") \(time) after SIGTERM at the end of the run")
+            findings.append(
+                "node\(position + 1): \(exit.map { "\($0)" } ?? "no end") \(time) after SIGTERM at the end of the run")
         }
+        return findings
     }
+}
+
+/// For clean-up that must take its time after an interruption too.
+func withoutCancellation<Value: Sendable>(_ body: @escaping @Sendable () async -> Value) async -> Value {
+    await Task { await body() }.value
 }
 
 extension ShardWork {

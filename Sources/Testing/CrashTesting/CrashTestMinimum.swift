@@ -6,6 +6,7 @@ package struct CrashTestMinimum: Hashable, Sendable {
     /// Steps of the plan. One that is not possible on this machine counts too.
     let faults: Int
     /// How many commands of the built-in callers are answered before each of these steps, and after the last.
+    /// With `--run`, any number but 0 extends `--grace` until the command has sent something.
     let commands: Int
 
     /// Takes the place of `TestSwitch.crashTestMinimum` for tests that share a process.

@@ -28,6 +28,19 @@ struct JournalScan {
         var record: EntryRecord
     }
 
+    /// An entry of a log, committed or not.
+    struct Entry {
+        var group: Group
+        var index: Int64
+        var term: UInt64
+        /// A hash of the columns that replicas have in common.
+        var digest: UInt64
+        /// Whether an erasure has overwritten it.
+        var isBlank: Bool
+        /// Nil unless it is a committed record of an entity.
+        var record: EntryRecord?
+    }
+
     init(folder: String) throws(ChildError) {
         file = try SQLiteFile(folder: folder)
         try file.run("BEGIN")
@@ -82,14 +95,24 @@ struct JournalScan {
     /// Checks the file and reads its logs. `body` gets the rows in the order in which the node wrote them.
     func logs(of node: String, _ body: (Row) -> Void) throws(ChildError) -> NodeLogs {
         var result = NodeLogs(node: node)
+        for group in try groups() { result.logs[group.group] = ReplicaLog(group: group) }
+        result.findings = try entries(of: node) { entry in
+            result.logs[entry.group.group]?.digests.append(entry.digest)
+            guard let record = entry.record else { return }
+            body(Row(group: entry.group, index: entry.index, term: entry.term, record: record))
+        }
+        return result
+    }
+
+    /// Passes on the entries of all logs, each log's without a gap. Returns the damage that it finds in the file.
+    func entries(of node: String, _ body: (Entry) -> Void) throws(ChildError) -> Findings {
+        var findings = Findings()
+        var next: [UInt32: Int64] = [:]
         var check = ""
         try file.run("PRAGMA quick_check(1)") { check = $0.text(0) }
-        if check != "ok" { result.findings.add("\(node): SQLite finds the file damaged: \(check)") }
+        if check != "ok" { findings.add("\(node): SQLite finds the file damaged: \(check)") }
         var groupOfReplica: [Int64: Group] = [:]
-        for group in try groups() {
-            groupOfReplica[group.replica] = group
-            result.logs[group.group] = ReplicaLog(group: group)
-        }
+        for group in try groups() { groupOfReplica[group.replica] = group }
         var trimmedBefore: [Int64: Int64] = [:]
         try file.run("SELECT replica, before_index FROM discards") { trimmedBefore[$0.integer(0)] = $0.integer(1) }
         try file.run(
@@ -107,17 +130,19 @@ struct JournalScan {
             // Comes first, as reading a column may convert its type.
             let digest = (1...20).reduce(UInt64(0)) { row.digest($1, $0) }
             let index = row.integer(1)
-            let expected = group.first + Int64(result.logs[group.group]!.digests.count)
+            let expected = next[group.group] ?? group.first
             guard index == expected else {
-                return result.findings.add("\(node): \(group.shard) has entry \(index) where \(expected) should be")
+                return findings.add("\(node): \(group.shard) has entry \(index) where \(expected) should be")
             }
-            result.logs[group.group]!.digests.append(digest)
-            result.logs[group.group]!.terms.append(row.unsigned(3))
-            if row.integer(2) == Self.recordType, row.isNull(14) { result.hasBlankEntries = true }
-            guard row.integer(2) == Self.recordType, !row.bytes(4).isEmpty, index <= group.commit else { return }
-            body(Row(group: group, index: index, term: row.unsigned(3), record: Self.record(in: row)))
+            next[group.group] = index + 1
+            let isRecord = row.integer(2) == Self.recordType
+            let isShown = isRecord && !row.bytes(4).isEmpty && index <= group.commit
+            body(
+                Entry(
+                    group: group, index: index, term: row.unsigned(3), digest: digest,
+                    isBlank: isRecord && row.isNull(14), record: isShown ? Self.record(in: row) : nil))
         }
-        return result
+        return findings
     }
 
     private static let recordType: Int64 = 2
@@ -151,8 +176,6 @@ struct NodeLogs {
     let node: String
     /// By group.
     var logs: [UInt32: ReplicaLog] = [:]
-    /// Whether an erasure has overwritten some.
-    var hasBlankEntries = false
     var findings = Findings()
 }
 
@@ -195,12 +218,6 @@ struct ReplicaLog: Sendable {
     var group: JournalScan.Group
     /// For each entry from `group.first` on, committed or not: a hash of the columns that replicas have in common.
     var digests: [UInt64] = []
-    var terms: [UInt64] = []
-
-    func term(at index: Int64) -> UInt64? {
-        let position = Int(index - group.first)
-        return terms.indices.contains(position) ? terms[position] : nil
-    }
 
     func digest(at index: Int64) -> UInt64? {
         let position = Int(index - group.first)

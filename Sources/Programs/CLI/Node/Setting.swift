@@ -214,7 +214,7 @@ extension Setting {
     static let otherVariables = [
         ("HOLDFAST_CONFIG", "The configuration file of a node, if --config is not given."),
         ("HOLDFAST_CONNECT", "The nodes that commands connect to, if --connect is not given."),
-        ("HOLDFAST_URLS", "The nodes' HTTP addresses, which `crash-test` sets for the commands of --run and --check."),
+        ("HOLDFAST_URLS", "The nodes' HTTP addresses, which `crash-test` sets for the commands that it runs."),
         ("HOLDFAST_HISTORY", "Where `shell` keeps its history; empty: nowhere."),
         ("NO_COLOR", "Turns colours off if set."),
     ]

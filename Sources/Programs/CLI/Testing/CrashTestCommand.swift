@@ -1,9 +1,12 @@
 import ArgumentParser
 import Foundation
 import HoldfastCrashTesting
+import HoldfastEntities
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastShards
+import Synchronization
 
 struct CrashTestCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -17,11 +20,15 @@ struct CrashTestCommand: AsyncParsableCommand {
             replica's journal exactly once, that balances are the sums of the events, and that the journals are equal. \
             If a check fails, it keeps all files and prints the seed and the folder.
 
-            With --run, your own command makes the load, and --check judges the result. Both get the nodes' addresses \
-            in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is 1 if either of them \
-            or the journals fail, or if no command or no fault happened.
+            With --test, it tests your own service. Faults go on until the test command ends, which it must do by \
+            itself and with exit code 0. --serve runs your server beside it, and --check judges the result. All get \
+            the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is \
+            1 if one of them or the journals fail, if no command or no fault happened, or if a fault that you name \
+            did not. It is 69 if the crash test itself fails.
 
-            Faults (`all` is all but netns, upgrade, answers and workload):
+            --run is for a load without an end: it is stopped after the faults, and then not judged.
+
+            Faults (`all` is those from kill to loop, without netns):
               kill       kill -9 of up to a minority
               killall    kill -9 of all nodes at once
               pause      SIGSTOP
@@ -42,33 +49,58 @@ struct CrashTestCommand: AsyncParsableCommand {
               loop       an entity's code never returns
               upgrade    nodes switch between --earlier and this program
               answers    HTTP answers to commands are dropped after their commit
-              workload   kill -9 of the command of --run, which starts again
+              workload   kill -9 of the command of --serve or --run, which starts again
+
+            Only with --test:
+              errors     503, 504 and broken connections, with and without a commit
+              withhold   some commands get an error through all retries, for 35 s
+              lag        a node that callers still reach falls behind for 5 s
+              away       a node is silent for 60 s
             """)
 
     @Option(number: "How many nodes. Default: 3.", in: 1...9)
     var nodes = 3
 
-    @Option(help: "How long faults go on; with --run, from the first request on.")
-    var seconds = Seconds(30)
+    @Option(
+        help:
+            "How long faults go on; with --run, from the first request on. Default: 30. With --test: the time limit of the test, and above 60 also of --check. Default: 1800."
+    )
+    var seconds: Seconds?
 
     @Option(
         name: .customLong("faults"),
         help: ArgumentHelp(
-            "Which faults. Default: kill,killall, and with --run also pause,answers.",
+            "Which faults. Default: kill,killall, and with --run also pause,answers. With --test: errors,lag,killall,kill,withhold,away, and with --serve also workload.",
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
 
-    private var faults: [Fault] { chosenFaults ?? [.kill, .killall] + (command == nil ? [] : [.pause, .answers]) }
+    private var faults: [Fault] {
+        if let chosenFaults { return chosenFaults }
+        if test != nil { return Fault.ofTests.filter { $0 != .workload || serve != nil } }
+        return [.kill, .killall] + (load == nil ? [] : [.pause, .answers])
+    }
+
+    @Option(
+        help: ArgumentHelp(
+            "A shell command that tests your service, and must end by itself with 0.", valueName: "command"))
+    var test: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "With --test: a shell command that runs your server, and must not end by itself.", valueName: "command"))
+    var serve: String?
 
     @Option(
         name: .customLong("run"),
-        help: ArgumentHelp(
-            "A shell command that uses the cluster, in place of the built-in callers.", valueName: "command"))
-    var command: String?
+        help: ArgumentHelp("A shell command that loads the cluster, and need not end.", valueName: "command"))
+    var load: String?
+
+    /// What takes the place of the built-in callers.
+    private var command: String? { test ?? load }
 
     @Option(
         help: ArgumentHelp(
-            "With --run: a shell command that must exit with 0 once the cluster is healed. It has 60 seconds.",
+            "With --test or --run: a shell command that must exit with 0 once the cluster is healed. It has at least 60 seconds.",
             valueName: "command"))
     var check: String?
 
@@ -81,13 +113,17 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(
         name: .customLong("setting"),
         help: ArgumentHelp(
-            "With --run: a setting of all nodes, as in shards=3. May be given several times.", valueName: "key=value"))
+            "With --test or --run: a setting of all nodes, as in shards=3. May be given several times.",
+            valueName: "key=value"))
     var nodeSettings: [String] = []
 
     @Option(help: ArgumentHelp("Write the run as an HTML page, with a timeline.", valueName: "file"))
     var report: String?
 
-    @Option(number: "Decides which faults come when, and to whom. Default: a new one for each run.")
+    @Option(
+        number:
+            "Decides the faults' order, lengths and nodes; without --test, some go to the node that owns most shards then. Default: a new one for each run."
+    )
     var seed: UInt64?
 
     @Option(
@@ -117,7 +153,9 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     static func parseFaults(_ text: String) throws -> [Fault] {
         try text.split(separator: ",").flatMap { name -> [Fault] in
-            if name == "all" { return Fault.allCases.filter { ![.netns, .upgrade, .answers, .workload].contains($0) } }
+            if name == "all" {
+                return Fault.allCases.filter { ![.netns, .upgrade, .answers, .workload].contains($0) && !$0.needsTest }
+            }
             guard let fault = Fault(rawValue: String(name)) else {
                 let known = Fault.allCases.map(\.rawValue).joined(separator: ", ")
                 throw ValidationError("there is no fault “\(name)”; there are \(known).")
@@ -149,23 +187,47 @@ struct CrashTestCommand: AsyncParsableCommand {
                 throw ValidationError("--setting: \(setting.key) is given twice.")
             }
         }
+        let kinds = "HOLDFAST_KINDS"
+        if test != nil, variables[kinds] == nil { variables[kinds] = "counter,ledger" }
+        if faults.contains(where: \.needsBrokenKind) { variables[kinds]? += ",\(Broken.kind)" }
         return variables
     }
 
+    private func validateTest() throws {
+        guard test != nil else {
+            if serve != nil { throw ValidationError("--serve needs --test.") }
+            if let fault = faults.first(where: \.needsTest) {
+                throw ValidationError("the fault \(fault) needs --test.")
+            }
+            return
+        }
+        guard load == nil else { throw ValidationError("give either --test or --run; a server goes into --serve.") }
+        guard grace == nil else { throw ValidationError("--grace needs --run; the time limit of --test is --seconds.") }
+        guard earlier == nil else {
+            throw ValidationError("--earlier needs a run whose length is known; use --run in place of --test.")
+        }
+        guard serve != nil || !faults.contains(.workload) else {
+            throw ValidationError("with --test, the fault workload needs --serve, the server that it kills.")
+        }
+    }
+
     private func validateWorkload() throws {
-        for (option, text) in [("--run", command), ("--check", check)] where text?.allSatisfy(\.isWhitespace) == true {
+        let commands = [("--test", test), ("--serve", serve), ("--run", load), ("--check", check)]
+        for (option, text) in commands where text?.allSatisfy(\.isWhitespace) == true {
             throw ValidationError("\(option) needs a command, and got an empty text.")
         }
+        try validateTest()
         guard command != nil else {
+            guard grace == nil else { throw ValidationError("--grace needs --run.") }
             let given = [
-                ("--check", check != nil), ("--grace", grace != nil), ("--setting", !nodeSettings.isEmpty),
+                ("--check", check != nil), ("--setting", !nodeSettings.isEmpty),
                 ("the fault workload", faults.contains(.workload)),
             ]
-            if let first = given.first(where: \.1) { throw ValidationError("\(first.0) needs --run.") }
+            if let first = given.first(where: \.1) { throw ValidationError("\(first.0) needs --run or --test.") }
             return
         }
         guard callers == nil, entities == nil else {
-            throw ValidationError("--callers and --entities are for the built-in callers, which --run replaces.")
+            throw ValidationError("--callers and --entities are for the built-in callers, which your command replaces.")
         }
         _ = try nodeEnvironment()
     }
@@ -173,7 +235,8 @@ struct CrashTestCommand: AsyncParsableCommand {
     func validate() throws {
         try validateWorkload()
         guard !faults.contains(.netns) || (command == nil && !faults.contains(.answers)) else {
-            throw ValidationError("with netns the nodes serve no HTTP, which --run and answers need; use cut instead.")
+            throw ValidationError(
+                "with netns the nodes serve no HTTP, which --test, --run and answers need; use cut instead.")
         }
         guard command != nil || !faults.contains(.answers) || (callers ?? 4) >= 4 else {
             throw ValidationError("answers needs --callers 4 or more, as every fourth caller uses HTTP.")
@@ -199,20 +262,10 @@ struct CrashTestCommand: AsyncParsableCommand {
         }
     }
 
-    func run() async throws {
-        // Nobody should wait for the run to learn that its page cannot be written. And an old one must not pass for it.
-        if let report { try write("", to: report) }
-        // An interrupted run has no result, so its journals are deleted.
-        let temporary =
-            folder == nil
-            ? try DurableFile.makeTemporaryFolder("holdfast-crash-test", otherwise: "Name another one with --folder.")
-            : nil
-        defer { temporary?.keep() }
-        // One of the two exists.
-        let path = folder ?? temporary!.path
+    private func settings(in path: String) throws -> CrashTestSettings {
         var settings = CrashTestSettings(seed: seed ?? UInt64.random(in: 1..<1_000_000_000), folder: path)
         settings.nodes = nodes
-        settings.duration = seconds.duration
+        settings.duration = seconds?.duration ?? .seconds(test == nil ? 30 : 1_800)
         settings.faults = faults
         // `validate` found it in the working folder, while a name without a slash would be started from PATH.
         settings.earlierProgram = earlier.map { $0.contains("/") ? $0 : "./" + $0 }
@@ -224,10 +277,46 @@ struct CrashTestCommand: AsyncParsableCommand {
         settings.nodeEnvironment = try nodeEnvironment()
         if let command {
             var workload = WorkloadSettings(command: command)
+            workload.isTest = test != nil
+            workload.requiresAllFaults = chosenFaults != nil
+            workload.server = serve
+            for kind in Program.current.allKinds { workload.queries[kind.kind] = KindRuntime(kind).queries }
             workload.check = check
             workload.grace = grace?.duration ?? workload.grace
             settings.workload = workload
         }
+        return settings
+    }
+
+    func run() async throws {
+        // With the built-in callers, an interrupted run has nothing to look into, so its journals are deleted.
+        guard command != nil else { return try await runAndReport() }
+        let run = Task { try await runAndReport() }
+        let exitCode = Mutex<Int32?>(nil)
+        try await withSignalHandler {
+            _ = await run.result
+        } handler: {
+            await Interruption.handle { code in
+                exitCode.withLock { $0 = code }
+                run.cancel()
+            }
+        }
+        guard let code = exitCode.withLock({ $0 }) else { return try await run.value }
+        StandardOutput.flush()
+        Foundation.exit(code)
+    }
+
+    private func runAndReport() async throws {
+        // Nobody should wait for the run to learn that its page cannot be written. And an old one must not pass for it.
+        if let report { try write("", to: report) }
+        let temporary =
+            folder == nil
+            ? try DurableFile.makeTemporaryFolder("holdfast-crash-test", otherwise: "Name another one with --folder.")
+            : nil
+        defer { temporary?.keep() }
+        // One of the two exists.
+        let path = folder ?? temporary!.path
+        let settings = try settings(in: path)
         try DurableFile.makeFolder(path, otherwise: "Name another one with --folder.")
         var counters = CounterLoad()
         var workload = ShellLoad()
@@ -254,6 +343,9 @@ struct CrashTestCommand: AsyncParsableCommand {
         let details = "seed \(settings.seed), everything is in \(path)"
         guard command != nil else {
             throw CommandFailure(.journal, "crash-test-failed", "the proof failed; \(details)")
+        }
+        if test != nil, result.toolFailure != nil {
+            throw CommandFailure(.unavailable, "crash-test", "the crash test itself could not go on; \(details)")
         }
         let parts = (result.failed ?? ["journals"]).joined(separator: ", ")
         throw CommandFailure(.findings, "workload-failed", "failed: \(parts); \(details)")

@@ -77,10 +77,11 @@ package struct CounterLoad: CrashLoad {
             report.operations += 1
             if call.isIncrement { report.incrementsAcknowledged += 1 } else { report.readsAnswered += 1 }
         }
-        report.timeline.calls = calls.joined().map {
+        let timed = calls.joined().map {
             Timeline.Call(
                 from: $0.from, to: $0.ending == .answered ? $0.to : $0.from, isAnswered: $0.ending == .answered)
         }
+        for call in timed.sorted(by: { $0.to < $1.to }) { report.timeline.add(call) }
         report.operationsPerSecond = report.seconds > 0 ? Double(report.operations) / report.seconds : 0
         report.resent = callers.reduce(0) { $0 + $1.resent }
         let gaps = WriteGaps(calls)

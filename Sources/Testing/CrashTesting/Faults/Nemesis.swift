@@ -14,6 +14,9 @@ final class Nemesis {
     /// The fault that is under way.
     var record = FaultRecord(fault: .kill, victims: [], at: 0)
     var report: CrashTestReport
+    /// A test has met the fault `errors` once none is left.
+    var errorsToGive = Set(AnswerFaults.errors.compactMap { $0 })
+    private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }
     var fleet: Fleet { test.fleet }
@@ -22,18 +25,28 @@ final class Nemesis {
         self.test = test
         self.cluster = cluster
         report = CrashTestReport(seed: test.settings.seed, nodes: test.settings.nodes)
+        report.clock = test.clock
+        generator = RandomGenerator(seed: ~test.settings.seed)
     }
 
     /// Returns a report of the faults. Ends early if a node does not return, or ended on its own.
     func run() async -> CrashTestReport {
         let begin = test.now
-        report.timeline.begin = begin
-        report.notes = Fault.allCases.filter(settings.faults.contains).compactMap(skipNote)
-        do { try await followPlan(from: begin) } catch { test.fail("\(error)") }
+        do {
+            if let workload = test.workload, settings.isTest {
+                try await followTest(workload)
+            } else {
+                report.notes = Fault.allCases.filter(settings.faults.contains).compactMap(skipNote)
+                try await followPlan(from: begin)
+            }
+        } catch {
+            await test.abandon(after: error)
+        }
+        await heal()
         report.seconds = Double(test.now - begin) / 1e9
         for record in report.records { report.faults[record.fault.rawValue, default: 0] += 1 }
         let missed = settings.faults.filter { report.faults[$0.rawValue] == nil && skipNote($0) == nil }
-        if settings.workload != nil, !missed.isEmpty {
+        if settings.workload != nil, !settings.isTest, !missed.isEmpty {
             let names = Set(missed.map(\.rawValue)).sorted().joined(separator: ", ")
             report.notes.append("not tested, as the run ended before they struck: \(names)")
         }
@@ -44,13 +57,14 @@ final class Nemesis {
     }
 
     /// Why a fault is not possible in this run; nil if it is.
-    private func skipNote(_ fault: Fault) -> String? {
+    func skipNote(_ fault: Fault) -> String? {
         switch fault {
         case .full where fleet.disks.isEmpty: "full: skipped, as this user cannot mount a file system here"
         case .netns where fleet.network == nil:
             "netns: skipped, as this user cannot make network namespaces here, or `ip` is not installed"
         case .flip, .old, .gone:
             settings.nodes < 3 ? "\(fault): skipped, as it takes three nodes to survive the loss of one's files" : nil
+        case .lag, .away: settings.nodes < 3 ? "\(fault): skipped, as it takes three nodes to serve without one" : nil
         default: nil
         }
     }
@@ -58,19 +72,17 @@ final class Nemesis {
     private func followPlan(from start: Int64) async throws {
         var begin = start
         var plan = NemesisPlan(settings)
-        var generator = RandomGenerator(seed: ~settings.seed)
         var isFinalized = settings.earlierProgram == nil
         if let workload = test.workload {
             try await workload.start()
             // A service that is slow to start must not use up the time for faults.
-            if await workload.waitUntilActive(within: max(settings.duration, workload.settings.grace)) {
-                begin = test.now
-            }
+            let limit = max(settings.duration, workload.settings.grace, settings.limit(promised: .zero))
+            if await workload.waitUntilActive(within: limit) { begin = test.now }
         }
         let minimum = settings.minimum ?? CrashTestMinimum(faults: 0, commands: 0)
         for stepsDone in 0... {
-            var step = plan.next()
-            if stepsDone <= minimum.faults { try await test.waitForAnswers(minimum.commands) }
+            let step = plan.next()
+            if stepsDone <= minimum.faults, test.workload == nil { try await test.waitForAnswers(minimum.commands) }
             await test.workload?.waitUntilActive(within: settings.duration - .nanoseconds(test.now - begin))
             try await Task.sleep(for: .milliseconds(step.calm))
             try await fleet.checkAlive()
@@ -80,26 +92,34 @@ final class Nemesis {
                 try await finishUpgrade()
                 isFinalized = true
             }
-            if await test.workload?.hasEnded == true {
+            if await test.workload?.isOver == true {
                 if !isFinalized { try await finishUpgrade() }
                 return
             }
             guard test.now - begin < settings.duration.nanoseconds || stepsDone < minimum.faults else { return }
             guard skipNote(step.fault) == nil, step.fault != .upgrade || !isFinalized else { continue }
-            let owners = await owners()
-            if step.strikesOwner { aim(&step, owners) }
-            for victim in step.victims { await fleet.useSeeds(Bool.random(using: &generator), for: victim) }
-            record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
-            for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
-            let activity = await test.workload?.activity()
-            try await cause(step)
-            guard record.hasHappened else { continue }
-            if let activity { await test.workload?.noteFault(after: activity) }
-            record.endedAt = test.now
-            record.restartedAt = min(record.restartedAt, test.now)
-            report.records.append(record)
-            test.progress(describe(record))
+            try await strike(step)
         }
+    }
+
+    /// Causes one fault, and records it.
+    func strike(_ planned: PlannedFault) async throws {
+        var step = planned
+        let owners = settings.isTest ? [] : await owners()
+        if step.strikesOwner { aim(&step, owners) }
+        for victim in step.victims { await fleet.useSeeds(Bool.random(using: &generator), for: victim) }
+        record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
+        for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
+        let activity = await test.workload?.activity()
+        // A fault that is interrupted belongs into the report too.
+        do { try await cause(step) } catch  where Task.isCancelled {}
+        guard record.hasHappened else { return }
+        if let activity { await test.workload?.note(step.fault, after: activity) }
+        record.endedAt = max(record.endedAt, test.now)
+        record.restartedAt = min(record.restartedAt, test.now)
+        report.records.append(record)
+        test.progress(describe(record))
+        try Task.checkCancellation()
     }
 
     private func cause(_ step: PlannedFault) async throws {
@@ -122,6 +142,10 @@ final class Nemesis {
         case .upgrade: try await changePrograms(step)
         case .answers: try await dropAnswers(step)
         case .workload: try await killWorkload(step)
+        case .errors: try await answerWithErrors(step)
+        case .withhold: try await withholdAnswers(step)
+        case .lag: try await letFallBehind(step)
+        case .away: await keepAway(step)
         }
     }
 
@@ -159,12 +183,6 @@ final class Nemesis {
         }
         try await Task.sleep(for: .milliseconds(step.down))
         try await restart(step.victims)
-    }
-
-    private func killWorkload(_ step: PlannedFault) async throws {
-        guard let workload = test.workload, await workload.kill() else { return record.hasHappened = false }
-        try await Task.sleep(for: .milliseconds(step.down))
-        try await workload.start()
     }
 
     /// Moves the victims' wall clocks, each by its own step. They continue from there; no later fault corrects them.
@@ -209,19 +227,11 @@ final class Nemesis {
         let names = record.victims.isEmpty ? "" : " " + record.victimNames
         let again = record.wasKilledAgain ? ", one of them killed again while it started" : ""
         let start = record.startTimes.max().map { ", ready after \($0.nanoseconds / 1_000_000) ms" } ?? ""
-        return "\(record.at / 1_000_000) ms: \(record.fault.rawValue)\(names)\(again)\(start)"
+        let end = record.fault.isLong ? ", at most until \(test.clock.timeOfDay(record.endedAt))" : ""
+        return "\(test.clock.timeOfDay(record.at)) \(record.fault.rawValue)\(names)\(again)\(start)\(end)"
     }
 
     // MARK: The network
-
-    private func dropAnswers(_ step: PlannedFault) async throws {
-        guard let proxy = fleet.proxy else { return }
-        let before = proxy.answersDropped
-        proxy.dropAnswers(true)
-        defer { proxy.dropAnswers(false) }
-        try await Task.sleep(for: .milliseconds(step.down))
-        record.hasHappened = proxy.answersDropped > before
-    }
 
     /// Isolates the victims: completely, in one direction, or from some of the others; with or without clients.
     private func partition(_ step: PlannedFault) async throws {

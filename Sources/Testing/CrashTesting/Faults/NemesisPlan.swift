@@ -43,14 +43,37 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     case upgrade
     /// HTTP answers to commands are dropped after their commit, on all nodes.
     case answers
-    /// `kill -9` of the user's workload, and a restart.
+    /// `kill -9` of the user's workload or server, and a restart.
     case workload
+    /// HTTP commands get 503, 504 and broken connections, with and without a commit.
+    case errors
+    /// Some HTTP commands get an error through all their retries, for longer than clients try by default.
+    case withhold
+    /// One node falls behind, as it is cut off from the others but not from callers.
+    case lag
+    /// One node is silent for a minute.
+    case away
+
+    /// The defaults of `--test`. A correct service survives each.
+    package static let ofTests: [Fault] = [.errors, .workload, .lag, .killall, .kill, .withhold, .away]
+
+    /// Whether only `--test` has it.
+    package var needsTest: Bool { [.errors, .withhold, .lag, .away].contains(self) }
+
+    var needsHTTPCommands: Bool { [.answers, .errors, .withhold].contains(self) }
+
+    /// Whether it can keep a caller waiting for half a minute or more.
+    var isLong: Bool { self == .withhold || self == .away }
 
     /// Whether the nodes reach each other through a relay for it.
-    package var needsRelay: Bool { self == .cut || self == .delay }
+    package var needsRelay: Bool { self == .cut || self == .delay || self == .lag }
 
     /// Whether the nodes run the kind with broken code.
     package var needsBrokenKind: Bool { self == .trap || self == .loop }
+}
+
+extension [Fault] {
+    var names: String { map(\.rawValue).joined(separator: ", ") }
 }
 
 /// One step of a `NemesisPlan`.
@@ -80,6 +103,8 @@ struct NemesisPlan {
     private var drawn = 0
     /// The faults that have not occurred in this round.
     private var remaining: [Fault] = []
+    /// Of a test, from 0 on.
+    private var round = -1
 
     init(_ settings: CrashTestSettings) {
         self.settings = settings
@@ -92,20 +117,38 @@ struct NemesisPlan {
         let count =
             switch fault {
             case .kill, .pause, .cut, .netns: Int.random(in: 1...settings.downMax, using: &generator)
-            case .terminate, .point, .flip, .old, .twice, .reader, .locker, .gone, .trap, .loop: 1
+            case .terminate, .point, .flip, .old, .twice, .reader, .locker, .gone, .trap, .loop, .lag, .away: 1
             case .clock, .upgrade: Int.random(in: 1...settings.nodes, using: &generator)
             case .full: Int.random(in: 0..<3, using: &generator) == 0 ? settings.nodes : 1
-            case .killall, .delay, .answers: settings.nodes
+            case .killall, .delay, .answers, .errors, .withhold: settings.nodes
             case .workload: 0
             }
         let victims = Array(Array(0..<settings.nodes).shuffled(using: &generator).prefix(count))
         let isKill = fault == .kill || fault == .killall
-        return PlannedFault(
+        var step = PlannedFault(
             calm: Int64.random(in: 200...1_500, using: &generator) / settings.pace, fault: fault, victims: victims,
             strikesOwner: (1..<settings.nodes).contains(count) && Int.random(in: 0..<100, using: &generator) < 60,
             down: Int64.random(in: Self.down(fault), using: &generator), choices: generator.next(),
             killAgainAfter: isKill && Int.random(in: 0..<100, using: &generator) < 20
                 ? Int64.random(in: 0...400, using: &generator) : nil)
+        guard settings.isTest else { return step }
+        step.strikesOwner = false
+        if round == 0 { step.calm /= 3 }
+        // The first node comes first: a service with one address has that one, and clients send local reads there.
+        if fault == .lag || fault == .away { step.victims = [round % settings.nodes] }
+        return step
+    }
+
+    /// A test's faults in their first order: those that find most, the others, and those that stop callers for long.
+    static func firstRound(of faults: [Fault]) -> [Fault] {
+        let first: [Fault] = [.errors, .answers, .workload, .lag, .killall]
+        let others = Fault.allCases.filter { !first.contains($0) && !$0.isLong }
+        return (first + others + [.withhold, .away]).filter(faults.contains)
+    }
+
+    /// An estimate of how long a test must send to meet this fault, with two seconds for a pause and a restart.
+    static func secondsNeeded(for fault: Fault) -> Int64 {
+        fault == .away ? 1 : (down(fault).upperBound + 999) / 1_000 + 2
     }
 
     /// Ranges that include times shorter and longer than the election time-out of 600 to 1,200 ms, and than the two
@@ -119,6 +162,13 @@ struct NemesisPlan {
         // Long enough to outlast a short time-out, so that a client's own retries do not hide the caller's.
         case .answers: 1_500...3_000
         case .workload: 0...500
+        case .errors: 4_000...4_000
+        // The time in which its commands are chosen.
+        case .withhold: 2_000...2_000
+        // Callers need some of it to find the new owners.
+        case .lag: 5_000...5_000
+        // So much longer than `withhold` that a limit on waiting can tell them apart.
+        case .away: 60_000...60_000
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200
         }
     }
@@ -126,6 +176,7 @@ struct NemesisPlan {
     /// About every sixth fault affects all nodes, and so does the third one, to include it in short runs. With two
     /// programs, every other fault switches programs, as that only happens during a part of the run.
     private mutating func drawFault() -> Fault {
+        if settings.isTest { return drawForTest() }
         if settings.earlierProgram != nil, drawn % 2 == 1 { return .upgrade }
         // Runs of a user's workload are short, and a second `killall` would take the turn of another fault.
         if settings.workload != nil { return draw(from: settings.faults) }
@@ -133,6 +184,16 @@ struct NemesisPlan {
         guard settings.faults.contains(.killall), !single.isEmpty else { return draw(from: settings.faults) }
         let strikesAll = drawn == 2 || Int.random(in: 0..<6, using: &generator) == 0
         return strikesAll ? .killall : draw(from: single)
+    }
+
+    private mutating func drawForTest() -> Fault {
+        if remaining.isEmpty {
+            round += 1
+            remaining = Self.firstRound(of: settings.faults)
+            let short = remaining.count { !$0.isLong }
+            if round > 0 { remaining[..<short].shuffle(using: &generator) }
+        }
+        return remaining.removeFirst()
     }
 
     /// Each fault occurs once before any occurs again, so that a short run has as many of them as possible.

@@ -70,7 +70,10 @@ actor Fleet {
         let httpPorts = hasHTTP ? try FreePorts.pick(settings.nodes) : []
         let proxyPorts = hasProxy ? try FreePorts.pick(settings.nodes) : nil
         self.httpPorts = proxyPorts ?? httpPorts
-        proxy = try proxyPorts.map { try HTTPProxy(targets: httpPorts, ports: $0) }
+        proxy = try proxyPorts.map {
+            try HTTPProxy(
+                targets: httpPorts, ports: $0, queries: settings.workload?.queries ?? [:], seed: settings.seed)
+        }
         launches = ports.enumerated().map { position, port in
             let name = nodeName(position)
             let parent = disks.isEmpty ? settings.folder : disks[position].folder
@@ -162,6 +165,12 @@ actor Fleet {
         for (position, node) in nodes.enumerated() {
             if let node, node.process.exit != nil { throw died(position, node) }
         }
+    }
+
+    /// Whether a node has ended by a fault of its own: not by another program's signal, or for lack of a port or space.
+    var hasCrashedNode: Bool {
+        let fromOutside: [ExitStatus] = [.code(0), .code(69), .signal(SIGKILL), .signal(SIGTERM)]
+        return nodes.compactMap { $0?.process.exit }.contains { !fromOutside.contains($0) }
     }
 
     private func died(_ position: Int, _ node: ChildNode) -> ChildError {

@@ -134,7 +134,6 @@ private final class RelayLink {
 
     /// The most bytes that may wait in one direction before the relay stops reading there.
     private static let waitingMax = 1 << 20
-    private static let pieceBytes = 64 << 10
 
     private var there: Direction
     private var back: Direction
@@ -198,28 +197,21 @@ private final class RelayLink {
         if (there.isEnded && there.pieces.isEmpty) || (back.isEnded && back.pieces.isEmpty) { close() }
     }
 
-    private static var wouldBlock: Bool {
-        errno == EAGAIN || errno == EINTR || errno == ENOTCONN || errno == EINPROGRESS
-    }
-
     /// The data that has arrived; nil if there is none.
     private static func read(
         _ direction: inout Direction, _ rules: Relay.Rules, _ now: Int64, _ generator: inout RandomGenerator
     ) -> [UInt8]? {
         guard direction.isReadable else { return nil }
-        var bytes = [UInt8](repeating: 0, count: pieceBytes)
-        let count = Foundation.read(direction.source, &bytes, bytes.count)
-        if count < 0, wouldBlock { return nil }
-        guard count > 0 else {
+        guard let bytes = Sockets.receive(direction.source) else {
             direction.isEnded = true
             return nil
         }
-        bytes.removeLast(bytes.count - count)
+        guard !bytes.isEmpty else { return nil }
         let delay = rules.delay.map { Int64.random(in: $0, using: &generator) } ?? 0
         // Bytes of one connection never overtake each other.
         let release = max(now + delay, direction.pieces.last?.release ?? 0)
         direction.pieces.append((bytes, release))
-        direction.waiting += count
+        direction.waiting += bytes.count
         return bytes
     }
 
@@ -245,7 +237,7 @@ private final class RelayLink {
             var bytes = piece.bytes
             if let left = breaksAfter, bytes.count > left { bytes.removeLast(bytes.count - left) }
             let count = Foundation.write(direction.sink, bytes, bytes.count)
-            if count < 0, wouldBlock { return true }
+            if count < 0, Sockets.wouldBlock { return true }
             guard count >= 0 else { return false }
             direction.waiting -= count
             if let left = breaksAfter {

@@ -64,6 +64,18 @@ enum Sockets {
         return file
     }
 
+    /// The bytes that have arrived, which may be none. Nil at the end of the connection.
+    static func receive(_ file: Int32) -> [UInt8]? {
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 64 << 10) { buffer in
+            let count = read(file, buffer.baseAddress, buffer.count)
+            if count > 0 { return Array(UnsafeBufferPointer(start: buffer.baseAddress, count: count)) }
+            return count < 0 && wouldBlock ? [] : nil
+        }
+    }
+
+    /// Whether the last read or write has only come too early.
+    static var wouldBlock: Bool { errno == EAGAIN || errno == EINTR || errno == ENOTCONN || errno == EINPROGRESS }
+
     private static func noDelay(_ file: Int32) {
         var one: Int32 = 1
         setsockopt(file, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))

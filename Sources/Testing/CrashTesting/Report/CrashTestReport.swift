@@ -19,12 +19,16 @@ package struct CrashTestReport: Encodable, Sendable {
     package var faults: [String: Int] = [:]
     /// By the fault `answers`; nil if the run has no proxy.
     var answersDropped: Int?
-    /// The longest time between two answers.
+    /// The longest time from an answer to the next one, or to the workload's end.
     var longestGapMilliseconds: Int64?
-    /// Nil without `--run`.
+    /// Nil for the built-in callers.
     var workload: WorkloadReport?
-    /// With `--run`, what has failed: `workload`, `journals`, `check`, or `coverage` if no command or no fault happened.
+    /// With a workload, what has failed: `test` or `workload`, `server`, `journals`, `check`, `tool` or `coverage`.
     package private(set) var failed: [String]?
+    var missed: MissedFaults?
+    /// Why the crash test itself could not go on.
+    package var toolFailure: String?
+    var isInterrupted = false
     /// Nodes that were killed again while they started.
     var killedAgain = 0
     /// The time from a fault to the first increment that the next owner acknowledged: the slowest shard of each fault,
@@ -54,6 +58,7 @@ package struct CrashTestReport: Encodable, Sendable {
     /// The faults as they happened. Not part of the JSON.
     var records: [FaultRecord] = []
     var timeline = Timeline()
+    var clock = RunClock()
 
     init(seed: UInt64, nodes: Int) {
         self.seed = seed
@@ -63,7 +68,7 @@ package struct CrashTestReport: Encodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
-        case answersDropped, longestGapMilliseconds, workload, failed
+        case answersDropped, longestGapMilliseconds, workload, failed, missed, toolFailure, isInterrupted
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
             folder
@@ -73,7 +78,7 @@ package struct CrashTestReport: Encodable, Sendable {
     mutating func conclude() {
         longestGapMilliseconds = timeline.longestGap.map { ($0.upperBound - $0.lowerBound) / 1_000_000 }
         if workload != nil { failed = workloadFailures.map(\.part) }
-        passed = findingsCount == 0 && workloadFailures.isEmpty
+        passed = findingsCount == 0 && workloadFailures.isEmpty && !isInterrupted && workload?.run.passed != false
     }
 
     package var verdict: String {
@@ -82,21 +87,20 @@ package struct CrashTestReport: Encodable, Sendable {
                 ? "passed: nothing lost, nothing doubled, linearizable, replicas equal"
                 : "FAILED: \(counted(findingsCount, "finding")); run again with --seed \(seed)"
         }
-        guard !passed else {
-            return "passed: workload\(workload.check == nil ? " and journals" : ", journals and check")"
-        }
-        return "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
-            + "; run again with --seed \(seed)"
+        return verdict(of: workload)
     }
 
     /// The report as text.
     package var lines: [String] {
-        var lines = ["seed \(seed), \(counted(nodes, "node")), \(rounded(seconds)) s"]
+        var lines = ["seed \(seed), \(counted(nodes, "node")), \(rounded(seconds)) s from \(clock.timestamp(0))"]
         lines.append(
             "faults:          \(faults.isEmpty ? "none" : text(faults))"
                 + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : "")
                 + ((answersDropped ?? 0) > 0 ? "; \(counted(answersDropped ?? 0, "answer")) dropped" : ""))
-        if let gap = longestGapMilliseconds { lines.append("longest gap:     \(gap) ms between two answers") }
+        if let gap = longestGapMilliseconds {
+            let place = timeline.isSilentAtEnd ? "from the last answer to the end" : "between two answers"
+            lines.append("longest gap:     \(gap) ms \(place)")
+        }
         lines += workload.map(self.lines(of:)) ?? counterLines
         if flips.made > 0 {
             lines.append(
@@ -111,7 +115,7 @@ package struct CrashTestReport: Encodable, Sendable {
         if let folder {
             lines.append("\(workload == nil ? "journals, logs and history.jsonl" : "journals and logs"): \(folder)")
         }
-        return lines
+        return lines.map { Printable.text($0, keepsLines: true) }
     }
 
     private var counterLines: [String] {
@@ -134,7 +138,7 @@ package struct CrashTestReport: Encodable, Sendable {
         return lines
     }
 
-    private func text(_ counts: [String: Int], separator: String = ", ") -> String {
+    func text(_ counts: [String: Int], separator: String = ", ") -> String {
         counts.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }.joined(separator: separator)
     }
 

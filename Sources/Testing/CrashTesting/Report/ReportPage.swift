@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastNode
 
 /// A report as one HTML page, without scripts or other files.
 package struct ReportPage {
@@ -8,15 +9,13 @@ package struct ReportPage {
     private let intervalLength: Int64
 
     private static let (left, width, laneHeight, chartHeight) = (84.0, 900.0, 28.0, 130.0)
-    private static let intervalsMax: Int64 = 300
 
     package init(_ report: CrashTestReport) {
         self.report = report
-        let timeline = report.timeline
-        let end = max(timeline.calls.lazy.map(\.to).max() ?? 0, timeline.begin + Int64(report.seconds * 1e9))
-        let length = max(end - timeline.begin, 1)
-        intervalLength = max(length / Self.intervalsMax + 1, 100_000_000)
-        intervals = timeline.intervals(of: intervalLength, count: Int(length / intervalLength) + 1)
+        var timeline = report.timeline
+        timeline.extend(to: Int64(report.seconds * 1e9))
+        intervalLength = timeline.intervalLength
+        intervals = timeline.intervals
     }
 
     package var html: String {
@@ -25,10 +24,10 @@ package struct ReportPage {
         <html lang="en">
         <meta charset="utf-8">
         <meta name="viewport" content="width=device-width, initial-scale=1">
-        <title>Crash test, seed \(report.seed): \(report.passed ? "passed" : "failed")</title>
+        <title>Crash test, seed \(report.seed): \(outcome)</title>
         <style>\(Self.style)</style>
-        <h1 class="\(report.passed ? "passed" : "failed")">\(Self.escaped(report.verdict))</h1>
-        \(report.workload.map { "<p>Workload: <code>\(Self.escaped($0.command))</code></p>" } ?? "")
+        <h1 class="\(outcome)">\(Self.escaped(report.verdict))</h1>
+        \(report.workload.map { "<p>\($0.name.capitalized): <code>\(Self.escaped($0.command))</code></p>" } ?? "")
         <p>\(gapText)</p>
         \(figure)
         <h2>Summary</h2>
@@ -43,19 +42,26 @@ package struct ReportPage {
         """
     }
 
+    private var outcome: String {
+        if report.isInterrupted || report.toolFailure != nil { return "incomplete" }
+        guard report.passed else { return "failed" }
+        return report.missed != nil || report.workload?.run.isJudged == false ? "incomplete" : "passed"
+    }
+
     private var gapText: String {
         guard let gap = report.timeline.longestGap else {
-            return "Answers and latency are measured over HTTP, and this workload got fewer than two answers there."
+            return "Answers and latency are measured over HTTP, and this workload got no answer there."
         }
         let faults = report.records.filter { $0.at < gap.upperBound && $0.endedAt > gap.lowerBound }
         let cause = faults.isEmpty ? "" : ", during " + faults.map(\.fault.rawValue).joined(separator: " and ")
-        return "The longest gap between two answers was <b>\(Self.seconds(gap.upperBound - gap.lowerBound))</b>, "
-            + "from \(Self.seconds(gap.lowerBound - report.timeline.begin)) on\(cause). It is shaded below."
+        let end = report.timeline.isSilentAtEnd ? "to the end" : "on"
+        return "The longest time without an answer was <b>\(Self.seconds(gap.upperBound - gap.lowerBound))</b>, "
+            + "from \(report.clock.timeOfDay(gap.lowerBound)) \(end)\(cause). It is shaded below. Times are UTC."
     }
 
     private func row(_ record: FaultRecord) -> String {
         let cells = [
-            Self.seconds(record.at - report.timeline.begin), Self.seconds(record.endedAt - record.at),
+            report.clock.timeOfDay(record.at), Self.seconds(record.endedAt - record.at),
             record.fault.rawValue, record.victimNames,
         ]
         return "<tr>" + cells.map { "<td>\($0)</td>" }.joined() + "</tr>"
@@ -74,7 +80,7 @@ package struct ReportPage {
         parts += names.indices.flatMap { lane($0, named: names[$0]) }
         parts += answers(top: answersTop) + latency(top: latencyTop)
         return """
-            <svg viewBox="0 0 \(Self.left + Self.width + 16) \(bottom + 24)" role="img" \
+            <svg viewBox="0 0 \(Self.left + Self.width + 30) \(bottom + 24)" role="img" \
             aria-label="Faults, answers and latency over time">
             \(parts.joined(separator: "\n"))
             </svg>
@@ -82,23 +88,23 @@ package struct ReportPage {
     }
 
     private func x(_ time: Int64) -> Double {
-        let share = Double(time - report.timeline.begin) / Double(intervalLength) / Double(intervals.count)
+        let share = Double(time) / Double(intervalLength) / Double(intervals.count)
         return Self.left + Self.width * min(max(share, 0), 1)
     }
 
     private func span(ofInterval position: Int) -> Range<Int64> {
-        let from = report.timeline.begin + Int64(position) * intervalLength
+        let from = Int64(position) * intervalLength
         return from..<from + intervalLength
     }
 
     private func timeAxis(bottom: Double) -> [String] {
         let seconds = Double(intervalLength) * Double(intervals.count) / 1e9
-        return stride(from: 0, through: seconds, by: Self.roundedUp(seconds / 12)).flatMap { time in
-            let x = x(report.timeline.begin + Int64(time * 1e9))
-            return [
-                Self.line(from: (x, 0), to: (x, bottom)),
-                Self.text(String(format: "%g s", time), "middle", x: x, y: bottom + 18),
-            ]
+        let step = Int64(Self.roundedUp(seconds / 10)) * 1_000
+        let first = step - report.clock.startMilliseconds % step
+        return stride(from: first, through: Int64(seconds * 1_000), by: Int(step)).flatMap { milliseconds in
+            let x = x(milliseconds * 1_000_000)
+            let label = String(report.clock.timeOfDay(milliseconds * 1_000_000).prefix("12:00:00".count))
+            return [Self.line(from: (x, 0), to: (x, bottom)), Self.text(label, "middle", x: x, y: bottom + 18)]
         }
     }
 
@@ -106,7 +112,7 @@ package struct ReportPage {
         let y = Double(position) * Self.laneHeight
         var parts = [
             Self.text(name, "end", x: Self.left - 8, y: y + 18),
-            box("lane", report.timeline.begin..<Int64.max, y: y + 11, height: 6),
+            box("lane", 0..<Int64.max, y: y + 11, height: 6),
         ]
         for record in report.records
         where position == report.nodes ? record.fault == .workload : record.victims.contains(position) {
@@ -125,7 +131,7 @@ package struct ReportPage {
 
     private func answers(top: Double) -> [String] {
         let perCall = 1e9 / Double(intervalLength)
-        let most = Self.roundedUp(Double(intervals.map { $0.latencies.count + $0.failed }.max() ?? 0) * perCall)
+        let most = Self.roundedUp(Double(intervals.map { $0.answered + $0.failed }.max() ?? 0) * perCall)
         let bottom = top + Self.chartHeight
         let title =
             #"Requests a second: <tspan class="answered">■</tspan> answered <tspan class="lost">■</tspan> failed"#
@@ -133,7 +139,7 @@ package struct ReportPage {
         parts += [0, 0.5, 1].flatMap { level(String(format: "%g", most * $0), y: bottom - Self.chartHeight * $0) }
         for (position, interval) in intervals.enumerated() {
             var y = bottom
-            for (style, count) in [("answered", interval.latencies.count), ("lost", interval.failed)] where count > 0 {
+            for (style, count) in [("answered", interval.answered), ("lost", interval.failed)] where count > 0 {
                 // A single failure must be visible.
                 let height = max(Self.chartHeight * Double(count) * perCall / most, 2)
                 y -= height
@@ -155,11 +161,9 @@ package struct ReportPage {
             parts += level(label, y: top + Self.chartHeight * (1 - Double(power) / 5))
         }
         for (position, interval) in intervals.enumerated() {
-            guard let slowest = interval.latencies.last else { continue }
+            guard let median = interval.median else { continue }
             let x = Self.number(x(span(ofInterval: position).lowerBound + intervalLength / 2))
-            for (style, value) in [
-                ("slowest", slowest), ("answered", interval.latencies[interval.latencies.count / 2]),
-            ] {
+            for (style, value) in [("slowest", interval.slowest), ("answered", median)] {
                 parts.append(#"<circle class="\#(style)" cx="\#(x)" cy="\#(Self.number(y(value)))" r="1.8"/>"#)
             }
         }
@@ -202,7 +206,8 @@ package struct ReportPage {
     }
 
     private static func escaped(_ text: String) -> String {
-        text.replacingOccurrences(of: "&", with: "&amp;").replacingOccurrences(of: "<", with: "&lt;")
+        Printable.text(text, keepsLines: true).replacingOccurrences(of: "&", with: "&amp;").replacingOccurrences(
+            of: "<", with: "&lt;")
     }
 
     private static let style = """
@@ -212,6 +217,7 @@ package struct ReportPage {
         h1 { font-size: 1.3em; padding: .5em .8em; border-left: 6px solid; }
         h1.passed { border-color: #2a8a4a; background: #2a8a4a22; }
         h1.failed { border-color: #c8372d; background: #c8372d22; }
+        h1.incomplete { border-color: #e6a700; background: #e6a70022; }
         h2 { font-size: 1.1em; margin-top: 1.6em; }
         pre, code { font-size: 13px; white-space: pre-wrap; overflow-wrap: anywhere; }
         table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
@@ -222,7 +228,7 @@ package struct ReportPage {
         .label { fill: #fff; font-size: 11px; pointer-events: none; }
         .lane { fill: var(--faint); } .gap { fill: #e6a70033; }
         .fault { fill: #66707c; rx: 3px; } .kill, .killall, .workload { fill: #b5382f; }
-        .pause, .cut { fill: #a8650b; } .answers { fill: #7a52b3; }
+        .pause, .cut, .lag, .away { fill: #a8650b; } .answers, .errors, .withhold { fill: #7a52b3; }
         .answered { fill: #2f76c4; } .lost { fill: #d9483b; } .slowest { fill: #e08a1e; }
 
         """

@@ -1,16 +1,36 @@
+import HoldfastNode
+
 /// The part of a report about the user's own commands.
 struct WorkloadReport: Encodable, Sendable {
     var command: String
+    /// Whether it is the command of `--test`.
+    var isTest = false
     var run: CommandResult
+    var server: CommandResult?
     var check: CommandResult?
     /// HTTP requests without an answer, or with a status from 500 on.
     var requestsFailed: Int
     /// The distinct receipts in HTTP answers. Each was looked up in the journals, unless all had trimmed its entry.
     var receipts: Int
     var receiptsTrimmed = 0
+    var areJournalsChecked = false
     /// Whether it has sent something during or after a fault.
     var hasMetFault = true
     var commands = 0
+    /// How many attempts of commands the proxy has failed, by `AnswerFault`.
+    var failedOnPurpose: [String: Int] = [:]
+    var unanswered: UnansweredReport?
+
+    var name: String { isTest ? "test" : "workload" }
+}
+
+/// The faults that the command of `--test` has not met.
+struct MissedFaults: Encodable, Sendable {
+    var faults: [Fault]
+    /// Why, and what to do.
+    var reason: String
+    /// Whether the user has named them, so that the run fails.
+    var areRequired: Bool
 }
 
 extension CrashTestReport {
@@ -18,34 +38,88 @@ extension CrashTestReport {
     var workloadFailures: [(part: String, reason: String)] {
         guard let workload else { return [] }
         var failures: [(part: String, reason: String)] = []
-        if !workload.run.passed { failures.append(("workload", workload.run.ending)) }
-        if findingsCount > 0 { failures.append(("journals", "a fault of Holdfast, not of the workload; report it")) }
-        if let check = workload.check, !check.passed { failures.append(("check", check.ending)) }
-        if workload.commands == 0 {
-            failures.append(
-                ("coverage", "no command took effect. The workload must use HOLDFAST_URLS or HOLDFAST_CONNECT"))
-        } else if faults.isEmpty {
-            failures.append(
-                ("coverage", "no fault happened. Let the workload run longer, or raise --pace or --seconds"))
-        } else if !workload.hasMetFault {
-            failures.append(("coverage", "the workload sent nothing once the faults had begun. Let it send for longer"))
+        func add(_ part: String, _ result: CommandResult?) {
+            if let result, result.isJudged, !result.passed { failures.append((part, result.ending)) }
         }
+        add(workload.name, workload.run)
+        add("server", workload.server)
+        if findingsCount > 0 {
+            failures.append(("journals", "a fault of Holdfast, not of the \(workload.name); report it"))
+        }
+        add("check", workload.check)
+        if let toolFailure { failures.append(("tool", toolFailure)) }
+        // A test that has failed is short for that reason.
+        let isWhole = workload.areJournalsChecked && (workload.run.passed || !workload.isTest)
+        if isWhole, let gap = gapInCoverage(of: workload) { failures.append(("coverage", gap)) }
         return failures
     }
 
+    private func gapInCoverage(of workload: WorkloadReport) -> String? {
+        if workload.commands == 0 {
+            return "no command took effect. The \(workload.name) must use HOLDFAST_URLS or HOLDFAST_CONNECT"
+        }
+        if let missed, missed.areRequired || !workload.hasMetFault { return missed.reason }
+        if faults.isEmpty { return "no fault happened. Let the workload run longer, or raise --pace or --seconds" }
+        return workload.hasMetFault
+            ? nil : "the workload sent nothing once the faults had begun. Let it send for longer"
+    }
+
+    func verdict(of workload: WorkloadReport) -> String {
+        if isInterrupted { return "NO VERDICT: the run was interrupted" }
+        if let toolFailure { return "NO VERDICT: the crash test itself could not go on: \(toolFailure)" }
+        guard passed else {
+            return "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
+                + "; run again with --seed \(seed)"
+        }
+        var parts = workload.run.isJudged ? [workload.name] : []
+        if workload.server != nil { parts.append("server") }
+        parts.append("journals")
+        if workload.check != nil { parts.append("check") }
+        let last = parts.removeLast()
+        var verdict = "passed: " + (parts.isEmpty ? last : "\(parts.joined(separator: ", ")) and \(last)")
+        if !workload.run.isJudged { verdict += "; not judged: the workload, which was cut off. Use --test to judge it" }
+        if let missed { verdict += "; not tested: \(missed.faults.names)" }
+        return verdict
+    }
+
     func lines(of workload: WorkloadReport) -> [String] {
-        func lines(_ label: String, _ result: CommandResult, showsOutput: Bool) -> [String] {
-            ["\(label)\(result.passed ? "passed" : "FAILED"): \(result.ending)"]
+        func labelled(_ label: String, _ lines: [String]) -> [String] {
+            lines.enumerated().map { position, line in
+                let start = position == 0 ? label + ":" : ""
+                return start + String(repeating: " ", count: 17 - start.count) + line
+            }
+        }
+        func describe(_ label: String, _ result: CommandResult, showsOutput: Bool) -> [String] {
+            let verdict = !result.isJudged ? "not judged" : result.passed ? "passed" : "FAILED"
+            return labelled(label, ["\(verdict): \(result.ending)"])
                 + (showsOutput ? result.output.map { "               | \($0)" } : [])
         }
-        return [
-            "HTTP requests:   \(operations) answered, \(workload.requestsFailed) failed",
-            "journals:        \(findingsCount == 0 ? "passed" : "FAILED"): \(workload.commands) commands, "
-                + "\(workload.receipts - workload.receiptsTrimmed) receipts looked up, "
-                + (workload.receiptsTrimmed > 0 ? "\(workload.receiptsTrimmed) already trimmed, " : "")
-                + "\(entriesCompared) entries equal on other replicas",
-        ] + lines("workload:        ", workload.run, showsOutput: !workload.run.passed)
-            + (workload.check.map { lines("check:           ", $0, showsOutput: true) }
-                ?? ["check:           none. Without --check, a command that the workload has doubled goes unnoticed"])
+        var lines = labelled(
+            "HTTP requests",
+            ["\(operations) answered, \(workload.requestsFailed) failed, not counting refused connections"])
+        if !workload.failedOnPurpose.isEmpty { lines += labelled("injected", [text(workload.failedOnPurpose)]) }
+        lines += labelled("journals", [journalsText(of: workload)])
+        let run = workload.run
+        lines += describe(workload.name, run, showsOutput: workload.isTest || !run.passed || !run.isJudged)
+        if let server = workload.server { lines += describe("server", server, showsOutput: !server.passed) }
+        if let check = workload.check {
+            lines += describe("check", check, showsOutput: true)
+        } else if workload.isTest {
+            lines += labelled("check", ["none. Only the test itself can notice a command that is lost or doubled"])
+        } else {
+            lines += labelled(
+                "check", ["none. Without --check, a command that the workload has doubled goes unnoticed"])
+        }
+        if !passed { lines += labelled("unanswered", workload.unanswered?.lines ?? []) }
+        if let missed { lines += labelled("not tested", [run.passed ? missed.reason : missed.faults.names]) }
+        return lines
+    }
+
+    private func journalsText(of workload: WorkloadReport) -> String {
+        guard workload.areJournalsChecked else { return findingsCount == 0 ? "not judged" : "FAILED" }
+        return "\(findingsCount == 0 ? "passed" : "FAILED"): \(counted(workload.commands, "command")), "
+            + "\(counted(workload.receipts - workload.receiptsTrimmed, "receipt")) looked up, "
+            + (workload.receiptsTrimmed > 0 ? "\(workload.receiptsTrimmed) already trimmed, " : "")
+            + "\(entriesCompared) entries equal on other replicas"
     }
 }

@@ -1,9 +1,6 @@
-import HoldfastEntities
-import HoldfastPrimitives
 import HoldfastProcesses
-import HoldfastShards
 
-/// The load of `crash-test --run`: the user's command sends the requests, and another one judges the result.
+/// The load of `crash-test --test` and `--run`: the user's commands send the requests, and judge the result.
 package struct ShellLoad: CrashLoad {
     package let kinds: [String] = []
     /// Waiting for expiries would reset the counters that the check reads.
@@ -15,26 +12,63 @@ package struct ShellLoad: CrashLoad {
     package init() {}
 
     package mutating func runCallers(in test: CrashTest) async {
-        // Faults end when the workload does.
-        while !test.isEnding { try? await Task.sleep(for: .milliseconds(10)) }
-        result = await test.workload?.finish()
-        hasMetFault = await test.workload?.hasMetFault() ?? false
+        guard let workload = test.workload else { return }
+        while !test.isEnding, !Task.isCancelled, await !workload.isOver {
+            try? await Task.sleep(for: .milliseconds(20))
+        }
+        result = await workload.finish()
         record = test.fleet.proxy?.record ?? record
+        record.timeline.noteSilence(until: test.clock.time(of: await workload.endedAt ?? .now))
+        await withoutCancellation {
+            while !test.isEnding { try? await Task.sleep(for: .milliseconds(20)) }
+        }
+        hasMetFault = await !workload.faultsMet().isEmpty
     }
 
     package func readAll(in test: CrashTest) async {}
 
     package func check(_ folders: [String], in test: CrashTest, _ report: inout CrashTestReport) async throws {
         guard let workload = test.workload, let result else { return }
-        report.timeline.calls = record.calls.map {
-            Timeline.Call(from: test.time(of: $0.from), to: test.time(of: $0.to), isAnswered: $0.isAnswered)
-        }
-        report.operations = record.calls.count(where: \.isAnswered)
+        report.timeline = record.timeline
+        report.operations = record.timeline.intervals.reduce(0) { $0 + $1.answered }
         report.operationsPerSecond = report.seconds > 0 ? Double(report.operations) / report.seconds : 0
-        report.workload = WorkloadReport(
-            command: workload.settings.command, run: result, requestsFailed: record.calls.count - report.operations,
-            receipts: record.receipts.count, hasMetFault: hasMetFault)
-        var journals = try WorkloadProof(folders: folders, receipts: record.receipts)
+        var part = WorkloadReport(
+            command: workload.settings.command, isTest: workload.settings.isTest, run: result,
+            requestsFailed: record.calls - report.operations, receipts: record.receipts.count, hasMetFault: hasMetFault)
+        for (fault, count) in record.injected { part.failedOnPurpose[fault.rawValue] = count }
+        if !test.isAbandoned, let journals = await proof(of: folders, in: test) {
+            test.fail(journals.findings)
+            report.entriesCompared = journals.entriesCompared
+            report.replicasCompared = journals.replicas
+            part.areJournalsChecked = !test.isAbandoned
+            part.receiptsTrimmed = part.receipts - journals.receiptsChecked
+            part.commands = max(journals.commands, part.receipts)
+        }
+        if let command = workload.settings.check {
+            // It would compare the cluster with records that the test has not finished.
+            if await workload.isTestCutOff || test.isAbandoned {
+                part.check = CommandResult(passed: false, isJudged: false, ending: "it was not run", output: [])
+            } else {
+                test.progress("running the check")
+                part.check = await workload.check(command)
+            }
+        }
+        part.server = await workload.stopServer()
+        // The server may have repeated some since the test's end.
+        part.unanswered = UnansweredReport((test.fleet.proxy?.record ?? record).unanswered, folders: folders)
+        do { try part.unanswered?.write(in: test.settings.folder) } catch {
+            report.notes.append("the list of unanswered commands could not be written: \(error)")
+        }
+        report.workload = part
+    }
+
+    /// Nil if the journals cannot be read.
+    private func proof(of folders: [String], in test: CrashTest) async -> WorkloadProof? {
+        var journals: WorkloadProof
+        do { journals = try WorkloadProof(folders: folders, receipts: record.receipts) } catch {
+            await test.abandon(after: error)
+            return nil
+        }
         // Each replica overwrites erased entities in its own time.
         if journals.findings.count > 0, journals.hasBlankEntries {
             _ = await waitUntil(within: test.settings.timeout, every: .milliseconds(500)) {
@@ -42,67 +76,6 @@ package struct ShellLoad: CrashLoad {
                 return journals.findings.count == 0
             }
         }
-        test.fail(journals.findings)
-        report.entriesCompared = journals.entriesCompared
-        report.replicasCompared = journals.replicas
-        report.workload?.receiptsTrimmed = record.receipts.count - journals.receiptsChecked
-        report.workload?.commands = max(journals.commands, record.receipts.count)
-        if workload.settings.check != nil { test.progress("running the check") }
-        let verdict = await workload.check()
-        report.workload?.check = verdict
-    }
-}
-
-/// Checks that the journals are equal, and have the entry of each receipt.
-struct WorkloadProof {
-    private(set) var findings = Findings()
-    let entriesCompared: Int
-    let replicas: Int
-    /// The callers' commands that had an effect, as far as they are neither trimmed nor erased.
-    let commands: Int
-    let hasBlankEntries: Bool
-    /// Those whose entries some replica has not trimmed.
-    let receiptsChecked: Int
-
-    init(folders: [String], receipts: Set<HTTPProxy.Receipt>) throws(ChildError) {
-        var nodes: [NodeLogs] = []
-        var counts: [UInt32: Int] = [:]
-        for (position, folder) in folders.enumerated() {
-            var own: [UInt32: Int] = [:]
-            let logs = try JournalScan(folder: folder).logs(of: nodeName(position)) { row in
-                // Timers have no request id, and refusals no events.
-                guard row.record.request != nil, row.record.events.count > "[]".count else { return }
-                // Holdfast's own kinds keep the records of loads and consumers.
-                if StableName.isReserved(row.group.kind) { return }
-                // A message from another entity is a part of the command that sent it.
-                if case .session(let request)? = row.record.request, request.isFromShard { return }
-                own[row.group.group, default: 0] += 1
-            }
-            counts.merge(own, uniquingKeysWith: max)
-            findings.add(logs.findings)
-            nodes.append(logs)
-        }
-        let comparison = ReplicaComparison(nodes)
-        findings.add(comparison.findings)
-        entriesCompared = comparison.entriesCompared
-        replicas = comparison.replicas
-        commands = counts.values.reduce(0, +)
-        hasBlankEntries = nodes.contains(where: \.hasBlankEntries)
-        let byShard = Dictionary(grouping: receipts, by: \.shard)
-        let firsts = Dictionary(
-            nodes.flatMap(\.logs.values).map { ($0.group.shard, $0.group.first) }, uniquingKeysWith: min)
-        receiptsChecked = receipts.count { $0.index >= (firsts[$0.shard] ?? .max) }
-        for node in nodes {
-            for log in node.logs.values {
-                for receipt in byShard[log.group.shard] ?? [] where receipt.index >= log.group.first {
-                    guard receipt.index > log.group.commit || log.term(at: receipt.index) != receipt.term else {
-                        continue
-                    }
-                    findings.add(
-                        "\(node.node) lacks a command that was answered: \(receipt.shard):\(receipt.index) in term \(receipt.term)"
-                    )
-                }
-            }
-        }
+        return journals
     }
 }

@@ -5,119 +5,187 @@ import HoldfastProcesses
 package struct WorkloadSettings: Sendable {
     /// A shell command that uses the cluster during the faults.
     var command: String
+    /// Whether `command` must end by itself. Faults then go on until it does, and the run's duration is its time limit.
+    package var isTest = false
+    /// Whether a test fails unless it has met each fault.
+    package var requiresAllFaults = false
+    /// A shell command that runs beside a test, until the check is done.
+    package var server: String?
     /// A shell command that judges the result.
     package var check: String?
-    /// How long `command` may go on after the faults.
+    /// How long `command` may go on after the faults, unless it is a test.
     package var grace = Duration.seconds(10)
+    /// The names of each kind's queries.
+    package var queries: [String: [String]] = [:]
 
     package init(command: String) { self.command = command }
-
-    /// How long `check` may take.
-    var checkLimit: Duration { max(grace, .seconds(60)) }
 }
 
 /// Runs the user's commands against a fleet.
 actor ShellWorkload {
+    /// Changes with each request over HTTP, and with each command of a native client.
+    struct Activity {
+        fileprivate var calls = 0
+        fileprivate var positions: Int64 = 0
+    }
+
     nonisolated let settings: WorkloadSettings
+    private let run: CrashTestSettings
     private let fleet: Fleet
-    private let folder: String
-    /// Nil before the start, and while a fault has killed it.
+    /// These two are nil before the start, and while a fault has killed them.
     private var job: ShellJob?
-    /// `activity` when the job was started.
-    private var activityAtStart: Int64 = 0
-    private var activityAtFirstFault: Int64?
+    private var server: ShellJob?
+    private var deadline: ContinuousClock.Instant?
+    /// When the command ended, or was told to.
+    private(set) var endedAt: ContinuousClock.Instant?
+    private(set) var isTestCutOff = false
+    private var activityAtStart = Activity()
+    /// Just before each fault's first time.
+    private var activityAtFault: [Fault: Activity] = [:]
+
+    init(_ settings: WorkloadSettings, in run: CrashTestSettings, fleet: Fleet) {
+        self.settings = settings
+        self.run = run
+        self.fleet = fleet
+    }
 
     /// How long a command may take to end after SIGTERM.
-    private static let stopPatience = Duration.seconds(5)
+    private var stopPatience: Duration { run.minimum == nil ? .seconds(5) : run.timeout }
+    private var log: String { settings.isTest ? "test.log" : "workload.log" }
+    private var isLate: Bool { deadline.map { $0 < .now } ?? false }
 
-    init(_ settings: WorkloadSettings, fleet: Fleet, folder: String) {
-        self.settings = settings
-        self.fleet = fleet
-        self.folder = folder
-    }
+    /// Whether the command or the server has ended, or a test's time is up.
+    var isOver: Bool { endedAt != nil || job?.exit != nil || server?.exit != nil || isLate }
 
-    /// Whether it has ended by itself.
-    var hasEnded: Bool { job?.exit != nil }
-
+    /// Starts what does not run: all at first, and later what a fault has killed.
     func start() async throws(ChildError) {
         activityAtStart = await activity()
-        job = try begin(settings.command, log: "workload.log")
+        if server == nil, let command = settings.server { server = try begin(command, log: "server.log") }
+        guard job == nil else { return }
+        job = try begin(settings.command, log: log)
+        if settings.isTest { deadline = .now + run.duration }
     }
 
-    /// Waits until it has sent something since its start, or has ended. A fault before that would test nothing.
-    @discardableResult
-    func waitUntilActive(within limit: Duration) async -> Bool {
-        let before = activityAtStart
-        return await waitUntil(within: limit, every: .milliseconds(50)) { @Sendable in
-            await self.hasEnded ? true : await self.activity() != before
-        }
-    }
-
-    /// - Parameter activity: the value of `activity()` just before the fault.
-    func noteFault(after activity: Int64) { activityAtFirstFault = activityAtFirstFault ?? activity }
-
-    /// Whether it has sent something since the first fault began.
-    func hasMetFault() async -> Bool {
-        guard let activityAtFirstFault else { return false }
-        return await activity() != activityAtFirstFault
-    }
-
-    /// `kill -9` of all its processes.
-    /// - Returns: false if it had ended before.
+    /// `kill -9` of all processes of a test's server, or of a command that is no test.
+    /// - Returns: false if it is too late for that.
     func kill() async -> Bool {
-        guard let running = job, running.exit == nil else { return false }
-        job = nil
+        guard !isOver, let running = settings.isTest ? server.take() : job.take() else { return false }
         await running.kill()
         return true
     }
 
-    /// Once the faults are over: lets it end by itself, or stops it.
-    func finish() async -> CommandResult {
-        guard let job else { return result(false, "it could not be started", log: "workload.log") }
-        let half = settings.grace / 2
-        _ = await Self.waitForExit(of: job, within: half)
-        let before = await activity()
-        if let exit = await Self.waitForExit(of: job, within: half) {
-            _ = await job.stop(patience: Self.stopPatience)
-            return result(exit == .code(0), "it ended with \(exit)", log: "workload.log")
-        }
-        let isActive = await activity() != before
-        let hasStopped = await job.stop(patience: Self.stopPatience)
-        // A shell reports the death of its command as 128 plus the signal.
-        let failure = job.exit.flatMap { [.code(0), .code(128 + SIGTERM), .signal(SIGTERM)].contains($0) ? nil : $0 }
-        let late = "it still ran \(Self.text(settings.grace)) after the last fault"
-        let ending =
-            if !isActive {
-                "it hangs: \(late), and sent nothing in the last \(Self.text(half)). If it needs longer, raise --grace"
-            } else if hasStopped, let failure {
-                "\(late), and after SIGTERM it ended with \(failure)"
-            } else if hasStopped {
-                "\(late), and was stopped with SIGTERM. To let it finish, raise --grace"
-            } else {
-                "\(late), and did not end within \(Self.text(Self.stopPatience)) of SIGTERM"
-            }
-        return result(isActive && hasStopped && failure == nil, ending, log: "workload.log")
+    // MARK: Activity
+
+    func activity() async -> Activity {
+        let positions = await fleet.folders.map { (try? JournalScan(folder: $0).lastCommandPosition()) ?? 0 }
+        return Activity(calls: fleet.proxy?.callCount ?? 0, positions: positions.reduce(0, +))
     }
 
-    /// Runs the check; nil if there is none.
-    func check() async -> CommandResult? {
-        guard let command = settings.check else { return nil }
+    private func isActive(since before: Activity) async -> Bool {
+        if fleet.proxy?.callCount != before.calls { return true }
+        return await activity().positions != before.positions
+    }
+
+    /// Waits until it has sent something, or is over. A fault before that would test nothing.
+    /// - Parameter earlier: by default, its last start.
+    @discardableResult
+    func waitUntilActive(since earlier: Activity? = nil, within limit: Duration) async -> Bool {
+        let before = earlier ?? activityAtStart
+        return await waitUntil(within: limit, every: .milliseconds(50)) { @Sendable in
+            await self.isOver ? true : await self.isActive(since: before)
+        }
+    }
+
+    func note(_ fault: Fault, after activity: Activity) { activityAtFault[fault] = activityAtFault[fault] ?? activity }
+
+    /// The faults during or after which it has sent something.
+    func faultsMet() async -> Set<Fault> {
+        var met: Set<Fault> = []
+        for (fault, before) in activityAtFault where await isActive(since: before) { met.insert(fault) }
+        return met
+    }
+
+    // MARK: Verdicts
+
+    /// Once it or the faults are over: judges the command, and stops what is left of it.
+    func finish() async -> CommandResult {
+        guard let job else { return result(nil, "it was not running", log: log) }
+        let isActive = settings.isTest ? false : await waitForGrace(of: job)
+        let exit = job.exit
+        let wasLate = isLate
+        endedAt = .now
+        let hasStopped = await stop(job)
+        if let exit { return result(exit == .code(0), "it ended with \(exit)", log: log) }
+        isTestCutOff = settings.isTest
+        if wasLate { return result(false, Self.tooLong(run.duration, raise: "--seconds"), log: log) }
+        if settings.isTest || Task.isCancelled {
+            return result(nil, "it was stopped, as the run could not go on", log: log)
+        }
+        return resultAfterGrace(of: job, isActive: isActive, hasStopped: hasStopped)
+    }
+
+    /// - Returns: whether it has sent something in the second half.
+    private func waitForGrace(of job: ShellJob) async -> Bool {
+        _ = await Self.waitForExit(of: job, within: settings.grace / 2)
+        let before = await activity()
+        _ = await Self.waitForExit(of: job, within: settings.grace / 2)
+        return await waitUntilActive(since: before, within: (run.minimum?.commands ?? 0) > 0 ? run.timeout : .zero)
+    }
+
+    private func resultAfterGrace(of job: ShellJob, isActive: Bool, hasStopped: Bool) -> CommandResult {
+        let late = "it still ran \(Self.text(settings.grace)) after the last fault"
+        guard isActive else {
+            let silence = "sent nothing in the last \(Self.text(settings.grace / 2))"
+            return result(false, "it hangs: \(late), and \(silence). If it needs longer, raise --grace", log: log)
+        }
+        guard hasStopped else {
+            return result(false, "\(late), and did not end within \(Self.text(stopPatience)) of SIGTERM", log: log)
+        }
+        let advice = "To let it finish, use --test in place of --run"
+        // A shell reports the death of its command as 128 plus the signal.
+        if let exit = job.exit, ![.code(0), .code(128 + SIGTERM), .signal(SIGTERM)].contains(exit) {
+            return result(false, "\(late), and after SIGTERM it ended with \(exit). \(advice)", log: log)
+        }
+        var cutOff = result(nil, "\(late), and was stopped with SIGTERM. \(advice)", log: log)
+        // An endless load is a right use of --run.
+        cutOff.passed = true
+        return cutOff
+    }
+
+    func check(_ command: String) async -> CommandResult {
         let job: ShellJob
         do { job = try begin(command, log: "check.log") } catch { return result(false, "\(error)", log: "check.log") }
-        let exit = await Self.waitForExit(of: job, within: settings.checkLimit)
-        _ = await job.stop(patience: Self.stopPatience)
-        let ending =
-            exit.map { "it ended with \($0)" }
-            ?? "it did not end within \(Self.text(settings.checkLimit)). If it needs longer, raise --grace"
-        return result(exit == .code(0), ending, log: "check.log")
+        let limit = max(settings.isTest ? run.duration : settings.grace, .seconds(60))
+        let exit = await Self.waitForExit(of: job, within: limit)
+        _ = await stop(job)
+        if let exit { return result(exit == .code(0), "it ended with \(exit)", log: "check.log") }
+        if Task.isCancelled { return result(nil, "it was stopped", log: "check.log") }
+        return result(false, Self.tooLong(limit, raise: settings.isTest ? "--seconds" : "--grace"), log: "check.log")
     }
+
+    /// Nil if there is no server.
+    func stopServer() async -> CommandResult? {
+        guard settings.server != nil else { return nil }
+        guard let server else { return result(nil, "it was not running", log: "server.log") }
+        let exit = server.exit
+        _ = await stop(server)
+        guard let exit else { return result(true, "it ran until the end", log: "server.log") }
+        let advice = exit == .code(0) ? ". It must stay in the foreground" : ""
+        return result(false, "it ended by itself with \(exit)\(advice)", log: "server.log")
+    }
+
+    // MARK: Processes
 
     private func begin(_ command: String, log: String) throws(ChildError) -> ShellJob {
         let environment = [
             "HOLDFAST_URLS": fleet.httpPorts.map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
             "HOLDFAST_CONNECT": fleet.addresses.joined(separator: ","),
         ]
-        return try ShellJob(command, environment: environment, logFile: "\(folder)/\(log)")
+        return try ShellJob(command, environment: environment, logFile: "\(run.folder)/\(log)")
+    }
+
+    private func stop(_ job: ShellJob) async -> Bool {
+        await withoutCancellation { [stopPatience] in await job.stop(patience: stopPatience) }
     }
 
     private static func waitForExit(of job: ShellJob, within limit: Duration) async -> ExitStatus? {
@@ -125,14 +193,11 @@ actor ShellWorkload {
         return job.exit
     }
 
-    /// Changes with each request over HTTP, and with each command of a native client.
-    func activity() async -> Int64 {
-        let positions = await fleet.folders.map { (try? JournalScan(folder: $0).lastCommandPosition()) ?? 0 }
-        return positions.reduce(Int64(fleet.proxy?.callCount ?? 0), +)
-    }
-
-    private func result(_ hasPassed: Bool, _ ending: String, log: String) -> CommandResult {
-        CommandResult(passed: hasPassed, ending: ending, output: Self.lastLines(of: "\(folder)/\(log)"))
+    /// - Parameter hasPassed: nil if it is not judged.
+    private func result(_ hasPassed: Bool?, _ ending: String, log: String) -> CommandResult {
+        CommandResult(
+            passed: hasPassed ?? false, isJudged: hasPassed != nil, ending: ending,
+            output: Self.lastLines(of: "\(run.folder)/\(log)"))
     }
 
     private static func lastLines(of path: String) -> [String] {
@@ -143,12 +208,19 @@ actor ShellWorkload {
         return text.split(whereSeparator: \.isNewline).suffix(10).map(String.init)
     }
 
+    private static func tooLong(_ limit: Duration, raise option: String) -> String {
+        "it did not end within \(text(limit)). If it needs longer, raise \(option)"
+    }
+
     private static func text(_ duration: Duration) -> String { String(format: "%g s", duration / .seconds(1)) }
 }
 
 /// How one of the user's commands has ended.
 struct CommandResult: Encodable, Sendable {
+    /// Whether the run can pass with it.
     var passed: Bool
+    /// False if it was cut off, so that its exit code says nothing.
+    var isJudged = true
     var ending: String
     /// Its last lines.
     var output: [String]

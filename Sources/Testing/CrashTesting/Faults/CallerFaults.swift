@@ -1,0 +1,159 @@
+import HoldfastProcesses
+
+/// The course of `crash-test --test`, and the faults that are aimed at the cluster's callers.
+extension Nemesis {
+    /// How long a fault of the proxy waits for commands.
+    private static let patience = Duration.seconds(5)
+
+    /// Causes faults until the test is over.
+    func followTest(_ workload: ShellWorkload) async throws {
+        var plan = NemesisPlan(settings)
+        // Those that had their whole turn.
+        var tried: Set<Fault> = []
+        try await workload.start()
+        while await !workload.isOver {
+            let step = plan.next()
+            guard skipNote(step.fault) == nil else {
+                try await Task.sleep(for: .milliseconds(50))
+                continue
+            }
+            // Each of these two can stop a caller for the rest of a short test, so they overlap.
+            if step.fault != .away || record.fault != .withhold {
+                try await waitForLongFaults()
+                let activity = tried.isEmpty ? nil : await workload.activity()
+                await workload.waitUntilActive(since: activity, within: settings.duration)
+                try await wait(.milliseconds(step.calm))
+            }
+            try await fleet.checkAlive()
+            if await workload.isOver { break }
+            try await strike(step)
+            if await !workload.isOver { tried.insert(step.fault) }
+        }
+        try await fleet.checkAlive()
+        if let failure = fleet.proxy?.record.failure { throw ChildError(failure) }
+        report.missed = missedFaults(met: await workload.faultsMet(), tried: tried)
+    }
+
+    private func missedFaults(met: Set<Fault>, tried: Set<Fault>) -> MissedFaults? {
+        let missed = NemesisPlan.firstRound(of: settings.faults).filter {
+            !met.contains($0) || ($0 == .errors && !errorsToGive.isEmpty)
+        }
+        guard !missed.isEmpty else { return nil }
+        let possible = missed.filter { skipNote($0) == nil }
+        let starved = possible.filter { $0.needsHTTPCommands && tried.contains($0) }
+        let late = possible.filter { !starved.contains($0) }
+        var reasons = missed.compactMap(skipNote)
+        if !starved.isEmpty {
+            reasons.append("\(starved.names): too few commands came over HTTP. Send several a second, to HOLDFAST_URLS")
+        }
+        if !late.isEmpty {
+            let seconds = late.map(NemesisPlan.secondsNeeded).reduce(0, +)
+            reasons.append("\(late.names): the test must send for about \(seconds) s longer")
+        }
+        return MissedFaults(
+            faults: missed, reason: reasons.joined(separator: "; "),
+            areRequired: settings.workload?.requiresAllFaults ?? false)
+    }
+
+    /// Waits for so long, but only until the workload is over, or the condition holds.
+    private func wait(_ limit: Duration, orUntil condition: () -> Bool = { false }) async throws {
+        _ = await waitUntil(within: limit, every: .milliseconds(50)) {
+            condition() ? true : await test.workload?.isOver ?? false
+        }
+        try Task.checkCancellation()
+    }
+
+    // MARK: Answers
+
+    /// Puts the proxy into a mode, from now until `time` after it has first failed a command.
+    /// - Returns: whether it has failed one.
+    private func inject(_ mode: AnswerFaults.Mode, for time: Duration) async throws -> Bool {
+        guard let proxy = fleet.proxy else { return false }
+        let before = proxy.injected
+        proxy.changeFaults { $0.mode = mode }
+        try await wait(Self.patience) { proxy.injected != before }
+        if proxy.injected != before { try await wait(time) }
+        return proxy.injected != before
+    }
+
+    func dropAnswers(_ step: PlannedFault) async throws {
+        guard let proxy = fleet.proxy else { return }
+        let before = proxy.answersDropped
+        proxy.changeFaults { $0.mode = .dropping }
+        defer { proxy.changeFaults { $0.heal() } }
+        try await Task.sleep(for: .milliseconds(step.down))
+        record.hasHappened = proxy.answersDropped > before
+    }
+
+    func answerWithErrors(_ step: PlannedFault) async throws {
+        guard let proxy = fleet.proxy else { return }
+        defer { proxy.changeFaults { $0.heal() } }
+        let before = proxy.injected
+        var given: [AnswerFault] { proxy.injected.filter { $0.value != before[$0.key] }.map(\.key) }
+        record.hasHappened = try await inject(.errors, for: .milliseconds(step.down))
+        if record.hasHappened { try await wait(Self.patience) { errorsToGive.isSubset(of: given) } }
+        errorsToGive.subtract(given)
+    }
+
+    /// Returns once the commands are chosen; see `waitForLongFaults`.
+    func withholdAnswers(_ step: PlannedFault) async throws {
+        guard let proxy = fleet.proxy else { return }
+        let round = report.records.count { $0.fault == .withhold }
+        record.hasHappened = try await inject(.withholding(round: round), for: .milliseconds(step.down))
+        record.endedAt = proxy.changeFaults { faults in
+            faults.mode = .none
+            return faults.withheldUntil ?? 0
+        }
+    }
+
+    // MARK: Processes and nodes
+
+    func killWorkload(_ step: PlannedFault) async throws {
+        guard let workload = test.workload else { return }
+        if settings.isTest {
+            // A server is idle at most moments. This way it dies with commands that are committed and not answered,
+            // and, if it goes on without their answers, with others that never arrive.
+            _ = try await inject(.stalling(afterCommit: true), for: .milliseconds(500))
+            fleet.proxy?.changeFaults { $0.mode = .stalling(afterCommit: false) }
+            try await wait(.seconds(1))
+        }
+        record.hasHappened = await workload.kill()
+        fleet.proxy?.changeFaults { $0.heal() }
+        guard record.hasHappened else { return }
+        try await Task.sleep(for: .milliseconds(step.down))
+        try await workload.start()
+    }
+
+    /// Cuts a node off from the others, while callers still reach it.
+    func letFallBehind(_ step: PlannedFault) async throws {
+        let victim = step.victims[0]
+        let flows = (0..<fleet.count).filter { $0 != victim }
+            .flatMap { [Relay.Flow(from: $0, to: victim), Relay.Flow(from: victim, to: $0)] }
+        fleet.relay?.change { $0.blocked = Set(flows) }
+        defer { fleet.relay?.heal() }
+        try await wait(.milliseconds(step.down))
+    }
+
+    /// Returns at once; see `waitForLongFaults`.
+    func keepAway(_ step: PlannedFault) async {
+        await fleet.pause(step.victims[0])
+        record.endedAt = test.now + step.down * 1_000_000
+    }
+
+    /// Waits until `withhold` and `away` have had their time.
+    private func waitForLongFaults() async throws {
+        let end = report.records.suffix(2).map(\.endedAt).max() ?? 0
+        try await wait(.nanoseconds(end - test.now))
+        await heal()
+    }
+
+    /// Ends all faults that do not end by a restart.
+    func heal() async {
+        fleet.proxy?.changeFaults { $0.heal() }
+        fleet.relay?.heal()
+        for position in 0..<fleet.count { await fleet.resume(position) }
+        for position in report.records.indices.suffix(2) {
+            report.records[position].endedAt = min(report.records[position].endedAt, test.now)
+        }
+    }
+}

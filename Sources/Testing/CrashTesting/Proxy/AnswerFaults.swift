@@ -1,0 +1,106 @@
+import HoldfastPrimitives
+
+/// What the proxy does to one attempt of a command. The raw value is for the report.
+enum AnswerFault: String, Sendable {
+    case unavailable = "503"
+    case unknownBeforeCommit = "504 without a commit"
+    case unknownAfterCommit = "504 after a commit"
+    case brokenBeforeCommit = "broken without a commit"
+    case brokenAfterCommit = "broken after a commit"
+
+    /// If so, the node gets the command, and any answer but a commit passes. Otherwise the node never sees it.
+    var followsCommit: Bool { self == .unknownAfterCommit || self == .brokenAfterCommit }
+
+    /// Nil if the connection breaks.
+    var status: Int? {
+        switch self {
+        case .unavailable: 503
+        case .unknownBeforeCommit, .unknownAfterCommit: 504
+        case .brokenBeforeCommit, .brokenAfterCommit: nil
+        }
+    }
+}
+
+/// Decides which requests the proxy fails.
+///
+/// Each command of each entity has its own turns, so that a busy caller cannot use up the faults of a quiet one.
+struct AnswerFaults: Sendable {
+    enum Mode: Equatable {
+        case none
+        /// The fault `answers`.
+        case dropping
+        /// The fault `errors`.
+        case errors
+        /// Chooses the commands of the fault `withhold`, which stay withheld in later modes.
+        case withholding(round: Int)
+        /// Commands get no answer, and their connections break when the stall is over.
+        case stalling(afterCommit: Bool)
+    }
+
+    /// Longer than the 30 seconds for which clients retry by default.
+    static let withholdTime = Duration.seconds(35)
+    /// Most retries pass, so that callers get on to their next commands.
+    static let errors: [AnswerFault?] = [
+        .unknownAfterCommit, nil, .unavailable, nil, .unknownBeforeCommit, nil, .brokenBeforeCommit, nil,
+        .brokenAfterCommit, .unavailable, nil,
+    ]
+    private static let errorStarts = [0, 2, 4, 6, 8]
+    private static let withholdings: [AnswerFault] = [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
+    /// For how many entities one fault withholds commands, or fails a read.
+    private static let entitiesMax = 32
+
+    var mode = Mode.none {
+        didSet {
+            turns = [:]
+            failedReads = []
+        }
+    }
+    /// By command without its key.
+    private var turns: [ProxiedCommand: Int] = [:]
+    private var failedReads: Set<Substring> = []
+    /// Varies the first error, as many entities get only one command.
+    private var errorsStarted = 0
+    private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64)] = [:]
+    private var generator: RandomGenerator
+
+    init(seed: UInt64) { generator = RandomGenerator(seed: seed) }
+
+    /// When the last withheld command can get its answer, on the run's clock.
+    var withheldUntil: Int64? { withheld.values.map(\.until).max() }
+
+    var isStalling: Bool { if case .stalling = mode { true } else { false } }
+
+    mutating func heal() {
+        mode = .none
+        withheld = [:]
+    }
+
+    /// The faults of one attempt, by the positions of its commands. A batch takes one turn, for one of its commands.
+    mutating func choose(for request: ProxiedRequest, at now: Int64) -> [Int: AnswerFault] {
+        if request.isRead {
+            guard mode == .errors, failedReads.count < Self.entitiesMax else { return [:] }
+            return failedReads.insert(request.message.path).inserted ? [0: .unavailable] : [:]
+        }
+        let retries = request.commands.compactMapValues { withheld[$0] }.filter { now < $0.value.until }
+        guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }
+        let commands = request.commands.sorted { $0.key < $1.key }
+        guard let (position, command) = commands.randomElement(using: &generator) else { return [:] }
+        var subject = commands[0].value
+        subject.key = nil
+        switch mode {
+        case .none, .dropping: return [:]
+        case .stalling(let afterCommit): return [position: afterCommit ? .brokenAfterCommit : .brokenBeforeCommit]
+        case .errors:
+            let turn = turns[subject] ?? Self.errorStarts[errorsStarted % Self.errorStarts.count]
+            if turns.updateValue(turn + 1, forKey: subject) == nil { errorsStarted += 1 }
+            return Self.errors[turn % Self.errors.count].map { [position: $0] } ?? [:]
+        case .withholding(let round):
+            let turn = turns[subject] ?? 0
+            guard turn < Self.withholdings.count, turn > 0 || turns.count < Self.entitiesMax else { return [:] }
+            turns[subject] = turn + 1
+            let fault = Self.withholdings[(round + turn) % Self.withholdings.count]
+            if command.key != nil { withheld[command] = (fault, now + Self.withholdTime.nanoseconds) }
+            return [position: fault]
+        }
+    }
+}

@@ -1,0 +1,171 @@
+import Foundation
+import HoldfastProcesses
+import Synchronization
+
+/// Stands in front of each node's HTTP port. It records requests and receipts, and can fail commands.
+///
+/// Other bytes pass unchanged. While a node is down, its port refuses connections.
+final class HTTPProxy: Sendable {
+    struct Record: Sendable {
+        var calls = 0
+        var timeline = Timeline()
+        /// Also those of dropped answers.
+        var receipts = Receipts()
+        var unanswered = UnansweredCommands()
+        /// By the fault `answers`.
+        var answersDropped = 0
+        /// The attempts of commands that it has failed.
+        var injected: [AnswerFault: Int] = [:]
+        /// Why it has failed callers without being told to.
+        var failure: String?
+    }
+
+    /// How a request has ended. Positions are those of `ProxiedRequest`.
+    struct Ending {
+        /// Lacks the commands that were kept from the node. Nil if the node has not answered.
+        var results: [Int: ProxiedRequest.Result]?
+        var faults: [Int: AnswerFault] = [:]
+        /// Of the node's answer, if the caller gets that.
+        var status: Int?
+
+        static let lost = Ending()
+
+        /// Nil if the caller gets a final answer to this command.
+        func unansweredOutcome(at position: Int) -> UnansweredCommands.Outcome? {
+            guard let results else { return .unknown }
+            guard let result = results[position], result.status != 503 else { return .notCommitted }
+            if result.status >= 500 { return .unknown }
+            if status != nil, faults[position] == nil { return nil }
+            return result.isCommitted ? .committed : .notCommitted
+        }
+    }
+
+    private struct State {
+        var clock = RunClock()
+        var record = Record()
+        var faults: AnswerFaults
+    }
+
+    /// The names of each kind's queries.
+    let queries: [String: [String]]
+    private let state: Mutex<State>
+    private let hasEnded = Atomic(false)
+
+    /// Starts at once.
+    /// - Parameter targets: the nodes' HTTP ports.
+    init(targets: [Int], ports: [Int], queries: [String: [String]], seed: UInt64) throws(ChildError) {
+        self.queries = queries
+        state = Mutex(State(faults: AnswerFaults(seed: seed)))
+        signal(SIGPIPE, SIG_IGN)
+        for (target, port) in zip(targets, ports) {
+            let listener = try Sockets.listen(port, backlog: Self.backlog)
+            Thread.detachNewThread { self.accept(on: port, listener, for: target) }
+        }
+    }
+
+    var record: Record { state.withLock { $0.record } }
+    var callCount: Int { state.withLock { $0.record.calls } }
+    var answersDropped: Int { state.withLock { $0.record.answersDropped } }
+    var injected: [AnswerFault: Int] { state.withLock { $0.record.injected } }
+    var isOver: Bool { hasEnded.load(ordering: .relaxed) }
+
+    func use(_ clock: RunClock) { state.withLock { $0.clock = clock } }
+
+    func changeFaults<Value: Sendable>(_ body: (inout AnswerFaults) -> Value) -> Value {
+        state.withLock { body(&$0.faults) }
+    }
+
+    func end() { hasEnded.store(true, ordering: .relaxed) }
+
+    // MARK: For connections
+
+    func faults(for request: ProxiedRequest) -> [Int: AnswerFault] {
+        state.withLock { $0.faults.choose(for: request, at: $0.clock.now) }
+    }
+
+    /// - Returns: whether the fault `answers` drops this one.
+    func noteReceipts(in answer: HTTPMessage) -> Bool {
+        let receipts = Receipts.find(in: answer.body)
+        return state.withLock { state in
+            for receipt in receipts { state.record.receipts.insert(receipt) }
+            guard !receipts.isEmpty, state.faults.mode == .dropping else { return false }
+            state.record.answersDropped += 1
+            return true
+        }
+    }
+
+    func note(_ ending: Ending, of request: ProxiedRequest, since: ContinuousClock.Instant) {
+        state.withLock { state in
+            let from = state.clock.time(of: since)
+            let isAnswered = (ending.status ?? 500) < 500 && ending.faults.isEmpty
+            state.record.calls += 1
+            state.record.timeline.add(Timeline.Call(from: from, to: state.clock.now, isAnswered: isAnswered))
+            for fault in ending.faults.values where !request.isRead { state.record.injected[fault, default: 0] += 1 }
+            for (position, command) in request.commands {
+                guard let outcome = ending.unansweredOutcome(at: position) else {
+                    state.record.unanswered.noteAnswer(to: command)
+                    continue
+                }
+                state.record.unanswered.noteFailure(
+                    of: command, outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
+                    sentAt: state.clock.timestamp(from))
+            }
+        }
+    }
+
+    // MARK: Listening
+
+    private static let backlog: Int32 = 1_024
+    /// How often a thread looks for the end, and for a node that is back.
+    private static let tickMilliseconds: Int32 = 10
+
+    private func accept(on port: Int, _ first: Int32, for target: Int) {
+        var listener: Int32? = first
+        while !isOver {
+            guard let open = listener else {
+                if let probe = connect(target) {
+                    close(probe)
+                    listener = try? Sockets.listen(port, backlog: Self.backlog)
+                }
+                if listener == nil { usleep(UInt32(Self.tickMilliseconds) * 1_000) }
+                continue
+            }
+            var wanted = pollfd(fd: open, events: Int16(POLLIN), revents: 0)
+            guard poll(&wanted, 1, Self.tickMilliseconds) > 0 else { continue }
+            guard let caller = Sockets.accept(open) else {
+                noteLackOfFiles()
+                continue
+            }
+            if let node = connect(target) {
+                Thread.detachNewThread { ProxyConnection(self, caller: caller, node: node).run() }
+            } else {
+                Sockets.reset(caller)
+                close(open)
+                listener = nil
+            }
+        }
+        if let listener { close(listener) }
+    }
+
+    /// Nil if the port refuses it. A paused node whose queue is full only keeps the connection waiting.
+    private func connect(_ port: Int) -> Int32? {
+        guard let file = Sockets.connect(port) else {
+            noteLackOfFiles()
+            return nil
+        }
+        var wanted = pollfd(fd: file, events: Int16(POLLOUT), revents: 0)
+        _ = poll(&wanted, 1, Self.tickMilliseconds)
+        guard wanted.revents & Int16(POLLERR | POLLHUP) != 0 else { return file }
+        close(file)
+        return nil
+    }
+
+    /// Call it right after a socket could not be made.
+    private func noteLackOfFiles() {
+        guard errno == EMFILE || errno == ENFILE else { return }
+        state.withLock {
+            $0.record.failure = "its proxy ran out of files, of which a connection takes two; raise `ulimit -n`"
+        }
+        usleep(UInt32(Self.tickMilliseconds) * 1_000)
+    }
+}

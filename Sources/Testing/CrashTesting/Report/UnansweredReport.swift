@@ -1,0 +1,91 @@
+import Foundation
+import HoldfastJSON
+import HoldfastNode
+import HoldfastProcesses
+
+/// Leads from a failed run to its cause: the commands whose callers never got a final answer.
+struct UnansweredReport: Encodable, Sendable {
+    typealias Entry = UnansweredCommands.Entry
+
+    let commands: [Entry]
+    let isComplete: Bool
+    /// A shell command that shows an entity's events from the first command in `lines` on.
+    private(set) var query: String?
+
+    private static let fileName = "unanswered.jsonl"
+    private static let groupsShown = 8
+    private static let commandsShown = 3
+
+    /// - Parameter folders: the nodes' data.
+    init(_ unanswered: UnansweredCommands, folders: [String]) {
+        commands = unanswered.entries
+        isComplete = unanswered.isComplete
+        query = groups.first.flatMap { Self.query(from: $0[0], folders: folders) }
+    }
+
+    func write(in folder: String) throws {
+        guard !commands.isEmpty else { return }
+        let bytes: [UInt8] = try commands.flatMap { try JSON.encode($0) + [UInt8(ascii: "\n")] }
+        try Data(bytes).write(to: URL(fileURLWithPath: "\(folder)/\(Self.fileName)"))
+    }
+
+    var lines: [String] {
+        let groups = groups
+        var lines: [String] = []
+        for group in groups.prefix(Self.groupsShown) {
+            let story = Self.story(of: group[0], isPlural: group.count > 1)
+            lines.append("\(counted(group.count, "command")) on \(group[0].kind) `\(group[0].id)` \(story)")
+            for entry in group.prefix(Self.commandsShown) {
+                let key = entry.key.map { ", key \($0)" } ?? ""
+                let attempts = entry.attempts > 1 ? ", \(entry.attempts) attempts" : ""
+                lines.append("  \(RunClock.timeOfDay(in: entry.sentAt)) \(entry.command)\(key)\(attempts)")
+            }
+        }
+        if groups.count > Self.groupsShown || groups.contains(where: { $0.count > Self.commandsShown }) {
+            lines.append("\(Self.fileName) in the run's folder lists all \(commands.count)")
+        }
+        if !isComplete { lines.append("there may be more: only \(UnansweredCommands.entriesMax) are followed at once") }
+        if let query { lines += ["to see what followed the first one:", "  " + query] }
+        return lines.map { Printable.text($0) }
+    }
+
+    /// Commands of one entity with the same story; the committed ones first.
+    private var groups: [[Entry]] {
+        let groups = Dictionary(grouping: commands) { [$0.kind, $0.id, Self.story(of: $0, isPlural: true)] }
+            .values.sorted { ($0[0].sentAt, $0[0].id) < ($1[0].sentAt, $1[0].id) }
+        return UnansweredCommands.Outcome.allCases.flatMap { outcome in groups.filter { $0[0].outcome == outcome } }
+    }
+
+    private static func story(of entry: Entry, isPlural: Bool) -> String {
+        let outcome =
+            switch entry.outcome {
+            case .committed: "\(isPlural ? "were" : "was") committed without an answer"
+            case .unknown: "may have been committed without an answer"
+            case .notCommitted: "\(isPlural ? "were" : "was") turned away without a commit"
+            }
+        if entry.key == nil { return "\(outcome), and had no key" }
+        if entry.attempts > 1 { return "\(outcome), and given up after retries" }
+        return "\(outcome), and never repeated under \(isPlural ? "their" : "its") key"
+    }
+
+    private static func query(from entry: Entry, folders: [String]) -> String? {
+        let rows = "FROM entity_events WHERE kind = \(literal(entry.kind)) AND entity = \(literal(entry.id))"
+        // In a larger cluster, only some nodes have the entity.
+        let counts = folders.map { folder in
+            var count: Int64 = 0
+            try? SQLiteFile(folder: folder).run("SELECT count(*) \(rows)") { count = $0.integer(0) }
+            return count
+        }
+        guard let folder = zip(folders, counts).max(by: { $0.1 < $1.1 })?.0 else { return nil }
+        return Lifeline.quoted(folder + "/journal.db").map { file in
+            "sqlite3 -readonly \(file) \"SELECT recorded_at, request_id, type, data \(rows) "
+                + "AND recorded_at >= '\(entry.sentAt)' ORDER BY revision LIMIT 20\""
+        }
+    }
+
+    /// A text in SQL that is also safe within a shell's double quotes.
+    static func literal(_ text: String) -> String {
+        let isPlain = text.utf8.allSatisfy { (0x20..<0x7F).contains($0) && !#"'"$`\!"#.utf8.contains($0) }
+        return isPlain ? "'\(text)'" : "CAST(x'\(text.utf8.map { String(format: "%02x", $0) }.joined())' AS TEXT)"
+    }
+}
