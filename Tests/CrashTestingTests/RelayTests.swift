@@ -32,7 +32,7 @@ import Testing
         func connect(from: Int?, to: Int) async throws -> (dialer: Int32, node: Int32) {
             let dialer = try #require(Sockets.connect(known[to]))
             let address = Array((from.map { "127.0.0.1:\(known[$0])" } ?? "").utf8)
-            let hello = [UInt8](repeating: 7, count: 66) + [UInt8(address.count), 0] + address
+            let hello = [UInt8](repeating: 7, count: 82) + [UInt8(address.count), 0] + address
             try await RelayTests.write(hello, to: dialer)
             var node: Int32?
             _ = await waitUntil(within: hangLimit) {

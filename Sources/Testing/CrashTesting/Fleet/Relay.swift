@@ -216,10 +216,10 @@ private final class RelayLink {
     }
 
     /// Parses the handshake, whose fields have these sizes: frame header 8, magic 8, message 1, versions 4, role 1,
-    /// cluster 16, node 4, file 16, start counter 8, then the address as short text.
+    /// cluster 16, node 4, file 16, start counter 8, process 16, then the address as short text.
     private func learnDialer(_ bytes: [UInt8], _ rules: Relay.Rules) {
         opening += bytes
-        let start = 8 + 8 + 1 + 4 + 1 + 16 + 4 + 16 + 8
+        let start = 8 + 8 + 1 + 4 + 1 + 16 + 4 + 16 + 8 + 16
         guard opening.count >= start + 2 else { return }
         let length = Int(opening[start]) | Int(opening[start + 1]) << 8
         guard opening.count >= start + 2 + length else { return }
