@@ -86,14 +86,12 @@ extension EndToEnd {
                 let report = try await stage.run(recover, at: nodes[0])
                 #expect(report.output.contains("a transfer may be credited and never debited"), "\(report)")
 
-                // This leaves time for one step at most, as a pause of 50 ms follows each.
-                let end = ContinuousClock.now + hangLimit
-                var cut: Stage.Result
-                repeat {
-                    try #require(ContinuousClock.now < end, "the recovery has not begun")
-                    cut = try await stage.run(recover + ["--yes", "--timeout", "0.05"], at: nodes[0])
-                } while try await !stage.run(recover, at: nodes[0]).output.contains("This recovery has begun")
+                // This leaves time for only the first step, as a pause of 50 ms follows each.
+                let cut = try await stage.run(recover + ["--yes", "--timeout", "0.05"], at: nodes[0])
                 #expect(cut.exit == .code(75), "\(cut)")
+                try await wait("the recovery has begun") {
+                    try await stage.run(recover, at: nodes[0]).output.contains("This recovery has begun")
+                }
             }
         }
     }

@@ -50,7 +50,8 @@ package struct ClusterRecovery: Sendable {
         var trouble = try await send(answers.values.map { ($0.address, .survey) })
         var hasActed = false
         do {
-            while trouble == nil, ContinuousClock.now < end {
+            // At least one step, so that each repetition gets further, however slowly the nodes answer.
+            while trouble == nil, !hasActed || ContinuousClock.now < end {
                 let plan = try plan()
                 if plan.isDone { return plan }
                 hasActed = true
