@@ -27,12 +27,12 @@ import Testing
 
     @Test(arguments: [3, 4, 5, 7])
     func `at most a minority is down, except when all nodes are killed`(nodes: Int) {
-        let steps = steps(nodes, Fault.allCases)
+        let steps = steps(nodes, Fault.allCases, count: 30 * Fault.allCases.count)
         for step in steps {
             #expect(Set(step.victims).count == step.victims.count)
             #expect(step.victims.allSatisfy((0..<nodes).contains))
             switch step.fault {
-            case .killall, .delay, .answers: #expect(step.victims.count == nodes)
+            case .killall, .delay, .answers, .errors, .withhold: #expect(step.victims.count == nodes)
             case .workload: #expect(step.victims.isEmpty && !step.strikesOwner)
             case .full: #expect(step.victims.count == nodes || step.victims.count == 1)
             case .clock, .upgrade: #expect((1...nodes).contains(step.victims.count))
@@ -55,6 +55,25 @@ import Testing
         settings.workload = WorkloadSettings(command: "true")
         var plan = NemesisPlan(settings)
         #expect(Set(settings.faults.map { _ in plan.next().fault }) == Set(settings.faults))
+    }
+
+    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    func `a test meets the faults in their order, the long ones last, and the seed alone picks the nodes`(seed: UInt64)
+    {
+        var settings = CrashTestSettings(seed: seed, folder: "")
+        settings.faults = Fault.ofTests.reversed()
+        settings.workload = WorkloadSettings(command: "true")
+        settings.workload?.isTest = true
+        var plan = NemesisPlan(settings)
+        let rounds = (0..<3).map { _ in Fault.ofTests.map { _ in plan.next() } }
+        #expect(rounds[0].map(\.fault) == Fault.ofTests)
+        // The rest of 30 seconds is for restarts.
+        #expect(rounds[0].dropLast().map { $0.calm + $0.down }.reduce(0, +) < 17_000)
+        for (number, round) in rounds.enumerated() {
+            #expect(Set(round.map(\.fault)) == Set(Fault.ofTests))
+            #expect(round.last?.fault == .away && round.last?.victims == [number])
+            #expect(round.allSatisfy { !$0.strikesOwner })
+        }
     }
 
     @Test func `every node gets a fault`() {

@@ -7,25 +7,16 @@ import Testing
 @testable import HoldfastCrashTesting
 
 @Suite(.queued) struct WorkloadTests {
-    @Test func `checks of a node's health are no calls`() {
-        #expect(HTTPProxy.isProbe(Array("GET /readyz HTTP/1.1\r\n".utf8)))
-        #expect(!HTTPProxy.isProbe(Array("GET /v1/entities/counter/readyz HTTP/1.1\r\n".utf8)))
-    }
-
-    @Test func `the proxy finds each receipt of a batch, in pieces of any size, and none in an id`() {
+    @Test func `the proxy finds each receipt of a batch, and none in an id`() {
         let answer =
             #"{"results":[{"body":{"reply":1,"receipt":{"shard":"counter/3","index":7,"term":1,"revision":2}}},"#
             + #"{"body":{"id":"\"receipt\":{\"shard\":\"counter/1\",\"index\":1,\"term\":1}"}},"#
             + #"{"body":{"reply":1,"receipt":{"shard":"counter/0","index":9,"term":4,"revision":1}}},{"receipt":{"shard":"c"#
         let bytes = Array(answer.utf8)
-        let expected: [HTTPProxy.Receipt] = [
+        let expected: [Receipts.Receipt] = [
             .init(shard: "counter/3", index: 7, term: 1), .init(shard: "counter/0", index: 9, term: 4),
         ]
-        for size in 1...bytes.count {
-            var scanner = ReceiptScanner()
-            let pieces = stride(from: 0, to: bytes.count, by: size).map { Array(bytes[$0...].prefix(size)) }
-            #expect(pieces.flatMap { scanner.receipts(after: $0) } == expected, "pieces of \(size) bytes")
-        }
+        #expect(Receipts.find(in: bytes) == expected)
     }
 
     @Test(arguments: [("counter", 1), ("ledger", 1), ("holdfast-load", 0)])
@@ -42,7 +33,7 @@ import Testing
             UPDATE journal SET request_key = NULL, session_client = 1, session_opened = \(SessionRequest.channelEpoch),
               request_number = 1 WHERE log_index = 2
             """)
-        #expect(try WorkloadProof(folders: [folder], receipts: []).commands == count)
+        #expect(try WorkloadProof(folders: [folder], receipts: Receipts()).commands == count)
     }
 
     @Test(arguments: [(1, 3, 0), (1, 2, 1), (2, 3, 1)])
@@ -53,22 +44,62 @@ import Testing
         (call.value, call.ending, call.group, call.term, call.index, call.revision) = (1, .answered, 1, 3, 1, 1)
         var journal = try FakeJournal(folder)
         try journal.write([call], RequestNames(sessions: [nil]))
-        let receipt = HTTPProxy.Receipt(shard: "counter/0", index: Int64(index), term: UInt64(term))
-        let proof = try WorkloadProof(folders: [folder], receipts: [receipt])
+        let receipt = Receipts.Receipt(shard: "counter/0", index: Int64(index), term: UInt64(term))
+        var receipts = Receipts()
+        receipts.insert(receipt)
+        let proof = try WorkloadProof(folders: [folder], receipts: receipts)
         #expect(proof.commands == 1)
         #expect(proof.findings.count == findings)
     }
 
+    @Test(arguments: [(1, 0), (2, 1), (3, 1), (4, 0)])
+    func `replicas must be equal where both have committed entries`(changed: Int, findings: Int) throws {
+        let folder = NSTemporaryDirectory() + "/holdfast-workload-\(UUID().uuidString.prefix(8))"
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var calls = [1, 2, 3, 4].map { CounterCall(entity: 0, caller: 0, number: $0, by: 1, from: 0, to: 1) }
+        for position in calls.indices { calls[position].index = numericCast(position + 1) }
+        let changes = [
+            "/a": "UPDATE journal SET reply = '7' WHERE log_index = \(changed)",
+            "/b": "DELETE FROM journal WHERE log_index = 1; UPDATE groups SET first_index = 2, commit_index = 3",
+        ]
+        for (name, change) in changes {
+            var journal = try FakeJournal(folder + name)
+            try journal.write(calls, RequestNames(sessions: [nil]))
+            try journal.execute(change)
+        }
+        let proof = try WorkloadProof(folders: [folder + "/a", folder + "/b"], receipts: Receipts())
+        #expect(proof.findings.count == findings)
+        #expect(proof.entriesCompared == (findings == 0 ? 2 : 0))
+    }
+
+    @Test func `a long run has no more intervals, and silence at its end is a gap`() {
+        var report = CrashTestReport(seed: 1, nodes: 3)
+        let second: Int64 = 1_000_000_000
+        for end in stride(from: second, through: 5_000 * second, by: Int(second)) {
+            report.timeline.add(Timeline.Call(from: end - 1_030, to: end, isAnswered: true))
+        }
+        report.timeline.end(at: 5_018 * second)
+        report.conclude()
+        let intervals = report.timeline.intervals
+        #expect(intervals.count <= Timeline.intervalsMax && intervals.map(\.answered).reduce(0, +) == 5_000)
+        #expect(intervals[0].median == 1_024 && intervals[0].slowest == 1_030)
+        #expect(report.longestGapMilliseconds == 18_000)
+        #expect(report.reservations == ["no HTTP request was answered in the last 18 s"])
+    }
+
     @Test func `the page has the longest gap, and shows the user's text as text`() {
         var report = CrashTestReport(seed: 1, nodes: 3)
-        report.timeline.calls = [(1, true), (2, true), (5, false), (9, true), (10, true)].map {
-            Timeline.Call(from: 0, to: $0 * 100_000_000, isAnswered: $1)
+        for (tenths, isAnswered) in [(1, true), (2, true), (5, false), (9, true), (10, true)] {
+            report.timeline.add(Timeline.Call(from: 0, to: Int64(tenths) * 100_000_000, isAnswered: isAnswered))
         }
-        let result = CommandResult(passed: false, ending: "it ended with exit code 1", output: ["</pre><script>"])
-        report.workload = WorkloadReport(command: "a <b && c", run: result, requestsFailed: 1, receipts: 0)
+        let result = CommandResult(
+            passed: false, ending: "it ended with exit code 1", output: ["</pre><script>\u{1B}[2J"])
+        report.workload = WorkloadReport(
+            command: "a <b && c", run: result, requestsFailed: 1, receipts: 0, areJournalsChecked: true)
         report.conclude()
         #expect(report.longestGapMilliseconds == 700)
         #expect(report.failed == ["workload", "coverage"])
+        #expect(report.lines.contains { $0.hasSuffix(#"<script>\u001b[2J"#) })
         let page = ReportPage(report).html
         #expect(page.contains("<b>0.70 s</b>") && page.contains("a &lt;b &amp;&amp; c") && !page.contains("<script"))
     }

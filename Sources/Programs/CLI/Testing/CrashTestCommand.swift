@@ -327,6 +327,8 @@ struct CrashTestCommand: AsyncParsableCommand {
                 command == nil
                 ? try await CrashTest.run(&counters, settings: settings, progress: progress)
                 : try await CrashTest.run(&workload, settings: settings, progress: progress)
+        } catch  where Task.isCancelled {
+            return StandardError.line("interrupted while the nodes started, so there is no report; logs: \(path)")
         } catch {
             throw CommandFailure(
                 .unavailable, "crash-test", "the crash test could not be set up: \(error)\nIts folder: \(path)")

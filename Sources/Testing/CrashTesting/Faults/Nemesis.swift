@@ -110,10 +110,12 @@ final class Nemesis {
         for victim in step.victims { await fleet.useSeeds(Bool.random(using: &generator), for: victim) }
         record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
         for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
-        let activity = await test.workload?.activity()
+        var activity = await test.workload?.activity()
         // A fault that is interrupted belongs into the report too.
         do { try await cause(step) } catch  where Task.isCancelled {}
         guard record.hasHappened else { return }
+        // Only the restarted server can show that it has survived.
+        if step.fault == .workload, settings.isTest { activity = await test.workload?.activity() }
         if let activity { await test.workload?.note(step.fault, after: activity) }
         record.endedAt = max(record.endedAt, test.now)
         record.restartedAt = min(record.restartedAt, test.now)

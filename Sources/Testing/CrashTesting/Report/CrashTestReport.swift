@@ -98,7 +98,7 @@ package struct CrashTestReport: Encodable, Sendable {
                 + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : "")
                 + ((answersDropped ?? 0) > 0 ? "; \(counted(answersDropped ?? 0, "answer")) dropped" : ""))
         if let gap = longestGapMilliseconds {
-            let place = timeline.isSilentAtEnd ? "from the last answer to the end" : "between two answers"
+            let place = timeline.isLongestGapAtEnd ? "from the last answer to the end" : "between two answers"
             lines.append("longest gap:     \(gap) ms \(place)")
         }
         lines += workload.map(self.lines(of:)) ?? counterLines

@@ -45,7 +45,7 @@ package struct ReportPage {
     private var outcome: String {
         if report.isInterrupted || report.toolFailure != nil { return "incomplete" }
         guard report.passed else { return "failed" }
-        return report.missed != nil || report.workload?.run.isJudged == false ? "incomplete" : "passed"
+        return report.reservations.isEmpty ? "passed" : "incomplete"
     }
 
     private var gapText: String {
@@ -54,7 +54,7 @@ package struct ReportPage {
         }
         let faults = report.records.filter { $0.at < gap.upperBound && $0.endedAt > gap.lowerBound }
         let cause = faults.isEmpty ? "" : ", during " + faults.map(\.fault.rawValue).joined(separator: " and ")
-        let end = report.timeline.isSilentAtEnd ? "to the end" : "on"
+        let end = report.timeline.isLongestGapAtEnd ? "to the end" : "on"
         return "The longest time without an answer was <b>\(Self.seconds(gap.upperBound - gap.lowerBound))</b>, "
             + "from \(report.clock.timeOfDay(gap.lowerBound)) \(end)\(cause). It is shaded below. Times are UTC."
     }
@@ -71,7 +71,7 @@ package struct ReportPage {
 
     private var figure: String {
         var names = (0..<report.nodes).map(nodeName)
-        if report.workload != nil { names.append("workload") }
+        if let workload = report.workload { names.append(workload.server == nil ? workload.name : "server") }
         let answersTop = Double(names.count) * Self.laneHeight + 40
         let latencyTop = answersTop + Self.chartHeight + 44
         let bottom = latencyTop + Self.chartHeight

@@ -59,9 +59,10 @@ struct Timeline: Sendable {
     private(set) var intervalLength: Int64 = 100_000_000
     /// The longest time from an answer to the next one, or to the workload's end.
     private(set) var longestGap: Range<Int64>?
+    private(set) var silenceAtEnd: Int64 = 0
     private var lastAnswer: Int64?
 
-    var isSilentAtEnd: Bool { longestGap != nil && longestGap?.lowerBound == lastAnswer }
+    var isLongestGapAtEnd: Bool { longestGap != nil && longestGap?.lowerBound == lastAnswer }
 
     /// Calls must come in the order of their ends.
     mutating func add(_ call: Call) {
@@ -76,8 +77,14 @@ struct Timeline: Sendable {
         lastAnswer = call.to
     }
 
-    mutating func noteSilence(until time: Int64) {
+    /// Notes when the workload has ended.
+    mutating func end(at time: Int64) {
         extend(to: time)
+        noteSilence(until: time)
+        silenceAtEnd = time - (lastAnswer ?? time)
+    }
+
+    private mutating func noteSilence(until time: Int64) {
         guard let lastAnswer, time - lastAnswer > longestGap?.count ?? 0 else { return }
         longestGap = lastAnswer..<time
     }

@@ -76,10 +76,22 @@ extension CrashTestReport {
         parts.append("journals")
         if workload.check != nil { parts.append("check") }
         let last = parts.removeLast()
-        var verdict = "passed: " + (parts.isEmpty ? last : "\(parts.joined(separator: ", ")) and \(last)")
-        if !workload.run.isJudged { verdict += "; not judged: the workload, which was cut off. Use --test to judge it" }
-        if let missed { verdict += "; not tested: \(missed.faults.names)" }
-        return verdict
+        let start = "passed: " + (parts.isEmpty ? last : "\(parts.joined(separator: ", ")) and \(last)")
+        return ([start] + reservations).joined(separator: "; ")
+    }
+
+    /// What a reader must know before relying on a run that has passed.
+    var reservations: [String] {
+        var texts: [String] = []
+        if workload?.run.isJudged == false {
+            texts.append("not judged: the workload, which was cut off. Use --test to judge it")
+        }
+        if let missed { texts.append("not tested: \(missed.faults.names)") }
+        // No fault but `withhold` and `away` explains so long a silence; a server that hangs does.
+        if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
+            texts.append("no HTTP request was answered in the last \(seconds) s")
+        }
+        return texts
     }
 
     func lines(of workload: WorkloadReport) -> [String] {

@@ -18,7 +18,7 @@ package struct ShellLoad: CrashLoad {
         }
         result = await workload.finish()
         record = test.fleet.proxy?.record ?? record
-        record.timeline.noteSilence(until: test.clock.time(of: await workload.endedAt ?? .now))
+        record.timeline.end(at: test.clock.time(of: await workload.endedAt ?? .now))
         await withoutCancellation {
             while !test.isEnding { try? await Task.sleep(for: .milliseconds(20)) }
         }
