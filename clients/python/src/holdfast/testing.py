@@ -1,4 +1,4 @@
-"""Nodes on this machine for tests, which can kill, pause and restart them."""
+"""Nodes on this machine for tests, which can kill, pause and restart them, and take their answers away."""
 
 from __future__ import annotations
 
@@ -13,6 +13,10 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Self
+
+from ._proxy import LocalProxy
+
+__all__ = ["LocalCluster", "LocalNode", "LocalProxy"]
 
 _START_SECONDS = 120
 
@@ -53,6 +57,11 @@ class LocalNode:
         # For clients, and for `holdfast --connect`.
         self.url = f"http://127.0.0.1:{self._http_port.number}"
         self.address = f"127.0.0.1:{self._port.number}"
+
+    @property
+    def proxy(self) -> LocalProxy:
+        """That of its cluster."""
+        return self._cluster.proxy
 
     def kill(self) -> None:
         """Ends the process with SIGKILL. Its connections close, and new ones are refused."""
@@ -151,6 +160,13 @@ class LocalCluster:
         self._arguments = arguments
         self.nodes = [LocalNode(self, Path(folder).absolute() / f"node{number}") for number in range(1, nodes + 1)]
         self.urls = [node.url for node in self.nodes]
+        self._proxy: LocalProxy | None = None
+
+    @property
+    def proxy(self) -> LocalProxy:
+        """Can fail the commands of clients that use its `urls` in place of the cluster's."""
+        self._proxy = self._proxy or LocalProxy(self.urls)
+        return self._proxy
 
     def __enter__(self) -> Self:
         try:
@@ -165,6 +181,9 @@ class LocalCluster:
         return self
 
     def __exit__(self, *_: object) -> None:
+        if self._proxy:
+            self._proxy._close()
+            self._proxy = None
         for node in self.nodes:
             node._end()
             node._port.release()
