@@ -16,7 +16,8 @@ extension FuzzTarget {
         for case (.success(let item), let request) in zip(items, requests) {
             let found: [String: JSONValue?] = [
                 "kind": .string(item.subject.kind), "id": .string(String(decoding: item.subject.id, as: UTF8.self)),
-                item.isCommand ? "command" : "query": .string(item.name), "key": item.key.map(JSONValue.string),
+                item.isCommand ? "command" : "query": item.isLookup ? JSONValue.null : .string(item.name),
+                item.isLookup ? "outcomeOf" : "key": item.key.map(JSONValue.string),
                 "payload": try? JSONValue.parse(item.payload),
             ]
             guard found.allSatisfy({ $1 ?? .null == request[$0] ?? .null }),
@@ -28,7 +29,7 @@ extension FuzzTarget {
 
     static var batches: [[UInt8]] {
         [
-            #"{"requests":[]}"#,
+            #"{"requests":[]}"#, #"{"requests":[{"kind":"c","id":"a","outcomeOf":"k"}]}"#,
             #"{"requests":[{"kind":"c","id":"\u00e9\"","command":"add","payload":{"by":[1,"}"]},"key":"k","ifRevision":3}]}"#,
             #"{ "requests": [{"query":"q", "id":"a", "kind":"c"}, {"kind":"c","id":"b","command":"x","key":null}] }"#,
         ].map { Array($0.utf8) }

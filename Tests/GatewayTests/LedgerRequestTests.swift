@@ -62,6 +62,10 @@ import Testing
         (AccessLimits(prefixes: ["mine"]), #"{"id":"mine-too","by":1},{"id":"yours","by":-1}"#, 403),
         (AccessLimits(kinds: ["ledger"]), #"{"kind":"counter","id":"mine","by":1}"#, 403),
         (AccessLimits(commands: ["add"]), #"{"id":"mine","by":1,"hold":"a"}"#, 403),
+        (AccessLimits(subtractFrom: ["credit"], addTo: ["mine"]), #"{"id":"credit","by":-1}"#, 200),
+        (AccessLimits(subtractFrom: ["credit"], addTo: ["mine"]), #"{"id":"credit","by":1}"#, 403),
+        (AccessLimits(addTo: ["mine"]), #"{"id":"mine-too","by":-1}"#, 403),
+        (AccessLimits(subtractFrom: ["mine"]), "", 403),
     ])
     func `a token must allow each further change, also in a batch`(limits: AccessLimits, also: String, status: Int)
         async throws
@@ -75,6 +79,40 @@ import Testing
             #expect(batch.json["results"]?[0]?["status"] == .integer(Int64(status)), "\(batch)")
             let balance = try await post("/v1/entities/ledger/mine/balance", "{}").json["reply"]?["balance"]
             #expect(balance == (status == 200 ? 10 : 0))
+        }
+    }
+
+    @Test func `a token that only subtracts makes no credit`() async throws {
+        let limits = AccessLimits(subtractFrom: [""])
+        try await run(Ledger.self, limits) { post in
+            let steps = [("reserve", 1, 403), ("reserve", -1, 200), ("settle", 1_000, 403), ("settle", 0, 200)]
+            for (command, amount, status) in steps {
+                let answer = try await post("/v1/entities/ledger/a/\(command)", #"{"hold":"h","by":\#(amount)}"#)
+                #expect(answer.status == status, "\(answer)")
+            }
+        }
+        #expect(throws: GatewayError.self) { try limits.check(kind: "ledger", id: [97], name: "", .erasure) }
+    }
+
+    @Test func `a key's outcome can be looked up, and a refused attempt leaves its key unused`() async throws {
+        try await run(Ledger.self, AccessLimits(commands: ["reserve", "settle"])) { post in
+            func result(_ members: String) async throws -> JSONValue? {
+                try await post("/v1/batch", #"{"requests":[{"kind":"ledger","id":"a",\#(members)}]}"#)
+                    .json["results"]?[0]
+            }
+            let steps = [
+                ("settle", "plain", "1", "refused"), ("settle", "attempt~c~1", "2", "unused"),
+                ("reserve", "attempt~c~2", "3", "accepted"), ("settle", "attempt~c~2", "2", "accepted"),
+            ]
+            for (command, hold, key, outcome) in steps {
+                _ = try await result(#""command":"\#(command)","key":"\#(key)","payload":{"hold":"\#(hold)","by":1}"#)
+                let found = try await result(#""outcomeOf":"\#(key)""#)
+                #expect(found?["body"] == ["outcome": .string(outcome)])
+            }
+            for other in [#""command":"add""#, #""query":"""#, #""payload":{}"#, #""key":"k""#] {
+                let found = try await result(#""outcomeOf":"1",\#(other)"#)
+                #expect(found?["status"] == 400)
+            }
         }
     }
 

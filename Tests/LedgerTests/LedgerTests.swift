@@ -95,6 +95,37 @@ import Testing
         #expect(try json(ledger.state).contains(#""expired":{}"#) && ledger.timers.isEmpty)
     }
 
+    @Test(arguments: [Int64(1), -1]) func `a strict settlement takes only what is held`(sign: Int64) throws {
+        func strict(_ name: String, _ amount: Int64) throws -> Ledger.Settle {
+            let text = #"{"hold":"\#(name)","by":\#(sign * amount),"strict":true}"#
+            return try JSON.decode(Ledger.Settle.self, from: Array(text.utf8), isWhole: true)
+        }
+        for name in ["a", "b"] { try ledger.send(Ledger.Reserve(hold: name, by: sign * 10, releaseIn: 1)) }
+        ledger.context.now += .milliseconds(999)
+        #expect(try refusal(of: strict("a", 11)).reason == .limit)
+        #expect(try ledger.send(strict("a", 10)).balance == sign * 10)
+        ledger.context.now += .milliseconds(1)
+        let late = try refusal(of: strict("b", 1))
+        #expect(late.reason == .unknownHold && late.description.contains("has run out"))
+    }
+
+    @Test func `attempts of one call do not block each other, and one of them is charged`() throws {
+        func attempt(_ name: String, _ amount: Int64) -> Ledger.Reserve {
+            Ledger.Reserve(hold: "attempt~\(name)", by: -amount, min: -150)
+        }
+        for command in [attempt("b~1", 20), attempt("a~1", 100), attempt("a~2", 130), attempt("b~2", 20)] {
+            try ledger.send(command)
+        }
+        for command in [attempt("a~3", 131), attempt("c~1", 1)] { #expect(try refusal(of: command).reason == .limit) }
+        #expect(try JSON.decode(Ledger.self, from: JSON.encode(ledger.state)) == ledger.state)
+        #expect(try ledger.send(Ledger.Settle(hold: "attempt~a~1", by: -37)).held == 40)
+        #expect(try refusal(of: Ledger.Settle(hold: "attempt~a~2", by: -37)).reason == .unknownHold)
+        try ledger.fire("expiry")
+        try ledger.send(Ledger.Settle(hold: "attempt~b~2", by: -3))
+        #expect(try refusal(of: Ledger.Settle(hold: "attempt~b~1", by: -3)).reason == .unknownHold)
+        #expect(figures == [-40, 0, -40])
+    }
+
     @Test func `no figure leaves the range of 64 bits`() throws {
         try ledger.send(Ledger.Reserve(hold: "up", by: .max))
         #expect(try refusal(of: Ledger.Add(by: 1)).reason == .overflow)
@@ -175,7 +206,7 @@ import Testing
     @Test(arguments: [
         (#"{"id":"","by":1}"#, "id is empty"), (#"{"kind":"counter","id":"a","by":1,"hold":"h"}"#, "no holds"),
         (#"{"kind":"account","id":"a","by":1}"#, "also[0].kind"), (#"{"id":"a","by":1,"min":0}"#, "min"),
-        (Array(repeating: #"{"id":"a","by":1}"#, count: 17).joined(separator: ","), "has 17 changes"),
+        (Array(repeating: #"{"id":"a","by":1}"#, count: 1_001).joined(separator: ","), "has 1001 changes"),
     ])
     func `an invalid change cannot be read`(text: String, reason: String) {
         let error = #expect(throws: JSONError.self) {

@@ -86,9 +86,17 @@ public protocol Command<Target>: Codable, Sendable {
 
     /// The same with the time, the caller and the entity's id. Implement one of the two.
     func decide(_ entity: Target, in context: Context) throws(Refusal) -> Decision<Target.Event, Reply>
+
+    /// Whether the command's idempotency key stays unused after this refusal. By default, a refusal is stored under it.
+    ///
+    /// Return true only if the command would be refused at any later time, too: a delayed copy may still arrive.
+    func leavesKeyUnused(after refusal: Refusal) -> Bool
 }
 
 extension Command {
+    /// False.
+    public func leavesKeyUnused(after refusal: Refusal) -> Bool { false }
+
     /// False.
     public static var ignoresUnknownMembers: Bool { false }
 
@@ -181,6 +189,9 @@ public enum StableName {
 
     /// Whether a kind's name is one of the cluster's own: `holdfast-consumer`.
     package static func isReserved(_ kind: String) -> Bool { kind.hasPrefix("holdfast-") }
+
+    /// A command that only asks for the answer that is stored under its key. No kind can have this name.
+    package static var keyLookup: String { "?key" }
 
     /// Whether a name follows the rule.
     public static func isValid(_ name: String) -> Bool {

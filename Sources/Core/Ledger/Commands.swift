@@ -34,6 +34,8 @@ extension Ledger {
     /// Sets an amount aside. Reserving an open hold again with the same amount extends it.
     public struct Reserve: Command, Hashable {
         /// The caller's name for the hold. Once the hold has ended, the name is free for a new one.
+        ///
+        /// Holds named `attempt~CALL~…` do not count against each other, and settling one releases the others.
         public var hold: String
         /// The estimate: negative for credits, positive for a quota.
         public var by: Int64
@@ -65,7 +67,7 @@ extension Ledger {
         }
     }
 
-    /// Ends a hold, and adds the real amount. No limit applies, as the cost has arisen.
+    /// Ends a hold, and adds the real amount. Unless it is `strict`, no limit applies, as the cost has arisen.
     public struct Settle: Command, Hashable {
         /// The name of a hold that is open, or has run out within the last day.
         public var hold: String
@@ -75,6 +77,8 @@ extension Ledger {
         public var note: String?
         /// As in ``Ledger/Add``.
         public var also: [Change]?
+        /// True refuses a hold that has run out, and an amount above the estimate. It does not apply to `also`.
+        public var strict: Bool?
 
         /// Charges `by` for `hold`.
         public init(hold: String, by: Int64, note: String? = nil, also: [Change]? = nil) {
@@ -84,8 +88,15 @@ extension Ledger {
             self.also = also
         }
 
+        /// The attempts of a call share a key, so one that is refused must leave it to the next. Only an overflow can
+        /// pass, as no attempt is reserved again.
+        public func leavesKeyUnused(after refusal: Refusal) -> Bool {
+            Hold.call(of: hold) != nil && refusal.reason != .overflow
+        }
+
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Settled> {
             var draft = Draft(ledger, in: context)
+            if strict == true { try draft.checkHeld(by, as: hold) }
             let settled = try draft.settle(hold, by: by, note: note, also: also ?? [])
             return draft.decision(settled)
         }

@@ -25,6 +25,8 @@ struct Draft {
     private static let timerName = "expiry"
     /// Further overdue holds count no more either, but the timer records their expiry.
     private static let expiriesMax = 500
+    /// A settlement ends so many other attempts of its call. Further ones run out.
+    private static let releasesMax = 500
     /// Expired holds are forgotten up to this much later, so that one event covers many.
     private static let forgettingDelay = Duration.hours(1)
 
@@ -50,7 +52,12 @@ struct Draft {
     // MARK: Steps
 
     /// Holds count towards the limit that they move towards, so a pending top-up pays for nothing.
-    func check(_ amount: Int64, min: Int64?, max: Int64?) throws(Ledger.Refusal) {
+    /// - Parameter attempts: open holds of the same call. They do not count, as only one hold of a call is charged.
+    func check(_ amount: Int64, min: Int64?, max: Int64?, attempts: [Hold] = []) throws(Ledger.Refusal) {
+        let isSetAside = attempts.contains { amount < 0 ? $0.by <= amount : $0.by >= amount }
+        guard !isSetAside else { return }
+        var sums = sums
+        for attempt in attempts { sums.remove(attempt.by) }
         let after = Int128(balance) + Int128(amount)
         if amount < 0, let min, after + sums.down < min { throw refusal(.limit, by: amount, min: min) }
         if amount > 0, let max, after + sums.up > max { throw refusal(.limit, by: amount, max: max) }
@@ -76,7 +83,8 @@ struct Draft {
                 .extended(by: 0, balance: balance, hold: name, estimate: amount, until: until, note: command.note))
             return until
         }
-        try check(amount, min: command.min, max: command.max)
+        let attempts = ledger.holds.otherAttempts(than: name).compactMap { ledger.holds[$0] }
+        try check(amount, min: command.min, max: command.max, attempts: attempts.filter { $0.until > context.now })
         guard openCount < Ledger.Limit.openHolds, ledger.holds.count + ledger.expired.count < Ledger.Limit.keptHolds
         else { throw refusal(.tooManyHolds, by: amount, hold: name) }
         var stored = storedSums(without: name)
@@ -89,6 +97,14 @@ struct Draft {
         return until
     }
 
+    /// Refuses an amount that is not set aside now.
+    func checkHeld(_ amount: Int64, as name: String) throws(Ledger.Refusal) {
+        let hold = try find(name)
+        guard hold.until > context.now else { throw refusal(.unknownHold, hold: name, estimate: hold.by) }
+        let isAbove = hold.by < 0 ? amount < hold.by : amount > hold.by
+        if isAbove { throw refusal(.limit, by: amount, hold: name, estimate: hold.by) }
+    }
+
     mutating func settle(
         _ name: String, by amount: Int64, note: String?, from: String? = nil, also: [Ledger.Change] = []
     )
@@ -99,6 +115,7 @@ struct Draft {
         guard amount.signum() != -hold.by.signum() else {
             throw refusal(.wrongSign, by: amount, hold: name, estimate: hold.by)
         }
+        releaseOtherAttempts(than: name)
         try charge(amount, beside: storedSums(without: name))
         end(hold)
         let isLate = hold.until <= context.now
@@ -167,6 +184,12 @@ struct Draft {
             context.now <= hold.until + Ledger.Limit.lateSettlement
         else { throw refusal(.unknownHold, hold: name) }
         return hold
+    }
+
+    private mutating func releaseOtherAttempts(than name: String) {
+        let others = ledger.holds.otherAttempts(than: name) + ledger.expired.otherAttempts(than: name)
+        // One that ran out over a day ago cannot be settled anyway.
+        for other in others.prefix(Self.releasesMax) { try? release(other) }
     }
 
     private mutating func end(_ hold: Hold) {

@@ -5,6 +5,15 @@ struct Hold: Codable, Equatable, Sendable {
     /// The estimate; never 0.
     var by: Int64
     var until: Moment
+
+    /// Holds named `attempt~CALL~…` are attempts of one call, of which one is charged. Nil for any other name.
+    ///
+    /// The name says so, and not a member, as nodes of release 0.5 must make the same state of the same events.
+    static func call(of name: String) -> Substring? {
+        guard name.hasPrefix("attempt~") else { return nil }
+        let parts = name.utf8.split(separator: UInt8(ascii: "~"), omittingEmptySubsequences: false)
+        return parts.count == 3 && !parts[1].isEmpty ? Substring(parts[1]) : nil
+    }
 }
 
 /// The sums of the negative and of the positive holds, wide enough for any number of them.
@@ -26,11 +35,12 @@ struct HoldSums: Equatable, Sendable {
     }
 }
 
-/// Holds by name. Its sums and its order of time are derived, so that no command has to visit every hold.
+/// Holds by name. Its sums, calls and order of time are derived, so that no command has to visit every hold.
 struct HoldTable: Equatable, Sendable {
     private(set) var byName: [String: Hold] = [:]
     private(set) var sums = HoldSums()
     private var ends: [End] = []
+    private var namesByCall: [Substring: Set<String>] = [:]
 
     private struct End: Comparable {
         var until: Moment
@@ -49,19 +59,25 @@ struct HoldTable: Equatable, Sendable {
     /// Earliest first.
     func names(endingBy moment: Moment) -> [String] { ends.prefix { $0.until <= moment }.map(\.name) }
 
+    /// The other holds of this one's call, sorted.
+    func otherAttempts(than name: String) -> [String] {
+        guard let call = Hold.call(of: name), let names = namesByCall[call] else { return [] }
+        return names.subtracting([name]).sorted()
+    }
+
     mutating func insert(_ hold: Hold, as name: String) {
         remove(name)
         let end = End(until: hold.until, name: name)
         ends.insert(end, at: position(of: end))
         byName[name] = hold
-        sums.add(hold.by)
+        include(hold, name)
     }
 
     @discardableResult
     mutating func remove(_ name: String) -> Hold? {
         guard let hold = byName.removeValue(forKey: name) else { return nil }
         ends.remove(at: position(of: End(until: hold.until, name: name)))
-        sums.remove(hold.by)
+        exclude(hold, name)
         return hold
     }
 
@@ -69,9 +85,21 @@ struct HoldTable: Equatable, Sendable {
     mutating func removeOldest(_ number: Int) {
         guard number > 0 else { return }
         for end in ends.prefix(number) {
-            if let hold = byName.removeValue(forKey: end.name) { sums.remove(hold.by) }
+            if let hold = byName.removeValue(forKey: end.name) { exclude(hold, end.name) }
         }
         ends.removeFirst(min(number, count))
+    }
+
+    private mutating func include(_ hold: Hold, _ name: String) {
+        sums.add(hold.by)
+        if let call = Hold.call(of: name) { namesByCall[call, default: []].insert(name) }
+    }
+
+    private mutating func exclude(_ hold: Hold, _ name: String) {
+        sums.remove(hold.by)
+        guard let call = Hold.call(of: name) else { return }
+        namesByCall[call]?.remove(name)
+        if namesByCall[call]?.isEmpty == true { namesByCall[call] = nil }
     }
 
     /// A binary search for the first end that is not before this one.
@@ -90,7 +118,7 @@ extension HoldTable: Codable {
     init(from decoder: any Decoder) throws {
         byName = try decoder.singleValueContainer().decode([String: Hold].self)
         ends = byName.map { End(until: $0.value.until, name: $0.key) }.sorted()
-        for hold in byName.values { sums.add(hold.by) }
+        for (name, hold) in byName { include(hold, name) }
     }
 
     func encode(to encoder: any Encoder) throws {

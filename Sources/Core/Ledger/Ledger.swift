@@ -98,7 +98,7 @@ extension Ledger {
         /// The most open holds of a ledger.
         public static let openHolds = 10_000
         /// The most changes in `also`.
-        public static let changes = 16
+        public static let changes = 1_000
         /// The seconds for which a hold may be open: up to 366 days.
         public static let releaseIn: ClosedRange<Int64> = 1...366 * 86_400
         /// The seconds for which a hold is open if `releaseIn` is not given.

@@ -55,9 +55,10 @@ extension Ledger {
     public struct Refusal: Error, Codable, Hashable, CustomStringConvertible {
         /// The cause of a refusal, for programs.
         public enum Reason: String, Codable, Hashable, Sendable {
-            /// The amount would cross `min` or `max`.
+            /// The amount would cross `min` or `max`, or is above the estimate in a strict settlement.
             case limit
-            /// The hold has ended, ran out more than a day ago, or never existed.
+            /// The hold has ended, ran out more than a day ago, or never existed. With `estimate`: it has run out,
+            /// and the settlement is strict.
             case unknownHold = "unknown-hold"
             /// The hold is open with another amount.
             case holdDiffers = "hold-differs"
@@ -87,6 +88,8 @@ extension Ledger {
             let (amount, name) = (by ?? 0, "the hold “\(hold ?? "")”")
             let limit = max.map { "above the maximum of \($0)" } ?? "below the minimum of \(min ?? .min)"
             return switch reason {
+            case .limit where hold != nil: "\(name) is only for \(estimate ?? 0), and the settlement is strict"
+            case .unknownHold where estimate != nil: "\(name) has run out, and the settlement is strict; reserve again"
             case .limit: "with \(amount) and the open holds, the balance would be \(limit)"
             case .unknownHold: "\(name) has ended, ran out more than a day ago, or never existed"
             case .holdDiffers: "\(name) is open with \(estimate ?? 0), not \(amount); use another name"

@@ -40,6 +40,7 @@ extension Ledger.Settle {
         self.init(
             hold: try values.hold(), by: try values.decode(Int64.self, forKey: .by), note: try values.note(),
             also: try values.changes())
+        strict = try values.decodeIfPresent(Bool.self, forKey: .strict)
     }
 }
 
@@ -65,7 +66,7 @@ extension Ledger.Change {
     }
 }
 
-private enum Member: CodingKey { case hold, by, min, max, releaseIn, note, also, kind, id }
+private enum Member: CodingKey { case hold, by, min, max, releaseIn, note, also, strict, kind, id }
 
 extension KeyedDecodingContainer<Member> {
     fileprivate func invalid(_ member: Member, _ reason: String) -> DecodingError {

@@ -87,6 +87,9 @@ extension ShardMachine {
             case .ready(let value, let revision):
                 entities.settle(position)
                 if unknownKey != nil { return needs(command.entity, state: false, key: unknownKey) }
+                if fingerprint.isLookup {
+                    return .answer(Answer(outcome: .null(), revision: revision), after: commitBarrier(position))
+                }
                 let isExpected = command.expectedRevision == nil || command.expectedRevision == revision
                 if command.attempt == .afterLoss || command.isDoubtful, trial == .none, isExpected {
                     return .mustBeTried
@@ -133,6 +136,12 @@ extension ShardMachine {
             guard let outcome = refusal(on: command, failure) else { throw failure }
             record.reply = try RecordedOutcome.encoded(outcome)
             proposal.outcome = outcome
+        case .refusedForGood(let outcome):
+            if case .key = command.request {
+                return .answer(Answer(outcome: outcome, revision: revision), after: commitBarrier(position))
+            }
+            record.reply = try RecordedOutcome.encoded(outcome)
+            proposal.outcome = outcome
         case .unchanged(var outcome, let actions):
             if outcome.isRefusal { addExpiry(of: command.entity, to: &outcome) }
             guard isRecordedWithoutEvents(command) || !actions.isEmpty || (trial == .fatal && command.request != nil)
@@ -167,8 +176,7 @@ extension ShardMachine {
     }
 
     /// A decision without events needs no record, unless another copy of the request may still arrive: it must not take
-    /// effect after a refusal was answered. This cannot be excluded for idempotency keys, so their outcomes are always
-    /// recorded.
+    /// effect after a refusal was answered. This cannot be excluded for idempotency keys, so their outcomes are recorded.
     @inline(__always)
     private func isRecordedWithoutEvents(_ command: CommandRequest) -> Bool {
         switch command.request {

@@ -32,6 +32,8 @@ enum Decided {
     case changed(events: [UInt8], count: Int, next: any EntityValue, reply: [UInt8], [Action])
     /// No events: a reply or a refusal.
     case unchanged(CommandResult, [Action])
+    /// A refusal that every later copy of the command would get, too. It need not be stored under a key.
+    case refusedForGood(CommandResult)
     case failed(Failure)
 }
 
@@ -126,6 +128,7 @@ extension TypedKind {
     {
         switch consume decision {
         case .unchanged(let outcome, let actions): return .unchanged(outcome, actions)
+        case .refusedForGood(let outcome): return .refusedForGood(outcome)
         case .changed(let bytes, let written, let reply, let actions):
             var (next, count): (any EntityValue, Int)
             do throws(Unreadable) {
@@ -306,7 +309,8 @@ final class TypedKind<E: Entity>: Sendable {
                 decision = try command.decide(entity, in: context)
             } catch {
                 let json = try write(error, refusals, as: "the refusal of \(name)")
-                return .unchanged(CommandResult(json: json, refusalMessage: String(describing: error)), [])
+                let outcome = CommandResult(json: json, refusalMessage: String(describing: error))
+                return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, [])
             }
             if let problem = decision.problem {
                 throw Failure(
@@ -334,6 +338,7 @@ final class TypedKind<E: Entity>: Sendable {
 enum UnappliedDecision {
     case changed(events: [UInt8], count: Int, reply: [UInt8], [Action])
     case unchanged(CommandResult, [Action])
+    case refusedForGood(CommandResult)
 }
 
 /// Decodes a caller's payload. An empty one stands for `{}`, so that a message without fields needs no body.

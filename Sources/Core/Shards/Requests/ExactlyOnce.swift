@@ -103,6 +103,7 @@ extension ShardMachine {
         // A retry gets its answer also from a shard without room.
         if case .unknown = found { return .keyUnknown(key.key) }
         if let first, first < keys.forgottenThrough { throw Self.forgotten }
+        if fingerprint.isLookup { return .none }
         guard keys.count + proposals.keyCount < settings.keysMax(floor: floor) else { throw tooManyKeys() }
         return .none
     }
@@ -169,6 +170,8 @@ struct CommandFingerprint {
     let recorded: UInt64
     /// The hash of the payload's bytes, which is what release 0.1 recorded.
     private let literal: UInt64
+    /// Whether it asks for the answer under its key, whichever command has got that.
+    private(set) var isLookup = false
 
     init(_ command: borrowing CommandRequest) {
         guard let request = command.request else {
@@ -182,10 +185,11 @@ struct CommandFingerprint {
             return
         }
         recorded = canonical == command.payload ? literal : Self.hash(command, canonical)
+        isLookup = command.payload.isEmpty && command.name == StableName.keyLookup
     }
 
     /// Whether a record has the same command, whichever program wrote it.
-    func isSame(as other: UInt64) -> Bool { other == recorded || other == literal }
+    func isSame(as other: UInt64) -> Bool { other == recorded || other == literal || isLookup }
 
     /// Nil for malformed JSON, which no entity accepts. An empty payload stands for `{}`.
     private static func canonical(_ payload: [UInt8]) -> [UInt8]? {

@@ -119,11 +119,20 @@ package struct AccessLimits: Codable, Hashable, Sendable {
     package var commands: [String]?
     /// The prefixes that entity ids must have.
     package var prefixes: [String]?
+    /// The prefixes of the ledgers that may get negative amounts. With only `addTo`, none may.
+    package var subtractFrom: [String]?
+    /// The same for positive amounts.
+    package var addTo: [String]?
 
-    package init(kinds: [String]? = nil, commands: [String]? = nil, prefixes: [String]? = nil) {
+    package init(
+        kinds: [String]? = nil, commands: [String]? = nil, prefixes: [String]? = nil, subtractFrom: [String]? = nil,
+        addTo: [String]? = nil
+    ) {
         self.kinds = kinds
         self.commands = commands
         self.prefixes = prefixes
+        self.subtractFrom = subtractFrom
+        self.addTo = addTo
     }
 
     /// Throws for unknown members: ignoring a misspelt limit would allow everything.
@@ -133,11 +142,15 @@ package struct AccessLimits: Codable, Hashable, Sendable {
             case "kinds": kinds = values
             case "commands": commands = values
             case "prefixes": prefixes = values
+            case "subtractFrom": subtractFrom = values
+            case "addTo": addTo = values
             default:
                 throw DecodingError.dataCorrupted(
                     DecodingError.Context(
                         codingPath: decoder.codingPath,
-                        debugDescription: "the limit “\(name)” is not known; there is kinds, commands, prefixes"))
+                        debugDescription:
+                            "the limit “\(name)” is not known; there is kinds, commands, prefixes, subtractFrom, addTo")
+                )
             }
         }
     }
@@ -151,11 +164,23 @@ package struct AccessLimits: Codable, Hashable, Sendable {
         guard scope != .cluster else { throw Self.outside("some entities, and this is about the whole cluster") }
         if let kind { try check(kind: kind) }
         if let id, !allows(id) { throw Self.outside(ids) }
+        // An erasure would set a debt or a used quota to 0.
+        if limitsSigns, scope == .erasure { throw Self.outside("some amounts, and does not erase entities") }
         if let commands, scope == .erasure || scope == .command && !commands.contains(name) {
             throw Self.outside(
                 "the commands \(commands.joined(separator: ", "))"
                     + (scope == .erasure ? ", and does not erase entities" : ""))
         }
+    }
+
+    var limitsSigns: Bool { subtractFrom != nil || addTo != nil }
+
+    func check(amount: Int64, ofLedger id: [UInt8]) throws(GatewayError) {
+        guard limitsSigns, amount != 0 else { return }
+        let allowed = (amount < 0 ? subtractFrom : addTo) ?? []
+        guard !allowed.contains(where: { id.starts(with: $0.utf8) }) else { return }
+        let ledgers = allowed.isEmpty ? "no ledger" : "only ledgers that begin with \(allowed.joined(separator: ", "))"
+        throw .forbidden("the token may \(amount < 0 ? "subtract from" : "add to") \(ledgers)")
     }
 
     func check(kind: String) throws(GatewayError) {

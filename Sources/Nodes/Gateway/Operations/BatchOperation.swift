@@ -35,7 +35,7 @@ struct Batch {
             ["kind": .name, "id": .entityID],
             optional: [
                 "command": .name, "query": .name, "payload": [:], "key": Parameter.idempotencyKey.schema,
-                "ifRevision": .revision,
+                "ifRevision": .revision, "outcomeOf": Parameter.idempotencyKey.schema,
             ]
         ).closed,
     ]
@@ -60,10 +60,10 @@ struct Batch {
                 let item = try item.get()
                 key = item.key
                 let request = try request(for: item)
-                if !http.limits.isEmpty, Ledger.takesChanges(kind: item.subject.kind, command: item.name),
+                if !http.limits.isEmpty, Ledger.takesAmounts(kind: item.subject.kind, command: item.name),
                     await http.responder.kinds.names(of: item.subject.kind).mayBeLedger
                 {
-                    try http.limits.checkChanges(in: item.payload)
+                    try http.limits.checkAmounts(in: item.payload, ofLedger: item.subject.id)
                 }
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
                 admitted.append(Admitted(item: item, request: request, slot: slot))
@@ -132,7 +132,7 @@ struct Batch {
         try Responder.checkUnreserved(kind)
         try EntityID.validate(id)
         let request: Request =
-            item.isCommand
+            item.isCommand || item.isLookup
             ? .command(
                 EntityCommand(
                     kind: kind, entity: id, name: item.name, payload: item.payload,
@@ -199,8 +199,27 @@ struct Batch {
             return Answer(
                 toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id)
         }
-        do { return try QueryResult(response).answer } catch {
+        do {
+            guard item.isLookup else { return try QueryResult(response).answer }
+            let body: JSONValue = ["outcome": .string(try Self.outcome(ofLookup: response))]
+            return Answer(encoded: body.serialized())
+        } catch {
             return GatewayError(error).answer(requestID: http.id)
+        }
+    }
+
+    /// Without the reply, which a token that may only read could not have got.
+    private static func outcome(ofLookup response: Response) throws -> String {
+        switch response {
+        case .committed: return "accepted"
+        case .refused: return "refused"
+        case .answered: return "unused"
+        case .document: throw GatewayError.unexpectedReply
+        case .failed(let failed):
+            if [.revisionMismatch, .fatal].contains(failed.failure.code) { return "refused" }
+            // An owner of release 0.5 looks at the key before the name, and so fails with a conflict if it is used.
+            guard failed.failure.code == .unknownCommand else { throw failed.failure }
+            return "unused"
         }
     }
 
@@ -297,7 +316,7 @@ private struct Outline {
     }
 }
 
-/// A command or query, as a batch lists it.
+/// A command, a query or the look-up of a key, as a batch lists it.
 struct BatchItem {
     struct Subject: Hashable {
         var kind: String
@@ -311,6 +330,8 @@ struct BatchItem {
     var key: String?
     var revision: UInt64?
 
+    var isLookup: Bool { !isCommand && key != nil }
+
     /// Refuses unknown members: a misspelt key or revision must not be ignored.
     init(_ text: [UInt8]) throws(GatewayError) {
         do throws(JSONError) { self = try JSON.read(text, isWhole: true, BatchItem.init(json:)) } catch {
@@ -322,9 +343,10 @@ struct BatchItem {
         subject = Subject(kind: try json.member("kind").string(), id: Array(try json.member("id").string().utf8))
         let command = try json.optionalMember("command")
         let query = try json.optionalMember("query")
+        let lookedUp = try json.optionalMember("outcomeOf")?.string()
         name = try (command ?? query)?.string() ?? ""
-        guard !name.isEmpty, command == nil || query == nil else {
-            throw JSONError(.invalidValue, "it must name either a “command” or a “query”")
+        guard name.isEmpty == (lookedUp != nil), command == nil || query == nil else {
+            throw JSONError(.invalidValue, "it must name either a “command” or a “query”, or a key in “outcomeOf”")
         }
         isCommand = command != nil
         payload = try json.optionalMember("payload")?.text().bytes ?? []
@@ -333,11 +355,18 @@ struct BatchItem {
         guard isCommand || (key == nil && revision == nil) else {
             throw JSONError(.invalidValue, "a query takes neither “key” nor “ifRevision”")
         }
+        if let lookedUp {
+            guard command == nil, query == nil, payload.isEmpty else {
+                throw JSONError(.invalidValue, "“outcomeOf” takes only “kind” and “id”")
+            }
+            name = StableName.keyLookup
+            key = lookedUp
+        }
         if let key, !key.isVisibleASCII || !Limits.requestKeyBytes.contains(key.utf8.count) {
             throw JSONError(
                 .invalidValue,
                 "must be 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters, without spaces",
-                path: "key")
+                path: isLookup ? "outcomeOf" : "key")
         }
     }
 }

@@ -65,7 +65,7 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
     return try request.withBody { payload in
-        if request.takesChanges { try request.limits.checkChanges(in: payload) }
+        if request.takesAmounts { try request.limits.checkAmounts(in: payload, ofLedger: target.id) }
         guard let condition else { return send(request, payload, key: key, revision: nil, wait: wait) }
         if let revision = condition.onlyRevision {
             return send(request, payload, key: key, revision: revision, wait: wait)
@@ -94,9 +94,9 @@ private func send(_ request: APIRequest, _ payload: [UInt8], key: RequestID?, re
 }
 
 extension APIRequest {
-    /// Whether the command may have a ledger's `also`. Routing has looked up the kind's names.
-    fileprivate var takesChanges: Bool {
-        Ledger.takesChanges(kind: target.kind, command: target.name)
+    /// Whether the command may have a ledger's `by` and `also`. Routing has looked up the kind's names.
+    fileprivate var takesAmounts: Bool {
+        Ledger.takesAmounts(kind: target.kind, command: target.name)
             && responder.kinds.knownNames(of: target.kind)?.mayBeLedger ?? true
     }
 }
@@ -123,7 +123,7 @@ private func followUp(_ response: Response, of request: APIRequest, hasKey: Bool
         do throws(Failure) {
             try await request.backend.waitForFlow(
                 of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
-            if request.takesChanges {
+            if request.takesAmounts {
                 unfinished = try await request.backend.undeliveredChanges(
                     of: target.id, at: receipt.revision, timeout: request.timeout)
             }

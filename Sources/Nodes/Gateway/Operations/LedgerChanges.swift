@@ -8,27 +8,32 @@ internal import HoldfastProtocol
 
 extension Ledger {
     /// By names alone: the kind may be an application's own.
-    static func takesChanges(kind: String, command: String) -> Bool {
-        kind == Self.kind && (command == "add" || command == "settle")
+    static func takesAmounts(kind: String, command: String) -> Bool {
+        kind == Self.kind && (command == "add" || command == "reserve" || command == "settle")
     }
 }
 
 extension AccessLimits {
-    /// Throws unless the token could make each change of a ledger's command itself.
-    func checkChanges(in payload: [UInt8]) throws(GatewayError) {
-        struct Body: Decodable {
-            var also: [Ledger.Change]?
-        }
+    /// Throws unless the token allows the amount of a ledger's command, and could make each further change itself.
+    func checkAmounts(in payload: [UInt8], ofLedger id: [UInt8]) throws(GatewayError) {
+        struct Amount: Decodable { var by: Int64 }
+        struct Changes: Decodable { var also: [Ledger.Change]? }
         guard !isEmpty, !payload.isEmpty else { return }
+        let amount: Int64
         let changes: [Ledger.Change]
-        do throws(JSONError) { changes = try JSON.decode(Body.self, from: payload).also ?? [] } catch {
+        do throws(JSONError) {
+            amount = limitsSigns ? try JSON.decode(Amount.self, from: payload).by : 0
+            changes = try JSON.decode(Changes.self, from: payload).also ?? []
+        } catch {
             throw .malformed("the command cannot be read: \(error)")
         }
+        try check(amount: amount, ofLedger: id)
         for (position, change) in changes.enumerated() {
             let isIncrement = change.kind == .counter && commands?.contains("increment") == true
             let name = isIncrement ? "increment" : change.hold == nil ? "add" : "settle"
             do throws(GatewayError) {
                 try check(kind: (change.kind ?? .ledger).rawValue, id: Array(change.id.utf8), name: name, .command)
+                if change.kind != .counter { try check(amount: change.by, ofLedger: Array(change.id.utf8)) }
             } catch {
                 throw .forbidden("\(error.message), and so does not allow also[\(position)]; nothing happened")
             }

@@ -41,6 +41,9 @@ struct LedgerAdd: AsyncParsableCommand {
     @OptionGroup var sender: LedgerSender
 
     func run() async throws {
+        if by > 0, limits.min != nil, changes.also.contains(where: { $0.by < 0 }) {
+            StandardError.line("--min has no effect: --by is positive, and the changes of --also have no limits.")
+        }
         let command = Ledger.Add(by: by, min: limits.min, max: limits.max, note: reason.note, also: changes.list)
         try await sender.send(command, to: ledger.id, waits: changes.list != nil) { $0.text }
     }
@@ -83,7 +86,9 @@ struct LedgerSettle: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settle",
         abstract: "End a hold, and add the real amount.",
-        discussion: "It also charges above the estimate, and up to a day after the hold ran out, and then says so.")
+        discussion:
+            "Without --strict, it also charges above the estimate, and up to a day after the hold ran out, and says so."
+    )
 
     @OptionGroup var ledger: LedgerArgument
     @OptionGroup var hold: HoldArgument
@@ -93,12 +98,16 @@ struct LedgerSettle: AsyncParsableCommand {
         transform: WholeNumber.option)
     var by: Int64
 
+    @Flag(help: "Refuse a hold that has run out, and an amount above the estimate.")
+    var strict = false
+
     @OptionGroup var reason: LedgerNote
     @OptionGroup var changes: LedgerChanges
     @OptionGroup var sender: LedgerSender
 
     func run() async throws {
-        let command = Ledger.Settle(hold: hold.name, by: by, note: reason.note, also: changes.list)
+        var command = Ledger.Settle(hold: hold.name, by: by, note: reason.note, also: changes.list)
+        if strict { command.strict = true }
         try await sender.send(command, to: ledger.id, waits: changes.list != nil) {
             figuresText($0.balance, $0.held, $0.available)
                 + ($0.overrun > 0 ? "; \($0.overrun) above the estimate" : "")

@@ -33,6 +33,9 @@ struct TokenCreate: ParsableCommand {
 
             --kind, --command and --prefix limit a token to some entities, each repeated as needed. Lists, feeds and \
             the outbox then omit other entities, and the cluster's state, metrics and operations are refused.
+
+            With --subtract-from or --add-to, the built-in ledgers take only the amounts that these allow, and nothing \
+            can be erased. A token with --subtract-from credit: --add-to quota: can charge, but cannot make credit.
             """)
 
     @Argument(help: "A name for it, by which it can be revoked.")
@@ -51,6 +54,12 @@ struct TokenCreate: ParsableCommand {
         name: .customLong("prefix"), help: ArgumentHelp("Only entities whose ids begin with this.", valueName: "text"))
     var prefixes: [String] = []
 
+    @Option(help: ArgumentHelp("Negative amounts only for ledgers whose ids begin with this.", valueName: "text"))
+    var subtractFrom: [String] = []
+
+    @Option(help: ArgumentHelp("Positive amounts only for ledgers whose ids begin with this.", valueName: "text"))
+    var addTo: [String] = []
+
     @OptionGroup var options: TokenOptions
 
     func validate() throws {
@@ -59,11 +68,17 @@ struct TokenCreate: ParsableCommand {
                 "“\(Printable.text(name))” is not a valid name of a kind or command: \(StableName.rule).")
         }
         guard !prefixes.contains("") else { throw ValidationError("--prefix must not be empty.") }
+        // Alone, an empty prefix allows one sign for all ledgers.
+        if !subtractFrom.isEmpty, !addTo.isEmpty, (subtractFrom + addTo).contains("") {
+            throw ValidationError("with both --subtract-from and --add-to, neither may be empty.")
+        }
     }
 
     private var limits: AccessLimits {
         func some(_ list: [String]) -> [String]? { list.isEmpty ? nil : list }
-        return AccessLimits(kinds: some(kinds), commands: some(commands), prefixes: some(prefixes))
+        return AccessLimits(
+            kinds: some(kinds), commands: some(commands), prefixes: some(prefixes), subtractFrom: some(subtractFrom),
+            addTo: some(addTo))
     }
 
     func run() throws {
@@ -115,8 +130,12 @@ struct TokenList: ShowingCommand {
 
     /// `kinds order, cart; ids shop-7:`
     private static func text(_ limits: AccessLimits?) -> String {
-        [("kinds", limits?.kinds), ("commands", limits?.commands), ("ids", limits?.prefixes)]
-            .compactMap { name, list in list.map { "\(name) \($0.joined(separator: ", "))" } }.joined(separator: "; ")
+        let lists: [(String, [String]?)] = [
+            ("kinds", limits?.kinds), ("commands", limits?.commands), ("ids", limits?.prefixes),
+            ("subtracts from", limits?.subtractFrom), ("adds to", limits?.addTo),
+        ]
+        return lists.compactMap { name, list in list.map { "\(name) \($0.joined(separator: ", "))" } }
+            .joined(separator: "; ")
     }
 
     private struct Listed: Encodable {
