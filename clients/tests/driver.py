@@ -89,7 +89,7 @@ class Driver:
             case "together":
                 return await asyncio.gather(*map(self.outcome, call["commands"]))
             case "reserve":
-                self.hold = await run(lambda: self.client.open_reservation(call["estimates"]))
+                self.hold = await run(lambda: self.client.open_reservation(call["estimates"], **options))
             case "settle" | "release":
                 await run(getattr(self.hold, call["call"]))
             case "assign":
@@ -97,6 +97,8 @@ class Driver:
                     setattr(self.hold, name, value)
             case "append":
                 self.hold.also.append({"id": "other", "by": 1})
+            case "count":
+                self.hold.cost["a"] += 1
             case "status":
                 return self.hold.state
             case "start":

@@ -119,7 +119,7 @@ async function perform(call: Call): Promise<unknown> {
     case "together":
       return Promise.all(call.commands.map(outcome));
     case "reserve":
-      hold = await client.openReservation(call.estimates);
+      hold = await client.openReservation(call.estimates, options);
       return null;
     case "settle":
     case "release":
@@ -130,6 +130,9 @@ async function perform(call: Call): Promise<unknown> {
       return null;
     case "append":
       hold.also.push({ id: "other", by: 1 });
+      return null;
+    case "count":
+      (hold.cost as { a: number }).a += 1;
       return null;
     case "status":
       return hold.state;

@@ -121,13 +121,16 @@ def together(*calls: Call) -> Call:
     return {"call": "together", "commands": calls}
 
 
-def reserve(*ids: str) -> Call:
+def reserve(*ids: str, **options: Any) -> Call:
     """Opens a reservation of 100 credits on each ledger."""
-    return {"call": "reserve", "estimates": {id: {"by": -100, "min": 0} for id in ids}}
+    return {"call": "reserve", "estimates": {id: {"by": -100, "min": 0} for id in ids}, "options": options}
 
 
 def hold(call: str, **members: Any) -> Call:
-    """For the last reservation: `settle`, `release`, `assign` the members, `append` to `also`, or get its `status`."""
+    """For the last reservation: `settle`, `release`, `assign` the members, `append` to `also`, or get its `status`.
+
+    `count` adds 1 to the cost of the ledger "a", in place.
+    """
     return {"call": call, "options": members}
 
 

@@ -47,7 +47,7 @@ class Seen:
     def summary(self) -> str:
         """The command and its entities, as "release a b"."""
         if self.path == "/v1/batch":
-            return " ".join([self.body["requests"][0]["command"], *self.ids])
+            return " ".join([self.body["requests"][0].get("command", "look up"), *self.ids])
         *_, id, command = self.path.partition("?")[0].split("/")
         return f"{command} {id}"
 
@@ -194,7 +194,7 @@ def status(status: int, headers: dict[str, str] | None = None) -> Answer:
 
 def results(*codes: str) -> Answer:
     """A node's answer to a batch."""
-    statuses = {"ok": 200, "refused": 422, "overloaded": 503, "outcome-unknown": 504}
+    statuses = {"ok": 200, "refused": 422, "overloaded": 503, "outcome-unknown": 504, "malformed": 400}
     each = [{"status": statuses[code], "body": RECEIPT if code == "ok" else error_of(code)} for code in codes]
     return lambda exchange: exchange.send(200, {"results": each})
 

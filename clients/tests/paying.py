@@ -69,7 +69,8 @@ def check_limits(id: str, events: list[Any]) -> None:
         data = event["data"]
         if event["type"] == "reserved":
             holds[data["hold"]] = data["estimate"]
-            assert (data["balance"] + sum(holds.values()) - limit) * data["estimate"] <= 0, (id, event, holds)
+            by_call = {name.split("~")[1]: estimate for name, estimate in holds.items()}
+            assert (data["balance"] + sum(by_call.values()) - limit) * data["estimate"] <= 0, (id, event, holds)
         elif event["type"] in ("settled", "released", "expired"):
             holds.pop(data["hold"], None)
     assert not holds, (id, holds)
@@ -97,11 +98,8 @@ def check() -> None:
         costs = {int(event["requestID"].removeprefix("settle:call-")): -event["data"]["by"] for event in charges}
         assert len(costs) == len(charges), f"a call of {org} was charged twice"
         assert all(cost == len(parts(number)[2]) > 0 for number, cost in costs.items())
-        # A call whose first answer died with the service may be charged, and refused when it is repeated.
-        unpaid = {number for number, status in statuses.items() if status == 200 and parts(number)[0] == org} - set(
-            costs
-        )
-        assert not unpaid, unpaid
+        served = {number for number, status in statuses.items() if status == 200 and parts(number)[0] == org}
+        assert served == set(costs), served ^ set(costs)
         spent = sum(costs.values())
         assert client.counter.aggregate(sum="balance", prefix=f"usage:{org}:")["sum"] == spent
         assert client.ledger.aggregate(sum="balance", prefix=f"quota:{org}:user")["sum"] == spent

@@ -78,13 +78,15 @@ def test_python_takes_numbers_and_uuids_as_ids() -> None:
     assert script.seen[0].ids == ["42", str(id)]
 
 
-def test_javascript_takes_bigints_that_it_need_not_round() -> None:
+def test_javascript_sends_bigints_exactly() -> None:
     program = """
         await client.reserve({ a: { by: -10n } }, (hold) => { hold.cost = 5n; });
-        await assert.rejects(client.counter("a").add({ by: 2n ** 53n + 1n }), RangeError);"""
+        await client.reserve({ a: { by: -10n } }, (hold) => { hold.cost = 2n ** 53n + 1n; });
+        await client.counter("a").add({ by: 2 ** 53 });"""
     script = mocks.Script([mocks.ok])
     with mocks.running(["mock"], script) as [url]:
-        javascript(program, url)
+        assert javascript(program, url).count("may be rounded") == 1
+    assert script.seen[3].body["by"] == -(2**53 + 1)
     assert (script.seen[0].body["requests"][0]["payload"]["by"], script.seen[1].body["by"]) == (-10, -5)
 
 
@@ -92,6 +94,22 @@ def test_javascript_takes_bigints_that_it_need_not_round() -> None:
 def test_javascript_warns_once_of_rounded_integers(balance: int, warnings: int) -> None:
     with mocks.running(["mock"], mocks.Script([lambda exchange: exchange.send(200, {"reply": balance})])) as [url]:
         assert javascript('await client.counter("a").balance();' * 2, url).count("rounds integers") == warnings
+
+
+def test_javascript_reads_integers_exactly_if_asked(url: str) -> None:
+    program = r"""
+        const exact = new Client(url, { exactIntegers: true });
+        const [ledger, by, note] = [exact.ledger("exact"), -(2n ** 63n) + 1n, '\\":9007199254740993'];
+        assert.deepEqual((await ledger.add({ by, note })).reply, { balance: by, held: 0, available: by });
+        assert.equal((await exact.batch([ledger.prepare.balance()]))[0].balance, by);
+        assert.equal((await exact.ledger.aggregate({ sum: "balance", prefix: "exact" })).sum, by);
+        assert.equal((await ledger.add({ by: -2 }).catch((error) => error)).refusal.balance, by);
+        for await (const { id, data } of exact.ledger.follow()) {
+          if (id !== "exact") continue;
+          assert.deepEqual(data, { by, balance: by, note });
+          break;
+        }"""
+    assert javascript(program, url) == ""
 
 
 def test_no_error_shows_a_token() -> None:

@@ -204,7 +204,7 @@ QUEUE = [
     # `fetch` takes a second connection while it puts the first one back.
     Case("calls share few connections", [ok], [together(*[add()] * 30)], [[1] * 30],
          lambda seen: len({each.client_port for each in seen}) <= 4, options={"connections_max": 2}),
-    Case("a wait in it is no silence", [slowly, ok], [together(*[add(key=NO_KEY)] * 3)], [[1] * 3], 3, THREE,
+    Case("a wait in it is no silence", [slowly, ok], [together(*[add(key=NO_KEY)] * 9)], [[1] * 9], 9, THREE,
          {"connections_max": 1, "timeout": 3600}),
     Case("failed calls make room", [DOWN, DOWN, ok], [add(), batch(add()), add()], [NOT_COMMITTED, [NOT_COMMITTED], 1],
          3, options={"connections_max": 1}),

@@ -73,7 +73,7 @@ SERVERS = {
 def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: str) -> None:
     Path("stream.py").write_text(STREAM)
     # From before the first word to after the response's end.
-    counts = list(range(WORDS + 2)) * 6
+    counts = list(range(WORDS + 3)) * 5
 
     def call(number: int, org: str = host) -> tuple[int, bytes]:
         return read(port, f"/chat/{org}?call={number}&prompt={'+'.join('a' * WORDS)}", counts[number])
@@ -84,12 +84,13 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
         with serving(*SERVERS[host]) as port, ThreadPoolExecutor(8) as threads:
             assert call(0, "penniless")[0] == 402
             answers = list(threads.map(call, range(len(counts))))
-        charges = [event["data"] for event in ledger.events() if event["type"] == "settled"]
-    costs = {charge["note"]: -charge["by"] for charge in charges}
+            assert call(WORDS + 1)[0] == 409
+        charges = [event for event in ledger.events() if event["type"] == "settled"]
+    costs = {charge["requestID"].removeprefix("settle:"): -charge["data"]["by"] for charge in charges}
     assert len(costs) == len(charges) == len(counts)
     for number, count in enumerate(counts):
         delivered = min(count, WORDS)
-        assert answers[number] == (200, b"A\n" * delivered)
+        assert answers[number] == (200, b"A\n" * delivered + b"[DONE]\n" * (count > WORDS))
         assert delivered <= costs[str(number)] <= WORDS
     assert figures(url, f"credit:{host}") == (10_000 - sum(costs.values()), 0)
 

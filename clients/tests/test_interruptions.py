@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 import mocks
 import pytest
 from conftest import Clients
-from drivers import Driver, javascript
+from drivers import Driver, add, javascript, together
 from holdfast import AsyncClient, Client, NotCommitted
 from mocks import Answer, Exchange, Script, hang_up, never, ok
 
@@ -101,6 +101,8 @@ def test_calls_leave_the_queue_when_they_time_out_or_are_cancelled() -> None:
     async def main(urls: list[str]) -> None:
         async with AsyncClient(urls, connections_max=1, timeout=3600) as client:
             counter = client.counter("a")
+            # So that the first call never counts as slow.
+            client._patience = 3600
             first, second, third = (asyncio.create_task(counter.add({"by": 1})) for _ in range(3))
             await asyncio.to_thread(script.wait_for, 1)
             client._timeout = 0
@@ -124,6 +126,23 @@ def test_calls_that_wait_leave_room_in_the_queue(clients: Clients) -> None:
             driver.call({"call": "client", "urls": urls, "options": {"connections_max": 1}})
             assert driver.call({"call": "together", "commands": [waiting, waiting, command]}) == [1, 1, 1]
         assert len({each.key for each in script.seen[:3]}) == 3
+
+    clients.each(test)
+
+
+def test_calls_to_a_failed_shard_make_room_for_others(clients: Clients) -> None:
+    def test(driver: Driver) -> None:
+        def answer(exchange: Exchange) -> None:
+            """The shard returns only after the other call has got through."""
+            exchange.wait_for(lambda: any("other" in each.path for each in script.seen))
+            ok(exchange)
+
+        script = Script([answer])
+        with mocks.running(["mock"], script) as urls:
+            # Too short for the 12 s after which a request is given up anyway.
+            driver.call({"call": "client", "urls": urls, "options": {"connections_max": 4, "timeout": 11}})
+            assert driver.call(together(*[add(id="failed")] * 6, add(id="other"))) == [1] * 7
+        assert len({each.key for each in script.seen}) == 7
 
     clients.each(test)
 
@@ -176,6 +195,8 @@ def test_a_signal_aborts_every_call_of_javascript() -> None:
           counter.aggregate(options), counter.events(options).next(), counter.follow(options).next(),
           narrow.batch([one.prepare.add({ by: 1 })], options),
         ];
+        // So that the first call never counts as slow.
+        performance.now = () => 0;
         const sent = one.add({ by: 1 }, { ...options, key: "k" }).catch((error) => error);
         const waiting = calls();
         await client.counter("both").balance();
@@ -192,6 +213,23 @@ def test_a_signal_aborts_every_call_of_javascript() -> None:
     with mocks.running(["mock"], script) as [url]:
         assert javascript(program, url) == ""
     assert len(script.seen) == 3
+
+
+def test_a_signal_aborts_a_reservation_but_not_its_settlement() -> None:
+    program = """
+        const abort = new AbortController();
+        const open = (id) => client.openReservation({ [id]: { by: -1 } }, { signal: abort.signal });
+        const hold = await open("a");
+        const opening = open("b");
+        abort.abort();
+        await assert.rejects(opening, { name: "AbortError" });
+        await assert.rejects(open("c"), { name: "AbortError" });
+        await client.close();
+        await hold.settle();"""
+    script = Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        assert javascript(program, url) == ""
+    assert [each.summary for each in script.seen] == ["reserve a", "reserve b", "release b", "settle a"]
 
 
 def test_a_signal_aborts_a_feed_that_waits_for_events() -> None:

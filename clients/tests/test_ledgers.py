@@ -35,7 +35,7 @@ def test_a_block_charges_its_cost_once(url: str) -> None:
     with Client(url) as client:
         for cost in (37, 40):
             with client.reserve(estimates("once"), key="call") as hold:
-                assert figures(client, "once")[1::2] == [100, 100]
+                assert figures(client, "once")[1::2] == ([100, 100] if cost == 37 else [0, 0])
                 hold.cost = cost
             assert (hold.receipt is None) == (cost == 40)
             assert figures(client, "once") == [-37, 0, 37, 0]

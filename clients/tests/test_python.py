@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import multiprocessing
 import pickle
+import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ProcessPoolExecutor
@@ -13,6 +14,7 @@ from typing import Any
 import holdfast
 import mocks
 import pytest
+import vcr  # type: ignore[import-untyped]
 from holdfast import AsyncClient, Client, OutcomeUnknown, Refused, key_of
 from holdfast.testing import LocalCluster
 
@@ -123,6 +125,48 @@ def test_the_blocking_client_leaves_a_node_that_reads_no_body() -> None:
     body: Any = {"by": 1, "note": "x" * 6_000_000}
     with mocks.running(["paused", "mock"], mocks.Script([mocks.ok])) as urls, Client(urls, timeout=11) as client:
         assert [client.counter("a").add(body, wait=60).reply for _ in range(2)] == [1, 1]
+
+
+async def balance(client: Client | AsyncClient) -> int:
+    reply = client.counter("a").balance()
+    return reply if isinstance(reply, int) else await reply
+
+
+@pytest.mark.parametrize("client_type", [Client, AsyncClient])
+def test_vcrpy_records_and_replays(client_type: type[Client | AsyncClient], tmp_path: Path) -> None:
+    script = mocks.Script([mocks.ok])
+    with mocks.running(["mock"], script) as urls:
+        client = client_type(urls)
+        assert asyncio.run(balance(client)) == 1
+        for _ in range(2):
+            with vcr.use_cassette(tmp_path / "cassette.yaml"):
+                assert asyncio.run(balance(client)) == 1
+    assert len(script.seen) == 2
+
+
+@pytest.mark.parametrize("client_type", [Client, AsyncClient])
+def test_a_name_leads_past_its_paused_address(
+    client_type: type[Client | AsyncClient], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    resolve = socket.getaddrinfo
+
+    def both(host: str, *rest: Any, **named: Any) -> list[Any]:
+        addresses = ["127.0.0.2", "127.0.0.1"] if host == "nodes.test" else [host]
+        return [each for address in addresses for each in resolve(address, *rest, **named)]
+
+    monkeypatch.setattr(socket, "getaddrinfo", both)
+    script = mocks.Script([mocks.ok])
+    with mocks.running(["mock"], script) as [url]:
+        port = int(url.rpartition(":")[2])
+        with socket.create_server(("127.0.0.2", port)):
+            client = client_type(f"http://nodes.test:{port}")
+            # Spares the test the 12 s of a first attempt.
+            client._timeout = 0
+            with pytest.raises(holdfast.NotCommitted):
+                asyncio.run(balance(client))
+            client._timeout = 120
+            assert asyncio.run(balance(client)) == 1
+    assert script.seen[0].headers["Host"] == f"nodes.test:{port}"
 
 
 def add_one(client: Client) -> None:

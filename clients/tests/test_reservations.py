@@ -26,30 +26,33 @@ WAYS: dict[str, tuple[list[Call], list[Answer], list[Any]]] = {
     "releasing": ([RELEASE], [DOWN], ["NotCommitted 503 no-majority"]),
     "released": ([RELEASE], [ok], [None]),
 }
-CHANGES = [hold("assign", cost=5), hold("assign", note="chat"), hold("assign", also=[{"id": "other", "by": 1}])]
-# The caller may reuse the list; a repeated settlement does not change with it.
-REUSE = [hold("assign", also=[]), hold("append")]
+CHANGES = [
+    *(hold("count"), hold("append")),
+    *(hold("assign", cost=5), hold("assign", note="chat"), hold("assign", also=[{"id": "other", "by": 1}])),
+]
+# A repeated settlement does not change with the list.
+EMPTY = hold("assign", also=[])
 
 # The state, the events, their result, what they send, and the next state.
 TABLE: list[tuple[str, list[Call], str | None, list[str], str]] = [
     ("open", [SETTLE], None, ["settle a"], "settled"),
     ("open", [RELEASE], None, ["release a b"], "released"),
     ("open", CHANGES, None, [], "open"),
-    ("open", [hold("assign", cost=-1)], "invalid", [], "open"),
-    ("settling", [*REUSE, SETTLE], None, ["settle a"], "settled"),
+    ("open", [hold("assign", cost=-1), hold("assign", cots=1), hold("assign", price=1)], "invalid", [], "open"),
+    ("settling", [EMPTY, SETTLE], None, ["settle a"], "settled"),
     ("settling", [RELEASE, *CHANGES], "invalid", [], "settling"),
-    ("settled", [*REUSE, SETTLE], None, [], "settled"),
+    ("settled", [EMPTY, SETTLE], None, [], "settled"),
     ("settled", [RELEASE, *CHANGES], "invalid", [], "settled"),
     ("duplicate", [SETTLE, RELEASE], None, [], "duplicate"),
-    ("duplicate", CHANGES, None, [], "duplicate"),
+    ("duplicate", CHANGES, "invalid", [], "duplicate"),
     ("failed", [SETTLE], REFUSED, [], "failed"),
     ("failed", [RELEASE], None, [], "failed"),
-    ("failed", CHANGES, None, [], "failed"),
+    ("failed", CHANGES, "invalid", [], "failed"),
     ("releasing", [RELEASE], None, ["release a b"], "released"),
-    ("releasing", CHANGES, None, [], "releasing"),
+    ("releasing", CHANGES, "invalid", [], "releasing"),
     ("releasing", [SETTLE], "invalid", [], "releasing"),
     ("released", [RELEASE], None, [], "released"),
-    ("released", CHANGES, None, [], "released"),
+    ("released", CHANGES, "invalid", [], "released"),
     ("released", [SETTLE], "invalid", [], "released"),
 ]
 
@@ -68,7 +71,14 @@ def test_state(
     way, answers, outcomes = WAYS[state]
 
     def test(driver: Driver) -> None:
-        calls = [reserve("a", "b"), hold("assign", cost=37), *way, hold("status"), *events, hold("status")]
+        calls = [
+            reserve("a", "b"),
+            hold("assign", cost={"a": 37, "b": 37}),
+            *way,
+            hold("status"),
+            *events,
+            hold("status"),
+        ]
         found, seen = perform(driver, [ok, *answers, ok], calls)
         assert found == [None, None, *outcomes, state, *[result] * len(events), next_state]
         assert len(seen) == 1 + len(answers) + len(sent)
@@ -89,16 +99,52 @@ def test_python_leaves_the_callers_objects_alone() -> None:
     assert held.cost is cost
 
 
+def test_a_list_that_was_kept_takes_no_late_change() -> None:
+    program = """
+        const also = await client.reserve({ a: { by: -1 } }, (hold) => hold.also);
+        assert.throws(() => also.push({ id: "b", by: 1 }), TypeError);"""
+    with mocks.running(["mock"], mocks.Script([ok])) as [url]:
+        javascript(program, url)
+        with Client(url).reserve({"a": {"by": -1}}) as held:
+            also = held.also
+    with pytest.raises(RuntimeError, match="has ended"):
+        also.append({"id": "b", "by": 1})
+
+
+def test_a_change_after_a_failed_block_is_logged_and_hides_no_error(caplog: pytest.LogCaptureFixture) -> None:
+    program = "await client.reserve({ a: { by: -1 } }, (hold) => { throw hold; }).catch((hold) => { hold.cost = 1; });"
+    with mocks.running(["mock"], mocks.Script([ok])) as [url]:
+        assert "would not be charged" in javascript(program, url)
+        with pytest.raises(LookupError), Client(url).reserve({"a": {"by": -1}}) as held:
+            raise LookupError
+    held.cost = 1
+    assert "would not be charged" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("lookup", "result", "more"),
+    [(results("malformed"), None, []), (DOWN, "NotCommitted 503 no-majority", ["release a"])],
+    ids=["a node of 0.5", "an outage"],
+)
+def test_a_key_that_cannot_be_looked_up(clients: Clients, lookup: Answer, result: str | None, more: list[str]) -> None:
+    def test(driver: Driver) -> None:
+        found, seen = perform(driver, [ok, lookup, ok], [reserve("a", key="call")])
+        assert (found, [each.summary for each in seen]) == ([result], ["reserve a", "look up a", *more])
+
+    clients.each(test)
+
+
 def test_javascript_charges_whatever_members_are_set() -> None:
     program = """
         const call = (members) => client.reserve({ a: { by: -100 } }, (hold) => Object.assign(hold, members));
         assert.equal((await call({ host: "gpt" })).host, "gpt");
         assert.equal((await call({ cost: 3, costs: 9, state: "mine", settle: true })).state, "mine");
-        await assert.rejects(call({ costs: 5 }), /the estimate was charged.*costs/);"""
+        await assert.rejects(call({ costs: 5 }), /the estimate was charged.*costs/);
+        await assert.rejects(call({ cots: 5 }), /the estimate was charged.*cots/);"""
     script = mocks.Script([ok])
     with mocks.running(["mock"], script) as [url]:
-        javascript(program, url)
-    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100, -3, -100]
+        assert "“host” has no effect" in javascript(program, url)
+    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100, -3, -100, -100]
 
 
 # The node's answers to one call after another, and what each call sends.

@@ -3,6 +3,6 @@
 const { readFileSync } = require("node:fs");
 const { Client } = require("holdfast");
 
-const options = { timeoutMilliseconds: 3_600_000, connectionsMax: 256 };
+const options = { timeoutMilliseconds: 3_600_000 };
 const counter = new Client(process.env.HOLDFAST_URLS, options).counter("burst.cjs");
 for (let call = 0; call < Number(process.argv[2]); call++) counter.add({ by: 1 }).then(() => readFileSync(__filename));

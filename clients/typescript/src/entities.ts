@@ -23,7 +23,14 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
-    checkOptions(options, ["token", "timeoutMilliseconds", "batchCountMax", "batchBytesMax", "connectionsMax"]);
+    checkOptions(options, [
+      "token",
+      "timeoutMilliseconds",
+      "batchCountMax",
+      "batchBytesMax",
+      "connectionsMax",
+      "exactIntegers",
+    ]);
     this._caller = new _Caller(urls, options);
   }
 
@@ -92,7 +99,12 @@ export class Entity<State> {
     return { kind: this._kind, id: this._id, name, key: key === NO_KEY ? undefined : key, mayHaveHappened: false };
   }
 
-  protected async _send<Reply>(name: string, body: unknown, options: SendOptions): Promise<Receipt<Reply>> {
+  protected async _send<Reply>(
+    name: string,
+    body: unknown,
+    options: SendOptions,
+    isEnding = false,
+  ): Promise<Receipt<Reply>> {
     const command = this._command(name, options);
     checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
     if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
@@ -108,6 +120,7 @@ export class Entity<State> {
       fields,
       waitMilliseconds,
       isQuick: waitMilliseconds === 0,
+      isEnding,
       signal: options.signal,
     };
     return receiptOf(await this._caller.perform<_Replied>(request, command));

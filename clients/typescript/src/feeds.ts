@@ -55,7 +55,7 @@ export async function* followFeed<Event>(
     let arrived: Event[] = [];
     let position = "";
     for await (const line of lines) {
-      if (line.startsWith("data: ")) arrived.push(decoded(line.slice(6)));
+      if (line.startsWith("data: ")) arrived.push(decoded(line.slice(6), caller.isExact));
       else if (line.startsWith("id: ")) position = line.slice(4);
       else if (line === "" && position) {
         // A batch is complete when its position has arrived. An incomplete one is sent again.

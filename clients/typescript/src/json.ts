@@ -1,6 +1,6 @@
 // Writes and reads JSON, which lacks some values of JavaScript and has larger integers.
 
-import { warnOnce } from "./arguments.js";
+import { newKey, warnOnce } from "./arguments.js";
 
 /** For JSON, in which an object has the form that its `toJSON` gives it. */
 export const textOf = (value: unknown) => (value === undefined || typeof value === "object" ? value : `${value}`);
@@ -13,8 +13,14 @@ function isNoLimit(name: string, value: unknown): boolean {
 
 /** Refuses the values whose meaning `JSON.stringify` would change. An infinite member is sent as null: no limit. */
 export function encoded(document: unknown): string {
-  return JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
-    if (typeof value === "bigint" && Number.isSafeInteger(Number(value))) return Number(value);
+  // A large integer passes through `JSON` as a text, after a random mark that no real text has.
+  let mark = "";
+  const text = JSON.stringify(document, function (this: Record<string, unknown>, name: string, value: unknown) {
+    if (typeof value === "bigint") {
+      mark ||= newKey();
+      return `${mark}${value}`;
+    }
+    if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
     const type = Object.prototype.toString.call(value).slice(8, -1);
     const isLost =
       (type === "Number" && !Number.isFinite(Number(value)) && (Array.isArray(this) || !isNoLimit(name, value))) ||
@@ -27,6 +33,7 @@ export function encoded(document: unknown): string {
     }
     return value;
   });
+  return mark ? text.replace(new globalThis.RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;
 }
 
 /** Beyond 2^63, a node has a floating-point number too. */
@@ -35,11 +42,24 @@ export function mayBeRounded(value: unknown): boolean {
 }
 
 /** Warns of integers that JavaScript cannot tell from their neighbours. */
-export function decoded<Result>(text: string): Result {
+export function decoded<Result>(text: string, isExact: boolean): Result {
   // Looking at each value is slow, and 2^53 has 16 digits.
   if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  if (isExact) return decodedExactly(text);
   return JSON.parse(text, (name, value) => {
-    if (mayBeRounded(value)) warnOnce("JavaScript rounds integers beyond 2^53,", `and “${name}” is about ${value}`);
+    if (mayBeRounded(value))
+      warnOnce("JavaScript rounds integers beyond 2^53,", `and “${name}” is about ${value}: set exactIntegers`);
     return value;
   });
+}
+
+/** In Node.js 20, `JSON.parse` does not show a number's digits. So they pass through it as in `encoded`. */
+function decodedExactly<Result>(text: string): Result {
+  const mark = newKey();
+  const textOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
+  const isLarge = (token: string) => /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token));
+  const marked = text.replace(textOrNumber, (token) => (isLarge(token) ? `"${mark}${token}"` : token));
+  return JSON.parse(marked, (_, value) =>
+    typeof value === "string" && value.startsWith(mark) ? globalThis.BigInt(value.slice(mark.length)) : value,
+  );
 }

@@ -20,7 +20,7 @@ export interface Kind<Item, State, Event> {
   select<Result = unknown>(value: string, options?: _ListOptions): AsyncIterableIterator<Listed<Result>>;
   /**
    * Counts the entities with events. `sum`, `min`, `max` and `groupBy` each name a member of the state, or are an
-   * SQLite expression. A sum beyond 2^53 is an error.
+   * SQLite expression. A sum beyond 2^53 is an error, unless the client has `exactIntegers`.
    */
   aggregate(options?: _AggregateOptions): Promise<Aggregated>;
   /** All events up to now, after a position or from the oldest one on. */
@@ -90,11 +90,10 @@ export function kindOf<Item, State, Event>(
       "group-by": options.groupBy ?? undefined,
     };
     const aggregated = await scan<Aggregated>(`/v1/aggregates/${name}${search(choices)}`, "count", options);
+    if (caller.isExact) return aggregated;
     for (const { sum, key, min, max } of [{ key: null, ...aggregated }, ...(aggregated.groups ?? [])]) {
       if (!Number.isSafeInteger(sum ?? 0)) {
-        throw new RangeError(
-          `the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: add up fewer entities`,
-        );
+        throw new RangeError(`the sum is about ${sum}, and JavaScript rounds integers beyond 2^53: set exactIntegers`);
       }
       const rounded = [key, min, max].find(mayBeRounded);
       if (rounded !== undefined) {

@@ -10,11 +10,10 @@ export interface ClusterOptions {
   batchCountMax?: number;
   /** The most bytes in one part of a batch; 1 MiB by default. */
   batchBytesMax?: number;
-  /**
-   * How many calls are under way at once; no limit by default. Others wait for their turn, within their time-out.
-   * Open feeds and calls with `waitSeconds` do not count.
-   */
+  /** For each node; by default 128, and 512 for all. Further calls wait, within their time-out. */
   connectionsMax?: number;
+  /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they are rounded. */
+  exactIntegers?: boolean;
 }
 
 export interface _CallOptions {

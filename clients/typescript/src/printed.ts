@@ -208,6 +208,7 @@ export interface LedgerSettle {
   by: number;
   note?: string | null;
   also?: Array<LedgerAlso> | null;
+  strict?: boolean | null;
 }
 
 export interface LedgerSettleReply {

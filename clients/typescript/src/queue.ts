@@ -1,4 +1,4 @@
-// Bounds the calls that are under way, and so the connections.
+// Bounds the requests that are under way to one node, and so its connections.
 
 import type { _CallOptions } from "./options.js";
 import { onAbort } from "./transport.js";
@@ -6,37 +6,78 @@ import { onAbort } from "./transport.js";
 // A timer with a longer delay would fire at once.
 const delayMillisecondsMax = 2 ** 31 - 1;
 
-/** Admits calls in their order. */
+// Settlements and releases go first, as their work is done. A call is slow once it has had to make room for others.
+const priorities = ["ending", "slow", "normal"] as const;
+type _Priority = (typeof priorities)[number];
+
+/** A request's place in a queue. */
+export class _Place {
+  constructor(
+    private readonly queue: _Queue,
+    private readonly priority: _Priority,
+  ) {}
+
+  get isAdmitted(): boolean {
+    return this.queue[this.priority].admitted.has(this);
+  }
+
+  /** Whether it should be given up if its answer is slow. */
+  get isWanted(): boolean {
+    const { ending, normal } = this.queue;
+    return this.priority !== "slow" && this.isAdmitted && ending.waiting.size + normal.waiting.size > 0;
+  }
+
+  /** Waits until it is admitted, the time is up or the signal is aborted. */
+  async enter(milliseconds: number, signal: _CallOptions["signal"]): Promise<void> {
+    if (signal?.aborted) return;
+    let end = () => {};
+    const turn = new Promise<void>((resume) => {
+      end = resume;
+    });
+    this.queue[this.priority].waiting.set(this, end);
+    this.queue.admit();
+    if (this.isAdmitted) return;
+    const timer = setTimeout(end, Math.min(Math.max(milliseconds, 0), delayMillisecondsMax));
+    const stopListening = onAbort(signal, end);
+    await turn;
+    clearTimeout(timer);
+    stopListening();
+    // `fetch` has not put the last request's connection back yet, and would open another.
+    await new Promise((resume) => setTimeout(resume, 0));
+  }
+
+  /** Can be repeated. */
+  leave(): void {
+    this.queue[this.priority].waiting.delete(this);
+    this.queue[this.priority].admitted.delete(this);
+    this.queue.admit();
+  }
+}
+
+const noPlaces = () => ({ admitted: new globalThis.Set<_Place>(), waiting: new globalThis.Map<_Place, () => void>() });
+
+/** Slow calls get at most half of the places, so that those to a failed shard leave room for others. */
 export class _Queue {
-  private admitted = 0;
-  private readonly waiting = new globalThis.Set<() => void>();
+  readonly ending = noPlaces();
+  readonly slow = noPlaces();
+  readonly normal = noPlaces();
 
   constructor(readonly size: number) {}
 
-  /** False if the time is up or the signal is aborted first. Otherwise the call must `leave` at its end. */
-  async enter(milliseconds: number, signal: _CallOptions["signal"]): Promise<boolean> {
-    if (signal?.aborted) return false;
-    if (this.admitted < this.size) {
-      this.admitted++;
-      return true;
-    }
-    return new Promise((resume) => {
-      const end = (isAdmitted: boolean) => {
-        clearTimeout(timer);
-        stopListening();
-        this.waiting.delete(admit);
-        resume(isAdmitted);
-      };
-      const admit = () => end(true);
-      const timer = setTimeout(() => end(false), Math.min(Math.max(milliseconds, 0), delayMillisecondsMax));
-      const stopListening = onAbort(signal, () => end(false));
-      this.waiting.add(admit);
-    });
+  count(which: "admitted" | "waiting"): number {
+    return this.ending[which].size + this.slow[which].size + this.normal[which].size;
   }
 
-  leave(): void {
-    const [admit] = this.waiting;
-    if (admit) admit();
-    else this.admitted--;
+  admit(): void {
+    for (const priority of priorities) {
+      const { admitted, waiting } = this[priority];
+      const share = priority === "slow" ? Math.max(1, Math.floor(this.size / 2)) : this.size;
+      for (const [place, onAdmission] of waiting) {
+        if (admitted.size >= share || this.count("admitted") >= this.size) break;
+        waiting.delete(place);
+        admitted.add(place);
+        onAdmission();
+      }
+    }
   }
 }

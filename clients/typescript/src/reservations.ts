@@ -1,14 +1,15 @@
 // Reserves on several ledgers, and settles or releases.
 
-import { checkOptions, newKey, within } from "./arguments.js";
+import { checkOptions, newKey, warnOnce, within } from "./arguments.js";
 import { performBatch } from "./batches.js";
 import { type Cluster, Entity } from "./entities.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
-import type { SendOptions } from "./options.js";
+import { encoded } from "./json.js";
+import type { _CallOptions, SendOptions } from "./options.js";
 import type { LedgerAlso, LedgerSettleReply } from "./printed.js";
 import type { Prepared, Receipt } from "./results.js";
 import { forgetOldest } from "./retries.js";
-import { now } from "./transport.js";
+import { now, onAbort } from "./transport.js";
 
 /** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
 export interface LedgerEstimate {
@@ -18,7 +19,7 @@ export interface LedgerEstimate {
 }
 
 export interface LedgerReservationOptions {
-  /** The call's id. Of several reservations with the same key and first ledger, at most one is charged. */
+  /** The call's id. It is charged once: if it is paid already, the work begins in the state `duplicate`. */
   key?: string;
   /** Seconds after which the holds run out; 300 by default. */
   releaseIn?: number;
@@ -28,9 +29,13 @@ export interface LedgerReservationOptions {
    * Waiting keeps them from falling behind until their holds run out.
    */
   waitSeconds?: number;
+  /** Refuse to settle once the holds have run out, or above an estimate. */
+  strict?: boolean;
+  /** Ends the wait for the reservation, and releases it. It stops neither the work nor a settlement. */
+  signal?: _CallOptions["signal"];
 }
 
-/** By id. The first ledger remembers the key. An object moves ids such as "42" to the front, so those need a Map. */
+/** By id. The first ledger gives the receipt. An object moves ids such as "42" to the front, so those need a Map. */
 export type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string, LedgerEstimate>;
 
 type _Cost = number | Record<string, number>;
@@ -42,8 +47,15 @@ interface _Settlement {
   options: SendOptions;
 }
 
-// The ledger that is settled, and the most that its `also` can reach.
-const ledgersMax = 17;
+// As many as one batch and one `also` take.
+const ledgersMax = 1_000;
+const releaseInDefault = 300;
+const releaseInMax = 366 * 86_400;
+// The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
+const deliverySeconds = 60;
+const tooLate =
+  "the reservation has ended, so this change would not be charged. For work that outlives a function, as a stream " +
+  "does, use openReservation() and settle()";
 // How many refusing ledgers a client remembers.
 const refusingMax = 10_000;
 
@@ -63,7 +75,7 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
 
 /** The node would refuse these only after the work is done. */
 function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
-  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds"]);
+  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "signal"]);
   const { key, waitSeconds } = options;
   if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
     throw new RangeError("waitSeconds is a whole number");
@@ -78,8 +90,34 @@ function checkedReservationOptions(options: LedgerReservationOptions): LedgerRes
 }
 
 /** A copy of another class's object would lack its methods. */
-function plainCopy(change: LedgerAlso): LedgerAlso {
+function plainCopy(change: object): object {
   return change?.constructor === Object ? { ...change } : change;
+}
+
+/** FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256. */
+function digest(text: string): string {
+  const big = globalThis.BigInt;
+  const prime = big("0x1000000000000000000013b");
+  let value = big("0x6c62272e07bb014262b821756295c58d");
+  for (const byte of new TextEncoder().encode(text)) value = big.asUintN(128, (value ^ big(byte)) * prime);
+  return value.toString(16).padStart(32, "0");
+}
+
+/** A view, as the caller may use its own object again. It may also empty a list for that. */
+function unchangeable(value: unknown): unknown {
+  const isPlain = Array.isArray(value) || (value as object | undefined)?.constructor === Object;
+  if (!isPlain) return value;
+  return new globalThis.Proxy(value as object, {
+    get(target, name) {
+      const member = globalThis.Reflect.get(target, name);
+      // A proxy must not replace the members of a frozen object.
+      return Object.isFrozen(target) ? member : unchangeable(member);
+    },
+    set(target, name, changed) {
+      if (name !== "length") throw new TypeError(tooLate);
+      return globalThis.Reflect.set(target, name, changed);
+    },
+  });
 }
 
 /** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
@@ -89,19 +127,24 @@ class _HeldLedger extends Entity<unknown> {
   }
 
   settle(body: unknown, options: SendOptions): Promise<Receipt<LedgerSettleReply>> {
-    return this._send("settle", body, options);
+    return this._send("settle", body, options, true);
   }
 }
 
 /** The holds of one paid call. */
 export class LedgerReservation {
-  /** New for each reservation, so that two attempts of a call never end each other's holds. */
-  readonly name = newKey().slice(0, 20);
+  /** New for each reservation, so that an attempt that fails does not end the holds of another. */
+  readonly name: string;
   /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
   also: LedgerAlso[] = [];
   note?: string;
   /** Once it is settled: the first ledger's receipt. */
   receipt?: Receipt<LedgerSettleReply> = undefined;
+  private readonly _id = newKey().slice(0, 20);
+  private readonly _firstAlso = this.also;
+  /** Whether changes are refused. */
+  private _hasEnded = false;
+  private _isInBlock = false;
   private _state: _ReservationState = "open";
   private _cost: _Cost | undefined = undefined;
   private _failure: unknown = undefined;
@@ -115,28 +158,60 @@ export class LedgerReservation {
     private readonly _options: LedgerReservationOptions,
   ) {
     this.note = _options.note;
+    // By this name, a ledger knows the attempts of one call.
+    const call = _options.key && digest([_options.key, ...[..._estimates.keys()].map(digest).sort()].join(" "));
+    this.name = call ? `attempt~${call}~${this._id}` : this._id;
   }
 
   /** @internal */
   static _open(cluster: Cluster, estimates: _Estimates, options: LedgerReservationOptions): Promise<LedgerReservation> {
     const hold = new LedgerReservation(cluster, checkedEstimates(estimates), checkedReservationOptions(options));
-    const guarded = new globalThis.Proxy(hold, { set: (_, name, value) => hold._assign(name, value) });
-    return hold._releaseIfFails(() => hold._reserve()).then(() => guarded);
+    const guarded = new globalThis.Proxy(hold, {
+      get: (_, name) => hold._read(name),
+      set: (_, name, value) => hold._assign(name, value),
+    });
+    const { signal } = options;
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    return new Promise((resolve, reject) => {
+      const stopListening = onAbort(signal, () => reject(signal?.reason));
+      // The request goes on after an abort: a release that overtook it would leave the hold open.
+      const reserving = hold._releaseIfFails(async () => {
+        await hold._reserve().finally(stopListening);
+        if (signal?.aborted) throw signal.reason;
+        resolve(guarded);
+      });
+      hold._complete(reserving.catch(reject));
+    });
   }
 
-  /** Callers may add members of their own, even ones that hide `state`, `settle` or `release`. */
+  private _read(name: string | symbol): unknown {
+    const value = globalThis.Reflect.get(this, name);
+    return this._hasEnded && (name === "cost" || name === "also") ? unchangeable(value) : value;
+  }
+
+  /** In `reserve`, callers may add members of their own, even ones that hide `state`, `settle` or `release`. */
   private _assign(name: string | symbol, value: unknown): boolean {
     const isEmpty = Array.isArray(value) && value.length === 0;
     const isChange = name === "cost" || name === "note" || (name === "also" && !isEmpty);
-    if (isChange && (this._state === "settling" || this._state === "settled")) {
-      const advice = "For work that outlives a function, as a stream does, use openReservation() and settle()";
-      throw new TypeError(`the reservation is ${this._state}, so this change would not be charged. ${advice}`);
+    if (isChange && this._hasEnded) throw new TypeError(tooLate);
+    // An exception has ended the work. Another one, from the caller's `finally`, would hide it.
+    if (isChange && (this._state === "releasing" || this._state === "released")) this._warn(tooLate);
+    if (typeof name === "string" && !(name in this)) {
+      const [subject, rest] = [`the reservation's member “${name}”`, "has no effect; set cost, note or also"];
+      if (!this._isInBlock) throw new TypeError(`${subject} ${rest}`);
+      warnOnce(subject, rest);
     }
     if (name === "state") Object.defineProperty(this, name, { writable: true, enumerable: true, configurable: true });
     return globalThis.Reflect.set(this, name, value);
   }
 
-  /** `settling` and `releasing` last until a node has answered. Only `settled` has charged something. */
+  private _end(): void {
+    this._hasEnded = true;
+    // The caller may have kept this list in a variable.
+    Object.preventExtensions(this._firstAlso);
+  }
+
+  /** Only `settled` has charged something. `duplicate` means that another reservation has paid for the key. */
   get state(): _ReservationState {
     return this._state;
   }
@@ -147,7 +222,8 @@ export class LedgerReservation {
   }
 
   set cost(cost: number | bigint | Record<string, number> | undefined) {
-    const plain = typeof cost === "bigint" ? Number(cost) : cost;
+    const isSmall = typeof cost === "bigint" && Number.isSafeInteger(Number(cost));
+    const plain = isSmall ? Number(cost) : (cost as _Cost | undefined);
     this._amounts(plain);
     this._cost = plain;
   }
@@ -157,7 +233,10 @@ export class LedgerReservation {
     if (this._state === "releasing" || this._state === "released") {
       return Promise.reject(new TypeError(`the reservation is ${this._state}, so nothing is charged: reserve again`));
     }
-    if (this._state === "open") this._state = "settling";
+    if (this._state === "open") {
+      this._state = "settling";
+      this._end();
+    }
     return this._complete(this._settle());
   }
 
@@ -167,12 +246,18 @@ export class LedgerReservation {
       const advice = "To refund it, add the amount again";
       return Promise.reject(new TypeError(`the reservation is ${this._state}, so it cannot be released. ${advice}`));
     }
+    this._end();
+    return this._beginReleasing();
+  }
+
+  private _beginReleasing(): Promise<void> {
     if (this._state === "open") this._state = "releasing";
     return this._complete(this._release());
   }
 
   /** @internal */
   async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
+    this._isInBlock = true;
     const result = await this._releaseIfFails(() => work(this));
     if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
     return result;
@@ -182,7 +267,7 @@ export class LedgerReservation {
     try {
       return await step();
     } catch (error) {
-      if (this._state === "open") await Promise.allSettled([LedgerReservation.prototype.release.call(this)]);
+      if (this._state === "open") await Promise.allSettled([this._beginReleasing()]);
       throw error;
     }
   }
@@ -202,30 +287,77 @@ export class LedgerReservation {
   }
 
   /** What each ledger is charged, with the sign of its estimate. */
-  private _amounts(cost: _Cost | undefined): Array<{ id: string; by: number }> {
+  private _amounts(cost: _Cost | undefined): Array<{ id: string; by: number | bigint }> {
     const isById = Object.prototype.toString.call(cost) === "[object Object]";
     const ids = [...this._estimates.keys()];
     const costs = new globalThis.Map<string, unknown>(
       isById ? Object.entries(cost ?? {}) : ids.map((id) => [id, cost]),
     );
     for (const [id, amount] of costs) {
-      if (!ids.includes(id)) throw new RangeError(`nothing is reserved on “${id}”`);
-      if (!Number.isSafeInteger(typeof amount === "bigint" ? Number(amount) : amount) || Number(amount) < 0) {
+      const estimate = this._estimates.get(id);
+      if (!estimate) throw new RangeError(`nothing is reserved on “${id}”`);
+      if (!(typeof amount === "bigint" || Number.isSafeInteger(amount)) || Number(amount) < 0) {
         throw new RangeError(`a cost is a whole number without a sign, not ${amount}`);
       }
+      if (this._options.strict && (amount as number) > (estimate.by < 0 ? -estimate.by : estimate.by)) {
+        throw new RangeError(`the cost ${amount} is above the estimate for “${id}”, and the reservation is strict`);
+      }
     }
-    return [...this._estimates].map(([id, { by }]) => ({
-      id,
-      by: costs.has(id) ? Math.sign(Number(by)) * Number(costs.get(id)) : by,
-    }));
+    return [...this._estimates].map(([id, { by }]) => {
+      const amount = costs.get(id) as number | bigint | undefined;
+      if (amount === undefined) return { id, by };
+      return { id, by: by < 0 ? -amount : amount };
+    });
   }
 
   private _ledger(id: string): _HeldLedger {
     return new _HeldLedger(this._cluster, "ledger", id);
   }
 
-  /** First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused. */
+  /** Looks at the key last: a settlement that comes after that finds these holds, and ends them. */
   private async _reserve(): Promise<void> {
+    try {
+      await this._reserveOnAll();
+      if (!(await this._isPaid())) return;
+    } catch (error) {
+      if (!(error instanceof Refused && (await this._isPaid()))) throw error;
+    }
+    this._state = "duplicate";
+    await Promise.allSettled([this._release()]);
+  }
+
+  /** Asks all ledgers, as an earlier attempt may have had another one first. */
+  private async _isPaid(): Promise<boolean> {
+    const { key } = this._options;
+    if (key === undefined) return false;
+    const requests = [...this._estimates.keys()].map((id) => ({
+      _text: encoded({ kind: "ledger", id, outcomeOf: `settle:${key}` }),
+      _result: (answer: object) => (answer as { outcome: string }).outcome,
+    }));
+    const results = await performBatch(this._cluster._caller, requests);
+    const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
+    if (outcomes.some((each) => ["accepted", "request-id-conflict", "erased"].includes(each))) return true;
+    if (outcomes[0] === "refused") {
+      const message = `a refused settlement has used up the key “${key}”, so the call is not paid: use a new key`;
+      throw new HoldfastError(409, { code: "request-id-conflict", message });
+    }
+    if (outcomes.includes("malformed")) {
+      warnOnce("a node of release 0.5", "cannot tell before the work whether a call is paid: upgrade it");
+    }
+    const error = results.find((each) => each instanceof HoldfastError && each.code !== "malformed");
+    if (error) throw error;
+    return false;
+  }
+
+  private _releaseIn(id: string): number | undefined {
+    const { releaseIn, strict } = this._options;
+    const [first] = this._estimates.keys();
+    if (!strict || id === first) return releaseIn;
+    return Math.min(Number(releaseIn ?? releaseInDefault) + deliverySeconds, releaseInMax);
+  }
+
+  /** First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused. */
+  private async _reserveOnAll(): Promise<void> {
     const since = (id: string) => this._cluster._caller.refusingSince.get(id) ?? Infinity;
     const ids = [...this._estimates.keys()];
     const refusing = ids.filter((id) => since(id) < Infinity).sort((one, other) => since(one) - since(other));
@@ -235,10 +367,10 @@ export class LedgerReservation {
 
   private async _reserveOn(ids: string[]): Promise<void> {
     const { refusingSince } = this._cluster._caller;
-    const common = { hold: this.name, releaseIn: this._options.releaseIn, note: this.note };
-    const requests = ids.map((id) =>
-      this._ledger(id).prepare("reserve", { ...this._estimates.get(id), ...common }, this.name),
-    );
+    const requests = ids.map((id) => {
+      const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note: this.note };
+      return this._ledger(id).prepare("reserve", body, this._id);
+    });
     const results = await performBatch(this._cluster._caller, requests);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
@@ -271,7 +403,8 @@ export class LedgerReservation {
 
   /** Only after the charge, as an earlier error would release the holds of finished work. */
   private _reportMisspeltCost(): void {
-    const name = Object.keys(this).find((each) => /^costs?$/i.test(each));
+    // Its own letters in another order or number, as in “cots” or “costs”.
+    const name = Object.keys(this).find((each) => /^c[ost]{2,4}$/i.test(each));
     if (name === undefined) return;
     const error = new TypeError(`the estimate was charged, as “${name}” has no effect: set “cost”`);
     this._warn(error);
@@ -281,8 +414,18 @@ export class LedgerReservation {
   private async _sendSettlement(): Promise<void> {
     this._settlement ??= this._newSettlement();
     const { id, body, options } = this._settlement;
-    this.receipt = await this._ledger(id).settle(body, options);
-    this._state = "settled";
+    try {
+      this.receipt = await this._ledger(id).settle(body, options);
+      this._state = "settled";
+    } catch (error) {
+      if (!(error instanceof Refused) || this._estimates.size === 1) throw error;
+      // An attempt with another first ledger may have paid, and so ended this one's holds.
+      const isPaid = await this._isPaid().catch((other) =>
+        Promise.reject(other instanceof NotCommitted ? other : error),
+      );
+      if (!isPaid) throw error;
+      this._state = "duplicate";
+    }
   }
 
   /** A copy, as each repetition must send the same bytes. */
@@ -291,8 +434,14 @@ export class LedgerReservation {
     if (!first) throw new RangeError("a reservation needs a ledger");
     const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also].map(plainCopy);
     const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : 0;
-    const options = { key: `settle:${this._options.key ?? this.name}`, waitSeconds: wait > 0 ? wait : undefined };
-    const body = { hold: this.name, by: first.by, note: this.note, also };
+    const options = { key: `settle:${this._options.key ?? this._id}`, waitSeconds: wait > 0 ? wait : undefined };
+    const body = {
+      hold: this.name,
+      by: first.by,
+      note: this.note,
+      also,
+      strict: this._options.strict ? true : undefined,
+    };
     return { id: first.id, body, options };
   }
 
@@ -311,8 +460,8 @@ export class LedgerReservation {
 
   private async _release(): Promise<void> {
     const ids = [...this._mayBeHeld];
-    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, `release:${this.name}`));
-    const results = await performBatch(this._cluster._caller, requests);
+    const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, `release:${this._id}`));
+    const results = await performBatch(this._cluster._caller, requests, undefined, true);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
       const result = results[place];

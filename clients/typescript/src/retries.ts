@@ -3,7 +3,7 @@
 import { tokenField, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
-import { _Queue } from "./queue.js";
+import { _Place, _Queue } from "./queue.js";
 import {
   _Attempt,
   type _Command,
@@ -22,6 +22,9 @@ const checkMilliseconds = 2_000;
 // What a node takes in one request.
 const batchCountMax = 1_000;
 const batchBytesMax = 1 << 20;
+// By default. All nodes together get at most half of the usual limit of files.
+const nodeConnectionsMax = 128;
+const clientConnectionsMax = 512;
 // How many keys of unknown outcome a client remembers.
 const doubtsMax = 100_000;
 
@@ -37,7 +40,7 @@ export class _Attempts {
   private hasAnswer = false;
   private rounds = 0;
   private givenUp = 0;
-  private hasPlace = false;
+  private isSlow = false;
   isExhausted = false;
 
   constructor(
@@ -52,35 +55,49 @@ export class _Attempts {
 
   /** Returns a node's document, the lines of its event stream, or a `_Failure`. */
   async make<Result>(request: _Request, commands: Array<_Command | undefined>): Promise<Result | _Failure> {
-    // The node is chosen after the wait, so that the wait is not taken for its silence.
-    if (!this.last) this.hasPlace = await this.caller.queue.enter(this.deadline - now(), this.signal);
-    if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
-    if (!this.last && !this.hasPlace) {
-      const reason = `not sent, as all ${this.caller.queue.size} connections were in use until the time-out`;
-      const message = `${reason}. Use a batch, or raise timeoutMilliseconds or connectionsMax`;
-      return new _Failure(0, { message }, false);
-    }
-    // A call with a wait keeps no place, as it may be waiting for a call behind it.
-    if (request.waitMilliseconds) this.close();
-    const node = this.caller.choose(this.untried, request.isLocal);
+    const { patience } = this.caller;
     const isRepeatable = commands.every((command) => !command || command.key !== undefined);
+    this.last = undefined;
+    for (;;) {
+      const node = this.caller.choose(this.untried, request.isLocal);
+      const wasDown = node.isDown(patience);
+      const place = new _Place(node.queue, this.isSlow ? "slow" : request.isEnding ? "ending" : "normal");
+      try {
+        await place.enter(this.deadline - now(), this.signal);
+        if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
+        if (!place.isAdmitted) {
+          const reason = `${node.url}: all ${node.queue.size} connections were in use until the time-out`;
+          const message = `${reason}. Use a batch, or raise timeoutMilliseconds or connectionsMax`;
+          return new _Failure(0, { message }, false);
+        }
+        // The node may have failed during the wait.
+        if (wasDown || !node.isDown(patience)) return await this.send<Result>(node, place, request, isRepeatable);
+      } finally {
+        place.leave();
+      }
+    }
+  }
+
+  /** The attempt begins only now, so that the wait for a connection is not taken for the node's silence. */
+  private async send<Result>(
+    node: _Node,
+    place: _Place,
+    request: _Request,
+    isRepeatable: boolean,
+  ): Promise<Result | _Failure> {
+    const isLong = request.answerMilliseconds === Infinity || (request.waitMilliseconds && !request.isEnding);
     this.last = this.attempt(node, request, isRepeatable);
-    node.openAttempts++;
-    const answer = await this.last.exchange(request).finally(() => node.openAttempts--);
+    this.last.place = place;
+    this.last.mayGiveWay = isRepeatable && !isLong;
+    const answer = await this.last.exchange(request);
     if (answer instanceof _Failure) return answer;
     node.noteAnswer();
     this.hasAnswer = true;
-    const document = answer.lines ?? documentOf(answer, request.member);
+    const document = answer.lines ?? documentOf(answer, request.member, this.caller.isExact);
     if (document instanceof _Failure) return document;
     node.avoidedUntil = 0;
     if (request.isLocal && this.caller.local === this.local) this.caller.local = node;
     return document as Result;
-  }
-
-  /** Makes room for the next call in the queue. */
-  close(): void {
-    if (this.hasPlace) this.caller.queue.leave();
-    this.hasPlace = false;
   }
 
   private attempt(node: _Node, request: _Request, isRepeatable: boolean): _Attempt {
@@ -105,9 +122,13 @@ export class _Attempts {
     }
     const { node, began, reason, isUntrusted } = this.last;
     const { nodes, patience } = this.caller;
+    if (reason) this.givenUp++;
+    if (this.last.hasGivenWay) {
+      this.isSlow = true;
+      return true;
+    }
     // A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
     if (!node.isDown(patience)) node.avoidedUntil = now() + 1_000 + 10 * Math.min(now() - began, answerMilliseconds);
-    if (reason) this.givenUp++;
     if (isUntrusted) this.untrusted.add(node);
     this.untried = this.untried.filter((other) => other !== node);
     let rest = 0;
@@ -135,7 +156,7 @@ export class _Caller {
   local: _Node;
   readonly countMax: number;
   readonly bytesMax: number;
-  readonly queue: _Queue;
+  readonly isExact: boolean;
   /** The settlements and releases that are under way. */
   readonly endings = new globalThis.Set<Promise<void>>();
   /** Since when each of these ledgers has refused all reservations. */
@@ -146,7 +167,9 @@ export class _Caller {
   constructor(urls: string | string[], options: ClusterOptions) {
     const listed = (typeof urls === "string" ? urls.split(/,\s*(?=https?:)/) : urls).map((url) => new URL(url));
     const hasExtras = (url: URL) => url.username || url.password || url.search || url.hash;
-    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, "")));
+    const share = Math.max(2, Math.min(nodeConnectionsMax, Math.floor(clientConnectionsMax / listed.length)));
+    const connectionsMax = within("connectionsMax", options.connectionsMax ?? share, 1, Infinity);
+    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, ""), new _Queue(connectionsMax)));
     const [first] = this.nodes;
     if (!first || listed.some((url) => !/^https?:$/.test(url.protocol) || hasExtras(url))) {
       throw new RangeError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters");
@@ -156,7 +179,7 @@ export class _Caller {
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
     this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
-    this.queue = new _Queue(within("connectionsMax", options.connectionsMax ?? Infinity, 1, Infinity));
+    this.isExact = options.exactIntegers ?? false;
     // Programs that make a single call must not all choose the first node.
     this.turn = Math.floor(Math.random() * this.nodes.length);
     this.local = first;
@@ -172,7 +195,9 @@ export class _Caller {
       return least(nodes, (node) => [node.isSilent(this.patience), !node.isWell, node.avoidedUntil]);
     }
     const first = ++this.turn % well.length;
-    return least([...well.slice(first), ...well.slice(0, first)], (node) => [node.openAttempts]);
+    return least([...well.slice(first), ...well.slice(0, first)], ({ queue }) => [
+      queue.count("admitted") + queue.count("waiting"),
+    ]);
   }
 
   checkSoon(node: _Node, interval: number): void {
@@ -225,20 +250,16 @@ export class _Caller {
   /** Tries the nodes until one answers. */
   async perform<Result>(request: _Request, command?: _Command): Promise<Result> {
     const attempts = new _Attempts(this, request.signal, request.waitMilliseconds);
-    try {
-      for (;;) {
-        const answer = await attempts.make<Result>(request, [command]);
-        if (!(answer instanceof _Failure)) {
-          this.noteReceipt(command);
-          return answer;
-        }
-        const { error, mayRepeat } = this.noteFailure(command, answer);
-        if (mayRepeat && (await attempts.goOn(answer))) continue;
-        // The signal's reason would hide a doubt, and its key.
-        throw error instanceof NotCommitted && request.signal?.aborted ? request.signal.reason : error;
+    for (;;) {
+      const answer = await attempts.make<Result>(request, [command]);
+      if (!(answer instanceof _Failure)) {
+        this.noteReceipt(command);
+        return answer;
       }
-    } finally {
-      attempts.close();
+      const { error, mayRepeat } = this.noteFailure(command, answer);
+      if (mayRepeat && (await attempts.goOn(answer))) continue;
+      // The signal's reason would hide a doubt, and its key.
+      throw error instanceof NotCommitted && request.signal?.aborted ? request.signal.reason : error;
     }
   }
 }

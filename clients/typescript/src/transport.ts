@@ -3,6 +3,7 @@
 import type { ErrorDetails } from "./errors.js";
 import { decoded } from "./json.js";
 import type { _CallOptions } from "./options.js";
+import type { _Place, _Queue } from "./queue.js";
 import type { _Caller } from "./retries.js";
 
 // A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
@@ -11,6 +12,8 @@ const silenceMilliseconds = 45_000;
 // After so long without an answer, the node is asked whether it is ready. It has as long again to say so.
 export const patienceMilliseconds = 500;
 const streamPatienceMilliseconds = 2_000;
+// After so many ticks without an answer, a request makes room for those that wait for a connection.
+const slowTicks = 10;
 
 // When a connection breaks, a browser sends the request again by itself. So any answer may be that of a second attempt.
 export const isBrowser = "document" in globalThis || "importScripts" in globalThis;
@@ -68,6 +71,8 @@ export interface _Request extends _CallOptions {
   /** Whether it normally takes milliseconds. */
   isQuick?: boolean;
   isLocal?: boolean;
+  /** Whether it ends a reservation. */
+  isEnding?: boolean;
 }
 
 interface _Answer {
@@ -109,7 +114,6 @@ export class _Failure {
 
 /** What a client knows about a node. */
 export class _Node {
-  openAttempts = 0;
   avoidedUntil = 0;
   /** What its last check said. */
   isReady = true;
@@ -118,7 +122,10 @@ export class _Node {
   /** When its last check ended; infinite while one is under way. */
   checkedAt = -Infinity;
 
-  constructor(readonly url: string) {}
+  constructor(
+    readonly url: string,
+    readonly queue: _Queue,
+  ) {}
 
   isSilent(milliseconds: number): boolean {
     return now() - this.askedSince > milliseconds;
@@ -143,6 +150,11 @@ export class _Attempt {
   isUntrusted = false;
   /** Why this client has given the attempt up. */
   reason: string | undefined;
+  place: _Place | undefined;
+  /** Whether it makes room by being sent again later. Otherwise it keeps its connection, beyond the bound. */
+  mayGiveWay = false;
+  hasGivenWay = false;
+  private ticks = 0;
   private readonly abort = new AbortController();
   private end: number;
   private quietSince = this.began;
@@ -156,6 +168,10 @@ export class _Attempt {
     private readonly signal?: _CallOptions["signal"],
   ) {
     this.end = this.began + milliseconds;
+  }
+
+  private get tick(): number {
+    return Math.max(10, this.caller.patience / 5);
   }
 
   async exchange(request: _Request): Promise<_Answer | _Failure> {
@@ -201,7 +217,7 @@ export class _Attempt {
   }
 
   private async watched<Result>(step: Promise<Result>): Promise<Result> {
-    const timer = setInterval(() => this.watch(), Math.max(10, this.caller.patience / 5));
+    const timer = setInterval(() => this.watch(), this.tick);
     const stopListening = onAbort(this.signal, () => this.abort.abort());
     if (this.signal?.aborted) this.abort.abort();
     try {
@@ -225,10 +241,22 @@ export class _Attempt {
       return;
     }
     this.wasLost = isLost;
+    if (!isLate) this.makeRoomIfSlow();
     if (!isQuiet) return;
     for (const node of this.node.isDown(this.patience / 2) ? this.caller.nodes : [this.node]) {
       this.caller.checkSoon(node, this.patience);
     }
+  }
+
+  private makeRoomIfSlow(): void {
+    // Time in which this process was stalled has no ticks.
+    const isSlow = ++this.ticks >= slowTicks && now() >= this.began + slowTicks * this.tick;
+    if (!isSlow || !this.place?.isWanted) return;
+    this.place.leave();
+    if (!this.mayGiveWay) return;
+    this.hasGivenWay = true;
+    this.reason = "its answer was slow, and other calls needed the connection";
+    this.abort.abort();
   }
 
   /** Complete lines, until the connection is lost or silent. */
@@ -255,14 +283,14 @@ export class _Attempt {
 }
 
 /** A node's document. Its error, and anything from a proxy, is a `_Failure`. */
-export function documentOf({ response, text }: _Answer, member: string | undefined): object {
+export function documentOf({ response, text }: _Answer, member: string | undefined, isExact: boolean): object {
   const { status, headers } = response;
   const isSuccess = status === 200 || status === 202;
   const seconds = headers.get("Retry-After") ?? "";
   const retryAfter = /^\d+$/.test(seconds) ? Number(seconds) * 1_000 : undefined;
   let document: { error?: ErrorDetails; [member: string]: unknown } | undefined;
   try {
-    document = decoded(text);
+    document = decoded(text, isExact);
   } catch {
     // It is not from a node.
   }

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
+import socket
 import ssl
-from collections.abc import AsyncGenerator, Callable, Coroutine
+from collections.abc import AsyncGenerator, Coroutine
 from types import SimpleNamespace
 from typing import Any, Self
 
@@ -14,6 +14,7 @@ import aiohttp
 import yarl
 
 from ._attempts import _Answer, _Attempt, _Failure, _Node
+from ._queue import _Place, _Queue
 from ._results import _Result
 from ._retries import _Caller
 from ._transport import _IDLE_SECONDS
@@ -26,43 +27,12 @@ class _UncancellableTask(asyncio.Task[_Result]):
         return False
 
 
-class _Queue:
-    """Admits calls in their order. The time-out of a semaphore would have to cancel the waiting task."""
-
-    def __init__(self, room: int) -> None:
-        self._room = room
-        self._waiting: collections.OrderedDict[asyncio.Future[None], None] = collections.OrderedDict()
-
-    async def enter(self, seconds: float) -> bool:
-        if self._room > 0:
-            self._room -= 1
-            return True
-        turn = asyncio.get_running_loop().create_future()
-        self._waiting[turn] = None
-        try:
-            await asyncio.wait([turn], timeout=seconds)
-        except asyncio.CancelledError:
-            if turn.done():
-                self.leave()
-            raise
-        finally:
-            self._waiting.pop(turn, None)
-        return turn.done()
-
-    def leave(self) -> None:
-        if self._waiting:
-            turn, _ = self._waiting.popitem(last=False)
-            turn.set_result(None)
-        else:
-            self._room += 1
-
-
 class Connections:
     """A client's connections and tasks in one event loop."""
 
-    def __init__(self, context: ssl.SSLContext | None, count_max: int) -> None:
-        self.queue = _Queue(count_max)
-        self._context = context
+    def __init__(self, caller: _Caller) -> None:
+        self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
+        self._context = caller._context
         self._tasks: set[asyncio.Task[Any]] = set()
         self._session: aiohttp.ClientSession | None = None
         self._lifetime: AsyncGenerator[aiohttp.ClientSession, None] | None = None
@@ -148,12 +118,25 @@ class AsyncCluster(_Caller):
             for other in list(by_loop):
                 if other.is_closed():
                     by_loop.pop(other, None)
-            by_loop[loop] = Connections(self._context, self._connections_max)
+            by_loop[loop] = Connections(self)
         return by_loop[loop]
 
-    async def _enter(self, seconds: float) -> Callable[[], None] | None:
-        queue = self._connect().queue
-        return queue.leave if await queue.enter(seconds) else None
+    def _queue(self, node: _Node) -> _Queue:
+        return self._connect().queues[node.url]
+
+    async def _enter(self, place: _Place, seconds: float) -> None:
+        turn = asyncio.get_running_loop().create_future()
+        place.enter(lambda: turn.set_result(None))
+        if not turn.done():
+            # `asyncio.timeout` would have to cancel the task, which a settlement's does not allow.
+            await asyncio.wait([turn], timeout=seconds)
+
+    async def _resolve(self, host: str) -> list[str]:
+        try:
+            found = await asyncio.get_running_loop().getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        except OSError:
+            return []
+        return [str(address[0]) for *_, address in found]
 
     def _begin(self, step: Coroutine[Any, Any, _Result]) -> asyncio.Task[_Result]:
         """Starts a step that no cancellation stops, and that `aclose` waits for."""
@@ -170,12 +153,14 @@ class AsyncCluster(_Caller):
     async def _ask(self, attempt: _Attempt) -> _Answer:
         request = attempt.request
         session = await self._connect().session()
+        # Otherwise the ids "." and ".." would be removed from the path.
+        url = yarl.URL(attempt.node.url + request.path, encoded=True)
         response = await session.request(
             request.method,
-            # Otherwise the ids "." and ".." would be removed from the path.
-            yarl.URL(attempt.node.url + request.path, encoded=True),
+            url.with_host(attempt.address) if attempt.address else url,
             data=request.content,
-            headers=attempt.fields,
+            headers=attempt.fields | {"Host": url.raw_authority} if attempt.address else attempt.fields,
+            server_hostname=url.host if attempt.address and url.scheme == "https" else None,
             allow_redirects=False,
             trace_request_ctx={"attempt": attempt},
         )

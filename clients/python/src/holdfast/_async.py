@@ -296,16 +296,20 @@ class AsyncClient(AsyncCluster):
         release_in: int | None = None,
         note: str | None = None,
         wait: int = 10,
+        strict: bool = False,
     ) -> AsyncIterator[AsyncLedgerReservation]:
         """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
         An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
-        `key`: the call's id; of several blocks with the same key and first ledger, at most one is charged.
+        `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
+        `strict`: refuse to settle once the holds have run out, or above an estimate.
         `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
         Waiting keeps them from falling behind until their holds run out.
         A `Refused` names its ledger in `details["id"]`.
         """
-        async with await self.open_reservation(estimates, key=key, release_in=release_in, note=note, wait=wait) as hold:
+        async with await self.open_reservation(
+            estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict
+        ) as hold:
             yield hold
 
     async def open_reservation(
@@ -316,9 +320,10 @@ class AsyncClient(AsyncCluster):
         release_in: int | None = None,
         note: str | None = None,
         wait: int = 10,
+        strict: bool = False,
     ) -> AsyncLedgerReservation:
         """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-        return await AsyncLedgerReservation(self, estimates, key, release_in, note, wait)._open()
+        return await AsyncLedgerReservation(self, estimates, key, release_in, note, wait, strict)._open()
 
     @property
     def ledger(self) -> AsyncKind[AsyncLedger, LedgerState, LedgerEvent]:

@@ -26,6 +26,7 @@ class AsyncLedgerReservation(LedgerReservation):
     async def release(self) -> None:
         """Ends the holds without a charge. After an error, call it again, or let them run out."""
         self._begin_releasing()
+        self._end()
         await _outcome_of(self._caller._begin(self._release()))
 
     async def __aenter__(self) -> Self:
@@ -33,8 +34,8 @@ class AsyncLedgerReservation(LedgerReservation):
 
     async def __aexit__(self, error_type: object, *_: object) -> None:
         if error_type and self._state == "open":
-            with contextlib.suppress(HoldfastError):
-                await self.release()
+            self._begin_releasing()
+            await asyncio.shield(self._caller._begin(self._release()))
         elif not error_type and self._state in ("open", "settling"):
             await self.settle()
 

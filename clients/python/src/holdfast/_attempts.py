@@ -12,6 +12,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
+from ._queue import _Place
+
 if TYPE_CHECKING:
     from ._retries import _Caller
 
@@ -22,6 +24,8 @@ _SILENCE_SECONDS = 45.0
 # After so long without an answer, the node is asked whether it is ready. It has as long again to say so.
 _PATIENCE_SECONDS = 0.5
 _STREAM_PATIENCE_SECONDS = 2.0
+# After so many ticks without an answer, a request makes room for those that wait for a connection.
+_SLOW_TICKS = 10
 
 
 @dataclass(frozen=True)
@@ -38,6 +42,8 @@ class _Request:
     # Whether it normally takes milliseconds.
     is_quick: bool = False
     is_local: bool = False
+    # Whether it ends a reservation.
+    is_ending: bool = False
 
 
 @dataclass(frozen=True)
@@ -81,7 +87,11 @@ class _Node:
 
     def __init__(self, url: str) -> None:
         self.url = url
-        self.attempts: set[_Attempt] = set()
+        # Of the requests that are under way, or wait for a connection.
+        self.places: set[_Place] = set()
+        # Where to connect, after another address of the URL's name was silent.
+        self.address: str | None = None
+        self.needs_address = False
         self.avoided_until = 0.0
         # What its last check said.
         self.is_ready = True
@@ -119,6 +129,12 @@ class _Attempt:
         self.began = time.monotonic()
         # For a transport that cannot call `watch` while it connects.
         self.connect_seconds = min(seconds, 2 * patience, _ANSWER_SECONDS)
+        self.seconds = seconds
+        self.address = node.address
+        self.place: _Place | None = None
+        # Whether it makes room by being sent again later. Otherwise it keeps its connection, beyond the bound.
+        self.may_give_way = False
+        self.has_given_way = False
         self.is_sent = False
         self.is_given_up = False
         self.is_untrusted = False
@@ -126,11 +142,13 @@ class _Attempt:
         self._end = self.began + seconds
         self._patience = patience
         self._quiet_since = self.began
+        self._ticks = 0
         self._was_lost = False
 
     def watch(self) -> None:
         """Raises if the time is up, or if the node is down while another is well. A slow answer alone is no reason."""
         self.check_time()
+        self._make_room_if_slow()
         if time.monotonic() < self._quiet_since + self._patience:
             return
         nodes = self._caller._nodes
@@ -141,6 +159,17 @@ class _Attempt:
         self._was_lost = is_lost
         for node in nodes if self.node.is_down(self._patience / 2) else [self.node]:
             self._caller._check_soon(node, self._patience)
+
+    def _make_room_if_slow(self) -> None:
+        # Time in which this process was stalled has no ticks.
+        self._ticks += 1
+        is_slow = self._ticks >= _SLOW_TICKS and time.monotonic() >= self.began + _SLOW_TICKS * self.tick
+        if not (is_slow and self.place and self.place.is_wanted):
+            return
+        if self.may_give_way:
+            self.has_given_way = True
+            raise self.give_up("its answer was slow, and other calls needed the connection")
+        self.place.leave()
 
     def check_time(self) -> None:
         if time.monotonic() >= self._end:

@@ -235,6 +235,7 @@ class LedgerSettle(TypedDict):
     by: int
     note: NotRequired[str | None]
     also: NotRequired[list[LedgerAlso] | None]
+    strict: NotRequired[bool | None]
 
 
 class LedgerSettleReply(TypedDict):

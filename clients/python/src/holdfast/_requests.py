@@ -65,13 +65,21 @@ class _EntityRequests:
         return Snapshot(answer["state"], answer["revision"])
 
     async def send(
-        self, name: str, body: Any, command: _Command, if_revision: int | None, wait: int | None
+        self,
+        name: str,
+        body: Any,
+        command: _Command,
+        if_revision: int | None,
+        wait: int | None,
+        is_ending: bool = False,
     ) -> Receipt[Any]:
         _require("wait", wait or 0, 0, math.inf)
         fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
-        request = _Request("POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait)
+        request = _Request(
+            "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_ending=is_ending
+        )
         return _receipt(await self._caller._perform(request, command))
 
     async def ask(self, name: str, body: Any, is_local: bool) -> Any:

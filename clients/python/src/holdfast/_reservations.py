@@ -6,6 +6,7 @@ import builtins
 import contextlib
 import json
 import math
+import operator
 import os
 import re
 import time
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Literal, NotRequired, TypedDict
 from ._arguments import _encoded, _id_text, _log, _require, _whole_number
 from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+from ._frozen import _TOO_LATE, _FreezableList, _frozen
 from ._requests import _EntityRequests, _Preparer
 from ._results import Prepared, Receipt
 from ._retries import _Caller
@@ -24,8 +26,12 @@ if TYPE_CHECKING:
     from ._printed import LedgerAlso, LedgerSettleReply
 
 
-# The ledger that is settled, and the most that its `also` can reach.
-_LEDGERS_MAX = 17
+# As many as one batch and one `also` take.
+_LEDGERS_MAX = 1_000
+_RELEASE_IN_DEFAULT = 300
+_RELEASE_IN_MAX = 366 * 86_400
+# The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
+_DELIVERY_SECONDS = 60
 # How many refusing ledgers a client remembers.
 _REFUSING_MAX = 10_000
 
@@ -40,6 +46,14 @@ class LedgerEstimate(TypedDict):
     max: NotRequired[int | None]
 
 
+def _digest(text: str) -> str:
+    """FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256."""
+    value = 0x6C62272E07BB014262B821756295C58D
+    for byte in text.encode():
+        value = (value ^ byte) * (2**88 + 0x13B) % 2**128
+    return f"{value:032x}"
+
+
 class LedgerReservation:
     """The holds of one paid call, for one thread at a time. Each client's subclass has `settle` and `release`."""
 
@@ -50,6 +64,9 @@ class LedgerReservation:
         "_cost",
         "_estimates",
         "_failure",
+        "_has_ended",
+        "_id",
+        "_is_strict",
         "_key",
         "_may_be_held",
         "_note",
@@ -69,6 +86,7 @@ class LedgerReservation:
         release_in: int | None,
         note: str | None,
         wait: int,
+        strict: bool = False,
     ) -> None:
         _require("the number of ledgers", len(estimates), 1, _LEDGERS_MAX)
         if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
@@ -78,26 +96,34 @@ class LedgerReservation:
             raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
         if key is not None and not re.fullmatch(r"[!-~]{1,248}", key):
             raise ValueError(f"the key {key!r} is not 1 to 248 visible ASCII characters, without spaces")
-        # New for each reservation, so that two attempts of a call never end each other's holds.
-        self.name = os.urandom(10).hex()
+        # New for each reservation, so that an attempt that fails does not end the holds of another.
+        self._id = os.urandom(10).hex()
+        self.name = self._id
         # Once it is settled: the first ledger's receipt.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
         self._estimates = {_id_text(id): estimate.copy() for id, estimate in estimates.items()}
-        self._key = f"settle:{key or self.name}"
+        if key:
+            # By this name, a ledger knows the attempts of one call.
+            call = _digest(" ".join([key, *sorted(map(_digest, self._estimates))]))
+            self.name = f"attempt~{call}~{self._id}"
+        self._key = key
+        self._is_strict = strict
+        # Whether changes are refused.
+        self._has_ended = False
         self._release_in = release_in
         self._wait = int(wait)
         self._state: _ReservationState = "open"
         self._cost: int | dict[str, int] | None = None
         self._note = note
-        self._also: list[LedgerAlso] = []
+        self._also: list[LedgerAlso] = _FreezableList()
         self._may_be_held: list[str] = []
         self._settlement: dict[str, Any] = {}
         self._failure: Exception | None = None
 
     @property
     def state(self) -> _ReservationState:
-        """`settling` and `releasing` last until a node has answered. Only `settled` has charged something."""
+        """Only `settled` has charged something. `duplicate` means that another reservation has paid for the key."""
         return self._state
 
     @property
@@ -130,14 +156,14 @@ class LedgerReservation:
     def also(self, also: list[LedgerAlso]) -> None:
         if also:
             self._require_unsettled()
-        self._also = also
+        self._also = _frozen(also) if self._has_ended else also
 
     def _require_unsettled(self) -> None:
-        if self._state in ("settling", "settled"):
-            raise builtins.RuntimeError(
-                f"the reservation is {self._state}, so this change would not be charged. For work that outlives a"
-                " block, as a stream does, use open_reservation() and settle()"
-            )
+        if self._has_ended:
+            raise builtins.RuntimeError(_TOO_LATE)
+        # An exception has ended the block. Another one, from the caller's `finally`, would hide it.
+        if self._state in ("releasing", "released"):
+            self._warn(builtins.RuntimeError(_TOO_LATE))
 
     def _amounts(self, cost: int | dict[str, int]) -> dict[str, int]:
         """What each ledger is charged, with the sign of its estimate."""
@@ -149,21 +175,32 @@ class LedgerReservation:
             amount = _whole_number(given)
             if amount is None or not 0 <= amount < 2**63:
                 raise ValueError(f"a cost is a whole number without a sign, not {given!r}")
+            if self._is_strict and amount > abs(amounts[id]):
+                raise ValueError(f"the cost {amount} is above the estimate for {id!r}, and the reservation is strict")
             amounts[id] = amount if amounts[id] > 0 else -amount
         return amounts
 
     # Changes of state, which happen before anything is sent
+
+    def _end(self) -> None:
+        if not self._has_ended:
+            self._has_ended = True
+            self._cost = _frozen(self._cost)
+            self._also = _frozen(self._also)
 
     def _begin_settling(self) -> None:
         if self._state in ("releasing", "released"):
             raise builtins.RuntimeError(f"the reservation is {self._state}, so nothing is charged: reserve again")
         if self._state != "open":
             return
+        self._end()
         try:
             (_, by), *others = self._amounts({} if self._cost is None else self._cost).items()
             also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self._also]
             # A copy, as each repetition must send the same bytes.
             self._settlement = json.loads(_encoded({"hold": self.name, "by": by, "note": self._note, "also": also}))
+            if self._is_strict:
+                self._settlement["strict"] = True
         except (TypeError, ValueError) as error:
             self._fail(error)
         else:
@@ -193,11 +230,50 @@ class LedgerReservation:
         return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
 
     async def _reserve(self) -> HoldfastError | None:
+        """Looks at the key last: a settlement that comes after that finds these holds, and ends them."""
+        error = await self._reserve_on_all()
+        if error and not isinstance(error, Refused):
+            return error
+        try:
+            if not await self._is_paid():
+                return error
+        except HoldfastError as failure:
+            return failure
+        self._state = "duplicate"
+        await self._release()
+        return None
+
+    async def _is_paid(self) -> bool:
+        """Asks all ledgers, as an earlier attempt may have had another one first."""
+        if not self._key:
+            return False
+        lookups = [{"kind": "ledger", "id": id, "outcomeOf": f"settle:{self._key}"} for id in self._estimates]
+        requests: list[Prepared[str]] = [
+            Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups
+        ]
+        results = await _perform_batch(self._caller, requests)
+        outcomes = [each.code if isinstance(each, HoldfastError) else each for each in results]
+        if {"accepted", "request-id-conflict", "erased"}.intersection(outcomes):
+            return True
+        if outcomes[0] == "refused":
+            message = f"a refused settlement has used up the key {self._key!r}, so the call is not paid: use a new key"
+            raise HoldfastError(409, {"code": "request-id-conflict", "message": message})
+        if "malformed" in outcomes:
+            _log.warning("a node of release 0.5 cannot tell before the work whether a call is paid: upgrade it")
+        for each in results:
+            if isinstance(each, HoldfastError) and each.code != "malformed":
+                raise each
+        return False
+
+    async def _reserve_on_all(self) -> HoldfastError | None:
         """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
-        common = {"hold": self.name, "releaseIn": self._release_in, "note": self._note}
-        requests = {
-            id: self._prepared(id, "reserve", {**each, **common}, self.name) for id, each in self._estimates.items()
-        }
+        requests: dict[str, Prepared[Receipt[Any]]] = {}
+        for id, estimate in self._estimates.items():
+            seconds = self._release_in
+            if self._is_strict and requests:
+                seconds = min((seconds or _RELEASE_IN_DEFAULT) + _DELIVERY_SECONDS, _RELEASE_IN_MAX)
+            body = {**estimate, "hold": self.name, "releaseIn": seconds, "note": self._note}
+            requests[id] = self._prepared(id, "reserve", body, self._id)
         since = {id: self._caller._refusing_since.get(id, math.inf) for id in requests}
         refusing = sorted((id for id in requests if since[id] < math.inf), key=since.__getitem__)
         for id in refusing:
@@ -234,27 +310,42 @@ class LedgerReservation:
     async def _send_settlement(self) -> HoldfastError | None:
         first = _EntityRequests(self._caller, "ledger", next(iter(self._estimates)))
         wait = self._wait if self._settlement["also"] and self._wait else None
+        command = first.command(f"settle:{self._key or self._id}")
         try:
-            self.receipt = await first.send("settle", self._settlement, first.command(self._key), None, wait)
+            self.receipt = await first.send("settle", self._settlement, command, None, wait, is_ending=True)
             self._state = "settled"
+        except Refused as refused:
+            return self._note_failure(await self._unless_paid(refused))
         except HoldfastError as error:
-            # A call at the same time has got the answer.
-            if self._state != "settling":
-                return None
-            if isinstance(error, (OutcomeUnknown, NotCommitted)):
-                self._warn(error)
-                return error
             # Only another reservation's settlement can have used the key.
-            if error.code in ("request-id-conflict", "erased"):
-                self._state = "duplicate"
-            else:
-                self._fail(error)
+            return self._note_failure(None if error.code in ("request-id-conflict", "erased") else error)
+        return None
+
+    async def _unless_paid(self, refused: Refused) -> HoldfastError | None:
+        """An attempt with another first ledger may have paid, and so ended this one's holds."""
+        try:
+            return None if len(self._estimates) > 1 and await self._is_paid() else refused
+        except HoldfastError as error:
+            return error if isinstance(error, NotCommitted) else refused
+
+    def _note_failure(self, error: HoldfastError | None) -> HoldfastError | None:
+        """None stands for a call that is paid already. Returns the error if the settlement can be repeated."""
+        # A call at the same time has got the answer.
+        if self._state != "settling":
+            return None
+        if isinstance(error, (OutcomeUnknown, NotCommitted)):
+            self._warn(error)
+            return error
+        if error:
+            self._fail(error)
+        else:
+            self._state = "duplicate"
         return None
 
     async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
         ids = self._may_be_held
-        requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self.name}") for id in ids]
-        results = zip(ids, await _perform_batch(self._caller, requests, deadline), strict=True)
+        requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self._id}") for id in ids]
+        results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_ending=True), strict=True)
         # These two mean that the hold is gone.
         errors = {
             id: each
@@ -286,6 +377,7 @@ class BlockingLedgerReservation(LedgerReservation):
     def release(self) -> None:
         """Ends the holds without a charge. After an error, call it again, or let them run out."""
         self._begin_releasing()
+        self._end()
         if error := self._caller._complete(self._release):
             raise error
 
@@ -294,8 +386,8 @@ class BlockingLedgerReservation(LedgerReservation):
 
     def __exit__(self, error_type: object, *_: object) -> None:
         if error_type and self._state == "open":
-            with contextlib.suppress(HoldfastError):
-                self.release()
+            self._begin_releasing()
+            self._caller._complete(self._release)
         elif not error_type and self._state in ("open", "settling"):
             self.settle()
 
@@ -308,9 +400,10 @@ def _open_reservation(
     release_in: int | None = None,
     note: str | None = None,
     wait: int = 10,
+    strict: bool = False,
 ) -> BlockingLedgerReservation:
     """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-    hold = BlockingLedgerReservation(self, estimates, key, release_in, note, wait)
+    hold = BlockingLedgerReservation(self, estimates, key, release_in, note, wait, strict)
     try:
         if error := _result_of(hold._reserve()):
             raise error
@@ -330,14 +423,18 @@ def _reserve(
     release_in: int | None = None,
     note: str | None = None,
     wait: int = 10,
+    strict: bool = False,
 ) -> Iterator[BlockingLedgerReservation]:
     """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
     An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
-    `key`: the call's id; of several blocks with the same key and first ledger, at most one is charged.
+    `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
+    `strict`: refuse to settle once the holds have run out, or above an estimate.
     `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
     Waiting keeps them from falling behind until their holds run out.
     A `Refused` names its ledger in `details["id"]`.
     """
-    with _open_reservation(self, estimates, key=key, release_in=release_in, note=note, wait=wait) as hold:
+    with _open_reservation(
+        self, estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict
+    ) as hold:
         yield hold

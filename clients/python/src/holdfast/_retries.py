@@ -10,8 +10,9 @@ import random
 import re
 import ssl
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
+from urllib.parse import urlsplit
 
 from ._arguments import _encoded, _is_node_url, _plain_url, _require, _token_field
 from ._attempts import (
@@ -26,6 +27,7 @@ from ._attempts import (
     _Request,
 )
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+from ._queue import _Place, _Priority, _Queue
 
 # When a check of readiness is given up, so that the next can begin.
 _CHECK_SECONDS = 2.0
@@ -33,9 +35,15 @@ _CHECK_SECONDS = 2.0
 # What a node takes in one request.
 _BATCH_COUNT_MAX = 1_000
 _BATCH_BYTES_MAX = 1 << 20
-_UNLIMITED = 2**63
+# By default. All nodes together get at most half of the usual limit of files.
+_NODE_CONNECTIONS_MAX = 128
+_CLIENT_CONNECTIONS_MAX = 512
 # How many keys of unknown outcome a client remembers.
 _DOUBTS_MAX = 100_000
+
+
+def _default_connections(nodes: int) -> int:
+    return max(2, min(_NODE_CONNECTIONS_MAX, _CLIENT_CONNECTIONS_MAX // nodes))
 
 
 class _Attempts:
@@ -51,51 +59,62 @@ class _Attempts:
         self._has_answer = False
         self._rounds = 0
         self._given_up = 0
-        self._leave: Callable[[], None] | None = None
+        self._is_slow = False
         self.is_exhausted = False
-
-    def close(self) -> None:
-        """Makes room for the next call in the queue."""
-        if self._leave:
-            self._leave()
-            self._leave = None
 
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
-        # The node is chosen after the wait, so that the wait is not taken for its silence.
-        if not self._last:
-            await self._await_turn()
-        # A call with a wait keeps no place, as it may be waiting for a call behind it.
-        if request.wait:
-            self.close()
-        node = caller._choose(self._untried, request.is_local)
-        attempt = self._attempt(node, request, all(command.key is not None for command in commands))
+        priority: _Priority = "slow" if self._is_slow else "ending" if request.is_ending else "normal"
+        self._last = None
+        while True:
+            node = caller._choose(self._untried, request.is_local)
+            was_down = node.is_down(caller._patience)
+            place = _Place(caller._queue(node), priority)
+            try:
+                node.places.add(place)
+                await caller._enter(place, max(0.0, self._deadline - time.monotonic()))
+                if not place.is_admitted:
+                    reason = f"{node.url}: all {caller._connections_max} connections were in use until the time-out"
+                    advice = "Use a batch, or raise timeout or connections_max"
+                    raise _Failure(0, {"message": f"{reason}. {advice}"}, is_sent=False)
+                # The node may have failed during the wait.
+                if was_down or not node.is_down(caller._patience):
+                    return await self._send(node, place, request, commands)
+            finally:
+                place.leave()
+                node.places.discard(place)
+
+    async def _send(self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command]) -> Any:
+        """The attempt begins only now, so that the wait for a connection is not taken for the node's silence."""
+        caller = self._caller
+        if node.needs_address:
+            await caller._find_address(node, self._deadline)
+        is_repeatable = all(command.key is not None for command in commands)
+        is_long = request.answer_seconds == math.inf or (request.wait and not request.is_ending)
+        attempt = self._attempt(node, request, is_repeatable)
+        attempt.place = place
+        attempt.may_give_way = is_repeatable and not is_long
         self._last = attempt
-        node.attempts.add(attempt)
         try:
             answer = await caller._exchange(attempt)
         except builtins.BaseException as error:
-            # The call was cancelled or interrupted.
-            if attempt.is_sent and not isinstance(error, _Failure):
+            if isinstance(error, _Failure):
+                caller._note_no_answer(attempt)
+            elif attempt.is_sent:
+                # The call was cancelled or interrupted.
                 for command in commands:
                     caller._note_doubt(command)
             raise
-        finally:
-            node.attempts.discard(attempt)
         node.note_answer()
+        if node.address and answer.status in (502, 503, 504):
+            node.needs_address = True
         self._has_answer = True
         document = answer.stream or _document(answer, request.member)
         node.avoided_until = 0.0
         if request.is_local and caller._local is self._local:
             caller._local = node
         return document
-
-    async def _await_turn(self) -> None:
-        self._leave = await self._caller._enter(max(0.0, self._deadline - time.monotonic()))
-        if not self._leave:
-            reason = f"not sent, as all {self._caller._connections_max} connections were in use until the time-out"
-            raise _Failure(0, {"message": f"{reason}. Use a batch, or raise timeout or connections_max"}, is_sent=False)
 
     def _attempt(self, node: _Node, request: _Request, is_repeatable: bool) -> _Attempt:
         caller = self._caller
@@ -116,10 +135,13 @@ class _Attempts:
             self.is_exhausted = True
             return False
         caller, node, now = self._caller, self._last.node, time.monotonic()
+        self._given_up += self._last.is_given_up
+        if self._last.has_given_way:
+            self._is_slow = True
+            return True
         # A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
         if not node.is_down(caller._patience):
             node.avoided_until = now + 1 + 10 * min(now - self._last.began, _ANSWER_SECONDS)
-        self._given_up += self._last.is_given_up
         if self._last.is_untrusted:
             self._untrusted.add(node)
         self._untried.remove(node)
@@ -156,8 +178,7 @@ class _Caller:
         `timeout`: seconds for a call with all its attempts.
         `context`: TLS settings; by default the system's CAs are trusted.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
-        `connections_max`: a limit on the calls under way. Others wait for their turn, within their time-out.
-        Open feeds and calls with a `wait` do not count.
+        `connections_max`: for each node; by default 128, and 512 for all. Further calls wait, within their time-out.
         """
         listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
         if not listed or not all(map(_is_node_url, listed)):
@@ -167,7 +188,7 @@ class _Caller:
         _require("timeout", timeout, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
-        self._connections_max = _UNLIMITED if connections_max is None else connections_max
+        self._connections_max = _default_connections(len(listed)) if connections_max is None else connections_max
         _require("connections_max", self._connections_max, 1, math.inf)
         self._nodes = [_Node(_plain_url(url)) for url in listed]
         self._fields = {"Content-Type": "application/json"} | _token_field(token)
@@ -186,10 +207,18 @@ class _Caller:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         """Pickles of release 0.5.0 lack these two."""
-        vars(self).update({"_connections_max": _UNLIMITED, "_refusing_since": collections.OrderedDict()} | state)
+        self._connections_max = _default_connections(len(state["_nodes"]))
+        self._refusing_since = collections.OrderedDict()
+        vars(self).update(state)
 
-    async def _enter(self, seconds: float) -> Callable[[], None] | None:
-        """Waits in the queue of calls. Returns what to call at the call's end, or None if the time is up."""
+    def _queue(self, node: _Node) -> _Queue:
+        raise builtins.NotImplementedError
+
+    async def _enter(self, place: _Place, seconds: float) -> None:
+        """Waits until the place is admitted, or the time is up."""
+        raise builtins.NotImplementedError
+
+    async def _resolve(self, host: str) -> list[str]:
         raise builtins.NotImplementedError
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
@@ -215,7 +244,7 @@ class _Caller:
             return min(nodes, key=lambda node: (node.is_silent(self._patience), not node.is_well, node.avoided_until))
         self._turn += 1
         first = self._turn % len(well)
-        return min(well[first:] + well[:first], key=lambda node: len(node.attempts))
+        return min(well[first:] + well[:first], key=lambda node: len(node.places))
 
     def _check_soon(self, node: _Node, interval: float) -> None:
         now = time.monotonic()
@@ -232,6 +261,28 @@ class _Caller:
             node.is_ready = answer.status not in (502, 503, 504)
             node.asked_since = math.inf
         node.checked_at = time.monotonic()
+
+    def _note_no_answer(self, attempt: _Attempt) -> None:
+        """One name may stand for several nodes. A paused one takes connections, so the system would choose it again."""
+        node = attempt.node
+        if len(self._nodes) == 1 and attempt.address == node.address and not attempt.has_given_way:
+            node.needs_address |= attempt.is_given_up or node.address is not None
+
+    async def _find_address(self, node: _Node, deadline: float) -> None:
+        addresses = list(dict.fromkeys(await self._resolve(urlsplit(node.url).hostname or "")))
+        ready = None
+        for address in addresses if len(addresses) > 1 else []:
+            seconds = min(2 * self._patience, deadline - time.monotonic())
+            if seconds <= 0:
+                return
+            attempt = _Attempt(self, node, _Request("GET", "/readyz", "status"), seconds, math.inf)
+            attempt.address = address
+            with contextlib.suppress(_Failure):
+                if (await self._exchange(attempt)).status == 200:
+                    ready = address
+                    break
+        node.address = ready
+        node.needs_address = False
 
     def _note_doubt(self, command: _Command) -> None:
         command.may_have_happened = True
@@ -263,17 +314,17 @@ class _Caller:
 
     async def _perform(self, request: _Request, command: _Command | None = None) -> Any:
         """Tries the nodes until one answers."""
-        with contextlib.closing(_Attempts(self, request.wait)) as attempts:
-            while True:
-                try:
-                    document = await attempts.make(request, [command] if command else [])
-                except _Failure as failure:
-                    error, may_repeat = self._note_failure(command, failure)
-                    if not may_repeat or not await attempts.go_on(failure):
-                        raise error from None
-                else:
-                    self._note_receipt(command)
-                    return document
+        attempts = _Attempts(self, request.wait)
+        while True:
+            try:
+                document = await attempts.make(request, [command] if command else [])
+            except _Failure as failure:
+                error, may_repeat = self._note_failure(command, failure)
+                if not may_repeat or not await attempts.go_on(failure):
+                    raise error from None
+            else:
+                self._note_receipt(command)
+                return document
 
     async def _read(self, method: str, path: str, member: str, body: Any = None) -> Any:
         """Gets a page or an aggregate."""

@@ -9,6 +9,7 @@ import http.client
 import io
 import os
 import selectors
+import socket
 import ssl
 import threading
 import time
@@ -19,6 +20,7 @@ from urllib.parse import urlsplit
 from ._attempts import _Answer, _Attempt, _Node
 from ._batches import _perform_batch
 from ._errors import HoldfastError
+from ._queue import _Place, _Queue
 from ._requests import _Page
 from ._results import Prepared, _Result
 from ._retries import _Caller
@@ -36,18 +38,47 @@ def _pass_on_alarm(error: Exception) -> None:
         raise error
 
 
+def _http_connection(attempt: _Attempt, context: ssl.SSLContext | None, seconds: float) -> http.client.HTTPConnection:
+    parts = urlsplit(attempt.node.url)
+    connection = (
+        http.client.HTTPSConnection(parts.netloc, timeout=seconds, context=context)
+        if parts.scheme == "https"
+        else http.client.HTTPConnection(parts.netloc, timeout=seconds)
+    )
+    if address := attempt.address:
+        # The name stays that of the request and of the certificate.
+        vars(connection)["_create_connection"] = lambda to, *rest: socket.create_connection((address, to[1]), *rest)
+    return connection
+
+
+def _is_http_replaced() -> bool:
+    """As by vcrpy, whose connections have no socket to watch or keep."""
+    return all(each.__module__ != "http.client" for each in getattr(http.client.HTTPConnection, "__mro__", ()))
+
+
+def _exchange_unwatched(attempt: _Attempt, context: ssl.SSLContext | None) -> _Answer:
+    request = attempt.request
+    if request.member is None:
+        raise builtins.RuntimeError("http.client is replaced, as by vcrpy, so follow() cannot stream: use events()")
+    with contextlib.closing(_http_connection(attempt, context, min(attempt.seconds, 86_400))) as connection:
+        attempt.is_sent = True
+        path = urlsplit(attempt.node.url).path + request.path
+        try:
+            connection.request(request.method, path, request.content, attempt.fields)
+            response = connection.getresponse()
+            return _Answer(response.status, response.getheader, response.read())
+        except (OSError, http.client.HTTPException) as error:
+            raise attempt.failure(error) from None
+
+
 class _Connection(io.RawIOBase):
     """Stands in for the socket of an HTTP connection, so that the attempt is watched during every wait."""
 
     def __init__(self, url: str, context: ssl.SSLContext | None, attempt: _Attempt) -> None:
-        parts = urlsplit(url)
         self.attempt = attempt
-        self.path = parts.path
-        self.http = (
-            http.client.HTTPSConnection(parts.netloc, timeout=attempt.connect_seconds, context=context)
-            if parts.scheme == "https"
-            else http.client.HTTPConnection(parts.netloc, timeout=attempt.connect_seconds)
-        )
+        self.address = attempt.address
+        self.path = urlsplit(url).path
+        self.http = _http_connection(attempt, context, attempt.connect_seconds)
         try:
             self.http.connect()
         except builtins.BaseException as error:
@@ -131,7 +162,8 @@ class _Pool:
         with contextlib.suppress(IndexError):
             while True:
                 connection, since = self._idle.pop()
-                if time.monotonic() < since + _IDLE_SECONDS and connection.is_open():
+                is_fresh = time.monotonic() < since + _IDLE_SECONDS
+                if is_fresh and connection.address == attempt.address and connection.is_open():
                     return connection
                 connection.socket.close()
         return _Connection(self._url, self._context, attempt)
@@ -154,7 +186,7 @@ class _Resources:
 
     def __init__(self, caller: _Caller) -> None:
         self.pools = {node.url: _Pool(node.url, caller._context) for node in caller._nodes}
-        self.queue = threading.Semaphore(caller._connections_max)
+        self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
         # They finish the settlements and releases whose callers were interrupted.
         self.threads: set[threading.Thread] = set()
 
@@ -199,9 +231,20 @@ class Cluster(_Caller):
         by_process: dict[int, _Resources] = vars(self).setdefault("_by_process", {})
         return by_process.get(os.getpid()) or by_process.setdefault(os.getpid(), _Resources(self))
 
-    async def _enter(self, seconds: float) -> Callable[[], None] | None:
-        queue = self._own.queue
-        return queue.release if queue.acquire(timeout=min(seconds, threading.TIMEOUT_MAX)) else None
+    def _queue(self, node: _Node) -> _Queue:
+        return self._own.queues[node.url]
+
+    async def _enter(self, place: _Place, seconds: float) -> None:
+        turn = threading.Event()
+        place.enter(turn.set)
+        turn.wait(min(seconds, threading.TIMEOUT_MAX))
+
+    async def _resolve(self, host: str) -> list[str]:
+        try:
+            return [str(address[0]) for *_, address in socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)]
+        except OSError as error:
+            _pass_on_alarm(error)
+            return []
 
     def _complete(self, step: Callable[[], collections.abc.Coroutine[Any, Any, _Result]]) -> _Result:
         """Runs a step that can be repeated. If a signal interrupts it, a thread runs it again."""
@@ -221,6 +264,8 @@ class Cluster(_Caller):
             raise
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
+        if _is_http_replaced():
+            return _exchange_unwatched(attempt, self._context)
         pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)

@@ -1,0 +1,63 @@
+"""Bounds the requests that are under way to one node, and so its connections."""
+
+from __future__ import annotations
+
+import collections
+import threading
+from collections.abc import Callable
+from typing import Literal
+
+# Settlements and releases go first, as their work is done. A call is slow once it has had to make room for others.
+_Priority = Literal["ending", "slow", "normal"]
+
+
+class _Place:
+    """A request's place in a queue."""
+
+    def __init__(self, queue: _Queue, priority: _Priority) -> None:
+        self.queue = queue
+        self.priority: _Priority = priority
+
+    @property
+    def is_admitted(self) -> bool:
+        return self in self.queue.admitted[self.priority]
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether it should be given up if its answer is slow."""
+        waiting = self.queue.waiting
+        return self.priority != "slow" and self.is_admitted and bool(waiting["ending"] or waiting["normal"])
+
+    def enter(self, on_admission: Callable[[], object]) -> None:
+        with self.queue.lock:
+            self.queue.waiting[self.priority][self] = on_admission
+            self.queue.admit()
+
+    def leave(self) -> None:
+        """Can be repeated, and also ends a wait."""
+        with self.queue.lock:
+            self.queue.waiting[self.priority].pop(self, None)
+            self.queue.admitted[self.priority].discard(self)
+            self.queue.admit()
+
+
+class _Queue:
+    """Slow calls get at most half of the places, so that those to a failed shard leave room for others."""
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+        self._shares: dict[_Priority, int] = {"ending": size, "slow": max(1, size // 2), "normal": size}
+        # A signal handler may make a call, too.
+        self.lock = threading.RLock()
+        self.admitted: dict[_Priority, set[_Place]] = {priority: set() for priority in self._shares}
+        self.waiting: dict[_Priority, collections.OrderedDict[_Place, Callable[[], object]]] = {
+            priority: collections.OrderedDict() for priority in self._shares
+        }
+
+    def admit(self) -> None:
+        for priority, share in self._shares.items():
+            waiting, admitted = self.waiting[priority], self.admitted[priority]
+            while waiting and len(admitted) < share and sum(map(len, self.admitted.values())) < self._size:
+                place, on_admission = waiting.popitem(last=False)
+                admitted.add(place)
+                on_admission()
