@@ -86,9 +86,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        try await cluster.withLedger(ledger.id) { reference, cluster in
-            // Before the events, so that a later one is not taken for missing.
-            let newest = try await reference.state().revision
+        try await cluster.withLedger(ledger.id) { _, cluster in
             var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after)
             if !output.json { StandardOutput.line(Self.line("REVISION", "TIME", "EVENT", "BY", "BALANCE", "WHY")) }
             var isLast = false
@@ -96,9 +94,8 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
                 let before = reader.after
                 let events: [EntityEvent]
                 (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
-                let missing = events.first.map { $0.revision - 1 } ?? (isLast ? newest : before)
-                if missing > before {
-                    StandardError.line("Revisions \(before + 1) to \(missing) are trimmed or erased.")
+                if let first = events.first?.revision, first - 1 > before {
+                    StandardError.line("Revisions \(before + 1) to \(first - 1) are trimmed or erased.")
                 }
                 try show(events)
             }

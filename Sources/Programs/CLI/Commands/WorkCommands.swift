@@ -105,7 +105,7 @@ struct OutboxDrop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop",
         abstract: "Delete a message or an effect without delivering it.",
-        discussion: "Its sender gets neither a reply nor a refusal. A ledger's message is a charge, which is lost.")
+        discussion: "Its sender gets neither a reply nor a refusal.")
 
     @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
     var id: String
