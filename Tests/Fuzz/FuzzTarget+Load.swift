@@ -14,7 +14,7 @@ extension FuzzTarget {
     /// A command whose members are known, and one that takes every column.
     private static let loadTargets = Result {
         try [Counter.kind, "unknown"].map {
-            try LoadTarget(kind: $0, command: "add", titles: [], kinds: [Counter.self])
+            try LoadTarget(kind: $0, command: "add", options: .init(), kinds: [Counter.self])
         }
     }
 

@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastJSON
+import HoldfastLedger
 import HoldfastNode
 import HoldfastPrimitives
 import TestSupport
@@ -39,10 +40,18 @@ struct Notebook: Entity {
     }
 }
 
+extension FileLoad.Options {
+    static func with(_ change: (inout Self) -> Void) -> Self {
+        var options = Self()
+        change(&options)
+        return options
+    }
+}
+
 extension CheckedFile {
     /// - Parameter piece: how many bytes each read gives.
     init(
-        bytes: [UInt8], _ command: String = "counter increment", columns: [String] = [], label: String = "",
+        bytes: [UInt8], _ command: String = "counter increment", with options: FileLoad.Options = .init(),
         piece: Int = 1 << 16, kinds: [any Entity.Type] = [Counter.self, Notebook.self],
         keep: (LoadLine, LineHashes) throws -> Void = { _, _ in }
     ) throws {
@@ -52,8 +61,8 @@ extension CheckedFile {
             return Array(rest.prefix(piece))
         }
         let names = command.split(separator: " ").map(String.init)
-        let target = try LoadTarget(kind: names[0], command: names[1], titles: columns, kinds: kinds)
-        try self.init(lines, name: "file", target: target, label: label, keepsSource: true, keep: keep)
+        let target = try LoadTarget(kind: names[0], command: names[1], options: options, kinds: kinds)
+        try self.init(lines, name: "file", target: target, keepsSource: true, keep: keep)
     }
 }
 
@@ -61,10 +70,13 @@ extension CheckedFile {
     /// Each line as `id key payload`.
     private func read(
         _ text: String, _ command: String = "counter increment", columns: [String] = [],
-        kinds: [any Entity.Type] = [Counter.self, Notebook.self]
+        kinds: [any Entity.Type] = [Counter.self, Notebook.self, Ledger.self],
+        options change: (inout FileLoad.Options) -> Void = { _ in }
     ) throws -> [String] {
         var found: [String] = []
-        _ = try CheckedFile(bytes: Array(text.utf8), command, columns: columns, kinds: kinds) { line, _ in
+        var options = FileLoad.Options.with(change)
+        options.columns = columns
+        _ = try CheckedFile(bytes: Array(text.utf8), command, with: options, kinds: kinds) { line, _ in
             found.append(
                 [line.id, line.key, line.payload].map { String(decoding: $0, as: UTF8.self) }.joined(separator: " "))
         }
@@ -102,17 +114,20 @@ extension CheckedFile {
         let texts = ["id,by\na,1", "id,by\na,10", "id,by\nb,1", "id,by\na,1\na,1", "id,by,key\na,1,k"]
         var ids = try texts.map { try CheckedFile(bytes: Array($0.utf8)).id }
         ids.append(try CheckedFile(bytes: Array(texts[0].utf8), "counter add").id)
-        ids.append(try CheckedFile(bytes: Array(texts[0].utf8), label: "june").id)
+        ids.append(try CheckedFile(bytes: Array(texts[0].utf8), with: .with { $0.label = "june" }).id)
         #expect(Set(ids).count == ids.count)
     }
 
     @Test(arguments: [
         ("id,by\na,1\nb,1.000", "line 3, column 2 (by): “1.000” is ambiguous"),
-        ("id;by\n\na;1,5", "line 3, column 2 (by): “1,5” is ambiguous"),
+        (
+            "id;by\n\na;1,5",
+            "line 3, column 2 (by): “1,5” is not a whole number, and nothing is rounded; --decimals by=2"
+        ),
         ("id,by\na,1,5", "line 2, column 3: “5” is beyond the header's 2 columns"),
-        ("id,by\na,1.5", "“1.5” is not a whole number"), ("id,by\na,1.23457E+11", "may have been rounded"),
+        ("id,by\na,1.5", "“1.5” is not a whole number"), ("id,by\na,1.23457E+11", "a spreadsheet has rounded"),
         ("id,by\na,9223372036854775808", "column 2 (by): 9223372036854775808 does not fit"),
-        ("id,by\na", "column 2 (by): it is empty"), ("id,by\n,1", "column 1 (id): the entity id is empty"),
+        ("id,by\na", "column 2 (by): it is empty"), ("id,by\n,1", "column 1 (id): it is empty"),
         ("id,by\n\"a,1\nb,2", "line 2, column 1: a quote opens here and is not closed"),
         ("id,by\n\"a,1\nb\",2", "has a line break"), ("id,by\n\"a\"b,1", "text follows the closing quote"),
         ("id,by,By\na,1,2", "line 1, column 3 (By): “by” is there twice"),
@@ -129,12 +144,13 @@ extension CheckedFile {
             "line 2: a quote opens here and closes in line 4"
         ),
         ("search,id,by\n\"cheap,a,1\n27\",a,10\n", "line 2: a quote opens here and closes in line 3"),
-        ("id,by,key\na,1,NULL\n", "column 3 (key): “NULL” stands for a missing value"),
-        ("id,by,key\na,1,\\N\n", "missing value"), (#"{"id":"a","by":1,"key":"undefined"}"#, "missing value"),
+        ("id,by,key\na,1,NULL\na,1,NULL\n", "line 3, column 3 (key): “NULL” may stand for a missing value"),
+        ("id,by,key\na,1,\\N\na,2,\\N\n", "missing value"),
+        (String(repeating: #"{"id":"a","by":1,"key":"undefined"}"# + "\n", count: 2), "missing value"),
         ("id,by,key\na,1,1.23457E+17\n", "a spreadsheet has rounded"), ("id;by\n1,2E+11;1\n", "column 1 (id)"),
         ("id,by,key\na,100,k1\na,123", "line 3: the file ends after 2 of the header's 3 columns"),
-        ("id,by\na,1\nb,2\ntotal,3\n", "spreadsheet's total"), ("id,by\na,1\nb,2\nTotal:,3\n", "spreadsheet's total"),
-        ("id,by\na,1\nb,2\nAll,3\n", "spreadsheet's total"),
+        ("id,by\nTotal,301\na,100\nb,200\n", "add --skip-line 2"), ("id,by\na,$1\nb,1 €\n", "an earlier line in $"),
+        ("by,id,note\n1,a,\n5,Smith, John,\n", "line 3: a “,” may be part of a value"),
     ])
     func `ambiguous input is refused, and its position is named`(text: String, expected: String) {
         let found = message { try read(text) }
@@ -143,19 +159,25 @@ extension CheckedFile {
 
     @Test(arguments: [
         ("", "no lines to load"), ("May\nid,by\na,1\n", "Skipped 1 line above"), ("id,by,day\na,1,x\n", "columns: day"),
-        ("id,by,key\na,1,k\na,12\n", "1 line has no key, first line 3"), ("id,by\nNULL,1\n", "taken as an id"),
+        ("id,by,key\na,1,k\na,12\n", "1 line has no key, first line 3"), ("id,by\nNULL,1\n", "taken as written"),
+        ("id,by\na,1\n", "it counts again"), ("id,by,key\na,1,NA\nb,1,NA\n", "taken as written"),
+        ("id,by,note\na,10,x\nb,5", "Line 3 has no line end"), ("Budget,$500\nid,by\na,1\n", "Skipped 1 line"),
+        ("id,by\na,1\nb,2\ntotal,3\n", "Line 4 may be a total"),
+        ("id,by\n合計,-3\na,-1\nb,-2\n", "Line 2 may be a total"),
+        ("id,by\na,100\nb,200\nGesamtergebnis,301\n", "Line 4 may be a total"),
+        ("id,by\na,1\nb,2\nNord,3\nc,9\n", "Line 4 may be a total"),
         ("id,by\na,12", "Line 2 has no line end"),
     ])
     func `what is skipped or assumed is noted`(text: String, expected: String) throws {
         let notes = try CheckedFile(bytes: Array(text.utf8)).notes
-        #expect(notes.count == 1 && notes[0].contains(expected), "\(notes)")
+        #expect(notes.first?.contains(expected) == true, "\(notes)")
     }
 
     @Test func `what only resembles a mistake is read`() throws {
         let text = "note,id,by,key\n\"two\nlines, too\",NA,1,1e5\n,C++,2,e+10\n,all,4,nullable\n"
         #expect(try read(text) == [#"NA 1e5 {"by":1}"#, #"C++ e+10 {"by":2}"#, #"all nullable {"by":4}"#])
         let texts = try CheckedFile(bytes: Array("id,text\na,\"x\nb,y\"\n".utf8), "notebook write")
-        #expect(texts.content.lines == 1 && texts.notes[0].contains("Lines 2 to 3 are read as one row"))
+        #expect(texts.content.lines == 1 && texts.notes[0].contains("read as one row"))
     }
 
     @Test(arguments: CSV.dialects.map(\.delimiter))
@@ -174,15 +196,17 @@ extension CheckedFile {
     @Test func `text that is not UTF-8 is refused only in columns that are used`() throws {
         let latin = message { try CheckedFile(bytes: Array("id,by\nZo".utf8) + [0xEB] + ",1".utf8) }
         #expect(latin.contains("line 2, column 1 (id)") && latin.contains("save the file as UTF-8"))
-        #expect(try CheckedFile(bytes: Array("id,by,name\na,1,Zo".utf8) + [0xEB]).unusedColumns == ["name"])
+        #expect(
+            try CheckedFile(bytes: Array("id,by,name\na,1,Zo".utf8) + [0xEB]).notes.contains("Unused columns: name"))
     }
 
     @Test func `a row that is wider than the others is refused, even if its last cell is empty`() throws {
-        #expect(message { try read("id,by,note\na,200,\na,1,500,\n") }.contains("line 3: it has more cells"))
-        #expect(message { try read("id,by,note\na,1,500,\na,200,\n") }.contains("line 2: it has more cells"))
+        #expect(message { try read("id,by,note\na,200,\na,1,500,\n") }.contains("line 3: a “,” may be part"))
+        #expect(message { try read("id,by,note\na,1,500,\na,200,\n") }.contains("line 2: a “,” may be part"))
         #expect(try read("id,by\na,1\nb,2,\n").count == 2)
         #expect(try CheckedFile(bytes: Array("id,by,key,\na,1,k,\n".utf8)).notes.isEmpty)
-        let padded = try CheckedFile(bytes: Array("id,by,key\na,1,k,\nb,2,l,\n".utf8))
+        #expect(try read("id,by,note\na,10,x\nb,5,y,\n").count == 2)
+        let padded = try CheckedFile(bytes: Array("id,by,key\na,1,500,\nb,2,600,\n".utf8))
         #expect(padded.notes.contains { $0.contains("more cells than the header") })
     }
 
@@ -217,7 +241,7 @@ extension CheckedFile {
         #expect(message { try read("customer,units\na,2", columns: columns) }.contains("no column “request”"))
         #expect(message { try read("", columns: ["bye=x"]) }.contains("only has: id, by, key"))
         #expect(try read("a,b,by\nx,y,2", columns: ["id=a", "ID=b"]) == [#"y  {"by":2}"#])
-        #expect(message { try read(#"{"id":"a","by":1,"k":"1"}"#, columns: ["key=c"]) }.contains("has “c”"))
+        #expect(message { try read(#"{"id":"a","by":1,"k":"1"}"#, columns: ["key=c"]) }.contains("no column “c”"))
         #expect(message { try read("", columns: ["by=id"]) }.contains("would both be read"))
         #expect(message { try read("", "counter inc") }.contains("it has: increment"))
     }
@@ -229,6 +253,86 @@ extension CheckedFile {
         #expect(
             try CheckedFile(bytes: bytes, "notebook write", kinds: []).id
                 == CheckedFile(bytes: bytes, "notebook write").id)
+    }
+
+    @Test func `each reading of a doubtful file has its option`() throws {
+        let cases: [(text: String, asWritten: Int, option: String, (inout FileLoad.Options) -> Void, lines: Int)] = [
+            ("id,by\na,1\nb,2\nTotal,3\n,\n\n", 3, "--skip-line last", { $0.skipsLastLine = true }, 2),
+            ("id,by\nTotal,3\na,1\nb,2\n", 3, "--skip-line 2", { $0.skippedLines = [2] }, 2),
+            ("id,by,key\na,1,k\na,12", 2, "--skip-line last", { $0.skipsLastLine = true }, 1),
+            ("id,by,q\na,1,\"x\nb,2,y\nc,3,z\"\n", 1, "--no-quotes", { $0.hasQuotes = false }, 3),
+            ("id,by,key\na,1,NULL\na,1,NULL\n", 1, "--key-from-line", { $0.makesKeyFromLine = true }, 2),
+        ]
+        for (text, asWritten, option, change, lines) in cases {
+            let found = message { try read(text) }
+            #expect(found.contains(option) && found.contains("--as-written"), "\(found)")
+            #expect(Set(try read(text) { $0.isAsWritten = true }).count == asWritten, "\(text)")
+            #expect(Set(try read(text, options: change)).count == lines, "\(text)")
+        }
+    }
+
+    @Test func `holds are checked as keys are`() {
+        #expect(message { try read("id,hold,by\na,NULL,1\na,NULL,1\n", "ledger reserve") }.contains("missing value"))
+        #expect(message { try read("id,hold,by\na,1.2E+11,1\n", "ledger reserve") }.contains("has rounded"))
+    }
+
+    @Test func `money is read exactly in any country's form, or its mark is asked for`() throws {
+        var random = RandomGenerator(seed: 1)
+        for _ in 0..<300 {
+            let cents = Int64.random(in: -.max ... .max, using: &random) >> Int.random(in: 0..<63, using: &random)
+            let (group, mark) = [(",", "."), (".", ","), ("'", "."), ("\u{202F}", ","), ("", ".")].randomElement(
+                using: &random)!
+            let hasFraction = Bool.random(using: &random)
+            let fraction = hasFraction ? mark + String(100 + cents.magnitude % 100).dropFirst() : ""
+            let digits = grouped(Int(cents.magnitude / 100)).replacing(",", with: group) + fraction
+            let form = (cents < 0 ? ["-#", "-$#", "(#)", "−# €"] : ["#", "+#", "£#"]).randomElement(using: &random)!
+            let text = "id,by\na,\"\(form.replacing("#", with: digits))\"\n"
+            let expected = [#"a  {"by":\#(hasFraction ? cents : cents / 100 * 100)}"#]
+            let marked = try read(text) {
+                $0.decimals = ["by": 2]
+                $0.decimalMark = mark.first
+            }
+            #expect(marked == expected, "\(text)")
+            let unmarked = message { try read(text) { $0.decimals = ["by": 2] } }
+            #expect(
+                unmarked == "accepted: \(expected)" || (!hasFraction && unmarked.contains("--decimal-mark")), "\(text)")
+        }
+    }
+
+    @Test(arguments: [
+        ("id,by\na,0.125\n", "--decimals by=3"), ("id,by\na,92233720368547758.08\n", "does not fit"),
+        ("id,by,max\na,1,5\n", "--decimals max=2"), ("id,by\na,1e99999\n", "not a number"),
+        ("id,by\na,12.03.2026\n", "not a number"), ("id,by\na,5%\n", "not a number"), ("id,by\na,.\n", "not a number"),
+        (#"{"id":"a","by":1.100}"#, ":110}"), ("id,by\na,2.75e1\n", ":2750}"),
+    ])
+    func `cents are never rounded, nor mixed with another unit`(text: String, expected: String) {
+        let found = message { try read(text, "counter add") { $0.decimals = ["by": 2] } }
+        #expect(found.contains(expected), "\(found)")
+    }
+
+    @Test func `options name nested members, and columns and lines to leave out`() throws {
+        let nested = #"{"id":"a","data":{"usage":{"tokens":5},"model":"m"}}"# + "\n" + #"{"id":"b","data":null}"#
+        for kinds in [[Counter.self], []] as [[any Entity.Type]] {
+            let found = try read(nested, columns: ["by=data.usage.tokens"], kinds: kinds) { $0.skipsEmpty = true }
+            #expect(found == [#"a  {"by":5}"#])
+        }
+        #expect(try read(#"{"id":"a","x.y":1,"x":{"y":2}}"#, columns: ["by=x.y"]) == [#"a  {"by":1}"#])
+        #expect(try read("id,by,key,max\na,1,k,5\n") { $0.ignoredColumns = ["Key", "max"] } == [#"a  {"by":1}"#])
+        #expect(message { try read(Self.clean) { $0.ignoredColumns = ["kye"] } }.contains("no column “kye”"))
+        #expect(message { try read(Self.clean) { $0.ignoredColumns = ["by"] } }.contains("is needed"))
+        #expect(message { try read(Self.clean) { $0.skippedLines = [9] } }.contains("no row begins there"))
+    }
+
+    @Test func `a key that is made depends on values alone, and never changes`() throws {
+        let texts = ["id,by,day\na,10,Mon\n", "Day;BY;id;x\n\"Mon\";10.0;a;\n", #"{"day":"Mon","id":"a","by":10}"#]
+        for text in texts {
+            #expect(try read(text) { $0.makesKeyFromLine = true } == [#"a  {"by":10}"#])
+            #expect(try read(text) { $0.keyColumns = ["day"] } == [#"a  {"by":10}"#])
+        }
+        #expect(Set(try read(texts[0] + "a,10,Mon\n") { $0.makesKeyFromLine = true }).count == 2)
+        #expect(Set(try read(texts[0] + texts[0]) { $0.makesKeyFromLine = true }).count == 1)
+        #expect(message { try read(texts[0] + "a,3,Mon\n") { $0.keyColumns = ["day"] } }.contains("same values"))
+        #expect(message { try read(texts[0] + "a,3,\n") { $0.keyColumns = ["day"] } }.contains("no value"))
     }
 
     /// A table in a random form.

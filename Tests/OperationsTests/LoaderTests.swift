@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastDirectory
 import HoldfastEngine
+import HoldfastLedger
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -40,7 +41,8 @@ extension FileLoad.Options {
             try Data(text.utf8).write(to: URL(fileURLWithPath: path))
             let names = command.split(separator: " ").map(String.init)
             var load = try FileLoad(
-                path, command: names[1], ofKind: names[0], knownKinds: [Counter.self, Notebook.self], options: options)
+                path, command: names[1], ofKind: names[0], knownKinds: [Counter.self, Notebook.self, Ledger.self],
+                options: options)
             load.file.step = 10
             return load
         }
@@ -90,6 +92,11 @@ extension FileLoad.Options {
             try await load((["id,by,key"] + keys).joined(separator: "\n"))
         }
 
+        func rememberKeys(seconds: Int64) async throws {
+            let change = try KeyWindowChange(seconds: seconds, keepsLonger: false)
+            try await cluster.changeKeyWindow(of: Counter.kind, change, timeout: hangLimit)
+        }
+
         func balance(_ id: String = "a") async throws -> Int64 {
             try await cluster.entities(Counter.self)[id].state().state.balance
         }
@@ -106,7 +113,9 @@ extension FileLoad.Options {
 
     private static let keysMin = 40
 
-    private func run(format: UInt32 = FormatVersion.newest, _ body: (Fixture) async throws -> Void) async throws {
+    private func run(
+        format: UInt32 = FormatVersion.newest, hasLedgers: Bool = false, _ body: (Fixture) async throws -> Void
+    ) async throws {
         let folder = NSTemporaryDirectory() + "/holdfast-loader-\(UUID().uuidString)"
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var configuration = NodeConfiguration(dataDirectory: folder + "/data")
@@ -120,6 +129,7 @@ extension FileLoad.Options {
         do {
             _ = try await node.entities(Counter.self, shards: 1)
             _ = try await node.entities(Notebook.self, shards: 2)
+            if hasLedgers { _ = try await node.entities(Ledger.self, shards: 2) }
             let cluster = try await Cluster.connect(to: [node.address], logger: configuration.logger)
             try await cluster.closing { try await body(Fixture(cluster: $0, folder: folder)) }
         } catch {
@@ -155,7 +165,7 @@ extension FileLoad.Options {
             try "id,by\na,10\na,2\n".write(toFile: path, atomically: false, encoding: .utf8)
             let load = try FileLoad(path, command: "increment", of: Counter.self)
             let report = try await load.send(to: cluster)
-            #expect(report.applied == 2 && report.remaining == 0 && report.notes.isEmpty)
+            #expect(report.applied == 2 && report.remaining == 0 && report.notes.count == 1)
             #expect(try await load.send(to: cluster).repeated == 2)
             #expect(try await it.balance() == 12)
         }
@@ -251,19 +261,120 @@ extension FileLoad.Options {
         }
     }
 
-    @Test func `a new day that begins with the same commands counts whole, and can grow`() async throws {
+    @Test func `a grown file with other unused values stops, and has an option for each reading`() async throws {
         func log(_ day: Int, calls: Int) -> String {
-            "time,id,by\n" + (1...calls).map { "\(day)T\($0),a,1\n" }.joined()
+            "time,id,by,status\n" + (1...calls).map { "\(day)T\($0),a,1,\($0 < calls ? "done" : "open")\n" }.joined()
         }
         try await run { (it) async throws in
-            let grown = FileLoad.Options(hasGrown: true)
-            #expect(try await it.report(log(1, calls: 3), with: grown).notes.last?.contains("No earlier load") == true)
-            let tuesday = try await it.report(log(2, calls: 4), with: grown)
-            #expect(tuesday.applied == 4 && tuesday.notes.last?.contains("taken as another file") == true)
-            #expect(try await it.load(log(3, calls: 5)) == [5, 0, 0])
-            let later = try await it.report(log(2, calls: 6), with: grown)
-            #expect(later.applied == 2 && later.notes.last?.contains("taken to begin with the 4 lines") == true)
-            #expect(try await it.balance() == 14)
+            var grown = FileLoad.Options(hasGrown: true)
+            try await it.load(log(1, calls: 3), with: grown)
+            for text in [log(1, calls: 5), log(2, calls: 4)] {
+                let message = try #require(await it.failure(of: text, with: grown)).message
+                #expect(message.contains("--ignore-unused") && message.contains("--label"))
+            }
+            #expect(try await it.load(log(2, calls: 4), with: .init(label: "2", hasGrown: true)) == [4, 0, 0])
+            grown.ignoresUnused = true
+            #expect(try await it.load(log(1, calls: 5), with: grown) == [2, 3, 0])
+            #expect(try await it.load(log(3, calls: 6)) == [6, 0, 0])
+            #expect(try await it.balance() == 15)
+        }
+    }
+
+    @Test func `of two versions that plan at once, only one begins`() async throws {
+        try await run { (it) async throws in
+            let table = try await LoadTable(it.cluster, kind: Counter.kind, timeout: hangLimit)
+            for count in [5, 8] {
+                let version = try it.prepare(file(1...count)).file
+                let plan = LoadRecord.Plan(content: version.content, step: 10, previous: nil, skipped: 0)
+                try await table.begin(version.id, plan, claiming: 1)
+            }
+            #expect(try await it.load(file(1...8), with: .init(hasGrown: true)) == [8, 0, 0])
+            #expect(try await it.load(file(1...5)) == [0, 5, 0])
+            async let shorter = it.failure(of: file(1...9), with: .init(hasGrown: true))
+            async let longer = it.failure(of: file(1...10), with: .init(hasGrown: true))
+            let failures = await (shorter, longer)
+            #expect(failures.1 == nil)
+            #expect(try await it.balance() == 55)
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `exports that overlap count each call once, in any order`(isFromLine: Bool) async throws {
+        try await run { (it) async throws in
+            var random = RandomGenerator(seed: 1)
+            let options = FileLoad.Options.with {
+                $0.makesKeyFromLine = isFromLine
+                $0.keyColumns = isFromLine ? [] : ["day", "call"]
+                $0.ignoredColumns = isFromLine ? ["call", "exported"] : []
+            }
+            let calls = (0..<60).map { (day: $0 / 5, call: $0 % 5, by: Int64.random(in: 1...2, using: &random)) }
+            let exports = (0..<10).map { day in
+                "day,call,id,by,exported\n"
+                    + calls[day * 5..<day * 5 + 15].shuffled(using: &random).map {
+                        "\($0.day),\($0.call),a,\($0.by),\(day)\n"
+                    }.joined()
+            }
+            #expect(await it.failure(of: exports[0], with: options)?.message.contains("--remember-keys 35d") == true)
+            #expect(try await it.balance() == 0)
+            try await it.rememberKeys(seconds: 86_400)
+            for text in exports.shuffled(using: &random) + [exports.joined()] {
+                #expect(try await it.load(text, with: options)[2] == 0)
+            }
+            #expect(try await it.balance() == calls.map(\.by).reduce(0, +))
+        }
+    }
+
+    @Test func `a longer time for keys does not hide that some are forgotten`() async throws {
+        try await run { (it) async throws in
+            var options = FileLoad.Options.with { $0.makesKeyFromLine = true }
+            // A first load, which this node's short time for keys would not have allowed.
+            let first = try it.prepare(file(1...3), with: options).file
+            let plan = LoadRecord.Plan(content: first.content, step: 10, previous: nil, skipped: 0)
+            try await LoadTable(it.cluster, kind: Counter.kind, timeout: hangLimit).begin(first.id, plan, claiming: nil)
+            try await it.forgetKeys()
+            try await it.rememberKeys(seconds: 86_400)
+            let failure = await it.failure(of: file(3...5), with: options)
+            #expect(failure?.code == "in-doubt" && failure?.message.contains("--overlap") == true)
+            #expect(try await it.balance() == 0)
+            options.overlap = .nanoseconds(1)
+            #expect(try await it.load(file(3...5), with: options) == [3, 0, 0])
+        }
+    }
+
+    @Test func `the same file does not count again under other keys`() async throws {
+        try await run { (it) async throws in
+            try await it.rememberKeys(seconds: 86_400)
+            let all: [FileLoad.Options] = [
+                .init(), .with { $0.makesKeyFromLine = true }, .with { $0.keyColumns = ["by"] },
+            ]
+            for first in all.indices {
+                try await it.load(file([first]), with: all[first])
+                for other in all.indices where other != first {
+                    #expect(await it.failure(of: file([first]), with: all[other])?.code == "similar-load")
+                }
+            }
+        }
+    }
+
+    @Test func `a refused change of another ledger is reported`() async throws {
+        try await run(hasLedgers: true) { (it) async throws in
+            let lines = ["", #","hold":"unknown""#, ""].map { #"{"id":"a","by":-1,"also":[{"id":"b","by":1\#($0)}]}"# }
+            let report = try await it.report(lines.joined(separator: "\n"), "ledger add")
+            #expect(report.applied == 3 && report.undelivered == 1)
+            #expect(report.notes.last?.hasPrefix("line 2: it took effect, but ledger “b” has refused 1") == true)
+        }
+    }
+
+    @Test func `a step does not count as done if the log has lost its entries`() async throws {
+        try await run { (it) async throws in
+            let id = try await it.report(file(1...25), stop: 0).load
+            let table = try await LoadTable(it.cluster, kind: Counter.kind, timeout: hangLimit)
+            let record = try await table.record(id)
+            var lost = NewestEntries()
+            lost.add(LogCursor(index: LogIndex(3), term: Term(77)), in: 0)
+            let advanced = try? await table.advance(id, record, done: 20, sent: 25, refused: 0, entries: lost)
+            #expect(advanced == nil)
+            #expect(try await it.load(file(1...25)) == [15, 10, 0])
         }
     }
 
@@ -292,7 +403,7 @@ extension FileLoad.Options {
     @Test func `lines that repeat a key are named`() async throws {
         try await run { (it) async throws in
             let report = try await it.report("id,by,key\na,1,secret\na,1,secret\na,1,secret\n")
-            #expect(report.applied == 1 && report.notes.count == 1, "\(report)")
+            #expect(report.applied == 1 && report.notes.last?.contains("--remember-keys") == true, "\(report)")
             #expect(report.notes[0].hasPrefix("2 lines have a key") && report.notes[0].contains("“secret” in line 3"))
         }
     }
@@ -301,6 +412,7 @@ extension FileLoad.Options {
     private struct Log {
         var calls: [(time: Int, id: String, by: Int64)] = []
         var counted = 0
+        var label = ""
 
         func text(delimiter: String = ",", end: String = "\n", timePrefix: String = "") -> String {
             let rows = [["id", "by", "time"]] + calls.map { [$0.id, "\($0.by)", "\(timePrefix)\($0.time)"] }
@@ -312,7 +424,8 @@ extension FileLoad.Options {
         case none, growth, rotation, savedAgain, cutOff, sortedAgain, newestFirst, timesRewritten
     }
 
-    /// Few customers and amounts, so that days often begin alike. The job always passes `--grown`.
+    /// Few customers and amounts, so that days often begin alike. The job always passes `--grown`, and labels a new day
+    /// once that is refused.
     @Test(arguments: 1...4 as ClosedRange<UInt64>)
     func `in any sequence of files, each call counts once, or the load stops or says what it assumed`(seed: UInt64)
         async throws
@@ -345,12 +458,12 @@ extension FileLoad.Options {
                 let isChanged = [.sortedAgain, .newestFirst, .timesRewritten].contains(change)
                 var calls = log.calls[log.counted...]
                 do {
-                    let report = try await it.report(text, with: .init(hasGrown: true))
+                    let report = try await it.report(text, with: .init(label: log.label, hasGrown: true))
                     #expect(change != .cutOff && report.remaining == 0, "\(what)")
                     if log.counted > 0, report.repeated == 0 {
                         // Too little of the changed file is left to recognize it.
                         #expect(isChanged && report.notes.contains { $0.contains("all its lines count") }, "\(what)")
-                        #expect(change == .timesRewritten || log.counted < CheckedFile.evidenceMin, "\(what)")
+                        #expect(change != .timesRewritten && log.counted < CheckedFile.evidenceMin, "\(what)")
                         calls = log.calls[...]
                     } else {
                         exactLoads += 1
@@ -360,6 +473,7 @@ extension FileLoad.Options {
                     if isChanged { log = Log() }
                 } catch let failure as OperationFailure {
                     #expect(failure.code == (change == .cutOff ? "malformed" : "similar-load"), "\(what) \(failure)")
+                    if log.counted == 0, change != .cutOff { log.label = "\(step)" }
                 }
                 #expect(try await ["a": it.balance("a"), "b": it.balance("b")] == model, "\(what)")
             }
@@ -455,7 +569,7 @@ extension FileLoad.Options {
             #expect(try await it.load(text) == [0, 10, 10])
             #expect(try await it.balance("alice") == 0)
             let records = try await it.cluster.entities(LoadRecord.self).list().items
-            #expect(records.count == 1 && !"\(records)".contains("alice"))
+            #expect(records.count == 2 && !"\(records)".contains("alice"))
         }
     }
 

@@ -33,7 +33,8 @@ package struct LoadRecord: Entity, Hashable {
         package var lines: Int
         /// Of the first line.
         package var head: String
-        /// Of the first hundred lines; nil if there are fewer.
+        /// Of the first hundred lines; nil if there are fewer. If the loader made the keys: of the kind and command,
+        /// and of the lines without their keys.
         package var opening: String?
         /// Of all lines in their order.
         package var order: String

@@ -1,72 +1,81 @@
 import HoldfastNode
 import HoldfastPrimitives
 
-/// Decides whether a file is new, continues an earlier load, or may be a changed copy of one.
+/// Finds the load that a file continues, and stops a file that may be a changed copy of an earlier one.
 ///
-/// Records have only hashes, so without keys this is partly a guess. Strong evidence of a copy stops the load, and every
-/// other guess becomes a note.
+/// Only keys or `--grown` leave lines out. Records have nothing but hashes, so a resemblance can only stop a load.
 struct EarlierLoads {
-    /// What was assumed, for people.
-    private(set) var notes: [String] = []
-
     private let file: CheckedFile
     private let table: LoadTable
-    private let hasGrown: Bool
     private var lines: Spool.Reader
 
-    init(of file: CheckedFile, _ spool: Spool, in table: LoadTable, hasGrown: Bool) {
+    private var options: FileLoad.Options { file.target.options }
+
+    init(of file: CheckedFile, _ spool: Spool, in table: LoadTable) {
         self.file = file
         self.table = table
-        self.hasGrown = hasGrown
         lines = Spool.Reader(spool)
     }
 
     /// The longest load whose lines this file begins with.
+    /// - Parameter loads: the other loads that have the same first line.
     /// - Throws: `similar-load` if the file may be a copy of an earlier one.
-    mutating func continued() async throws -> LoadTable.Load? {
-        let loads = try await table.loads(beginningWith: file.content.head).filter { $0.id != file.id }
+    mutating func continued(among loads: [LoadTable.Load]) async throws -> LoadTable.Load? {
+        try await refuseOtherKeys()
         var shorter: LoadTable.Load?
-        var lookalike: LoadRecord?
+        var changed: LoadRecord?
         var edited: LoadRecord?
         for load in loads.sorted(by: { $0.record.lines < $1.record.lines }) {
             guard let content = load.record.plan?.content else { continue }
             let isShorter = (1..<file.content.lines).contains(content.lines)
             let start = isShorter ? try lines.line(at: content.lines - 1).hashes : nil
-            guard let start, hexadecimal(start.order) == content.order else {
-                if content.opening != nil, content.opening == file.content.opening { edited = load.record }
-                continue
-            }
-            if file.isKeyed || Self.mayBeEqual(hexadecimal(start.unused), content.unused) {
-                shorter = load
-            } else {
-                lookalike = load.record
+            if let start, hexadecimal(start.order) == content.order {
+                if file.mayBeEqual(hexadecimal(start.unused), content.unused) {
+                    shorter = load
+                } else {
+                    changed = load.record
+                }
+            } else if content.opening != nil, content.opening == file.content.opening {
+                edited = load.record
             }
         }
         guard !file.isKeyed else { return shorter }
         if file.isCorrection { try await refuseSecondCorrection() }
-        // Unused values, such as times, can show that it continues another day's file with the same opening.
-        let isOtherDay = shorter.map { $0.record.plan?.content.unused != hexadecimal(0) } ?? false
-        if let edited, !isOtherDay || file.content.unused == hexadecimal(0) {
+        let successor = shorter.flatMap { shorter in loads.first { $0.record.plan?.previous == shorter.id } }
+        // Equal unused values, such as times, show which file this is, whatever other files it resembles.
+        let unused = [shorter?.record.plan?.content.unused ?? noValues, file.content.unused]
+        if unused.contains(noValues) || options.ignoresUnused || successor != nil {
+            if let changed, changed.lines > shorter?.record.lines ?? 0,
+                options.hasGrown || changed.lines >= file.linesForEvidence ?? .max
+            {
+                throw file.similar(
+                    "begins with the \(counted(changed.lines, "command")) of a load at \(changed.time), but differs there "
+                        + "in unused columns. If it is that file, --grown --ignore-unused sends only the rest")
+            }
+            if let other = edited ?? successor?.record {
+                throw file.similar(
+                    "begins like a file that was loaded at \(other.time), but differs later. If it was edited or cut, "
+                        + "load only the lines that are new")
+            }
+        }
+        if let shorter, !options.hasGrown {
             throw file.similar(
-                "has the same first \(CheckedFile.openingLines) lines as a file that was loaded at \(edited.time), "
-                    + "but differs later. If it was edited or cut, load only the lines that are new")
+                "begins with the \(counted(shorter.record.lines, "line")) of a load at \(shorter.record.time). If the "
+                    + "file has grown, add --grown to send only the rest")
         }
-        let known = shorter?.record.lines ?? 0
-        if let lookalike, lookalike.lines > known { try judge(lookalike) }
-        guard let shorter else {
-            try await assumeNew(besides: loads.map(\.record))
-            return nil
-        }
-        if let other = loads.first(where: { $0.record.plan?.previous == shorter.id }) {
-            throw file.similar("continues an earlier load, but so did another file at \(other.record.time)")
-        }
-        let earlier = "the \(counted(known, "line")) of a load at \(shorter.record.time)"
-        guard hasGrown else {
-            throw file.similar("begins with \(earlier). If the file has grown, add --grown to send only the rest")
-        }
-        notes.append(
-            "The file is taken to begin with \(earlier), which are not sent again. If they are new, add --label.")
+        if shorter == nil, options.hasGrown { try await refuseRearranged() }
         return shorter
+    }
+
+    /// Other options for keys would make the same file another load.
+    private func refuseOtherKeys() async throws {
+        guard options.makesKeys || !file.isKeyed else { return }
+        for load in try await table.loads(ofPlainID: file.plainID, series: file.target.series)
+        where load.id != file.id && load.record.plan?.content.unused == file.content.unused {
+            throw file.similar(
+                "was loaded at \(load.record.time) with other keys or none, so its lines would count again. Use the "
+                    + "same options as then")
+        }
     }
 
     /// The marks of refused lines count as unused values, so they show a file that was corrected and loaded before.
@@ -79,31 +88,6 @@ struct EarlierLoads {
             throw file.similar(
                 "has the refused lines that were loaded with other values at \(load.record.time), of which "
                     + "\(grouped(counting)) would count again. Keep only the lines that were refused then")
-        }
-    }
-
-    /// Unused values, such as times, tell two days with the same commands apart. A file without any tells nothing.
-    fileprivate static func mayBeEqual(_ unused: String, _ recorded: String) -> Bool {
-        unused == recorded || [unused, recorded].contains(hexadecimal(0))
-    }
-
-    /// The file begins with the commands of this load, but has other unused values: it is another day's, or a
-    /// spreadsheet has changed them.
-    private func judge(_ lookalike: LoadRecord) throws(OperationFailure) {
-        guard let needed = file.linesForEvidence, lookalike.lines >= needed else { return }
-        throw file.similar(
-            "begins with the \(counted(lookalike.lines, "command")) of a load at \(lookalike.time), but differs there "
-                + "in unused columns. If it is that file, saved in another way, load only the lines that are new")
-    }
-
-    private mutating func assumeNew(besides similar: [LoadRecord]) async throws {
-        if hasGrown { try await refuseRearranged() }
-        if let newest = similar.max(by: { $0.time < $1.time }) {
-            notes.append(
-                "The file begins like a load at \(newest.time), but then differs, or has other unused values. It is "
-                    + "taken as another file, so all its lines count.")
-        } else if hasGrown {
-            notes.append("No earlier load begins like this file, so all its lines count.")
         }
     }
 
@@ -130,7 +114,15 @@ struct EarlierLoads {
     }
 }
 
+/// The hash of a file without unused values.
+private let noValues = hexadecimal(0)
+
 extension CheckedFile {
+    /// Unused values, such as times, tell two days with the same commands apart. A file without any tells nothing.
+    fileprivate func mayBeEqual(_ unused: String, _ recorded: String) -> Bool {
+        isKeyed || target.options.ignoresUnused || unused == recorded || [unused, recorded].contains(noValues)
+    }
+
     /// A record's id covers the lines, but neither their order nor the unused columns.
     func requireSame(as record: LoadRecord) throws(OperationFailure) {
         guard let recorded = record.plan?.content, record.isUnfinished || !isKeyed else { return }
@@ -138,13 +130,11 @@ extension CheckedFile {
             let advice = record.isUnfinished ? ", which is unfinished. Complete it in its own order" : ""
             throw similar("has the lines of a load at \(record.time) in another order\(advice)")
         }
-        guard recorded.unused != content.unused, !isKeyed else { return }
-        let finding = "has the commands of a load at \(record.time), and differs only in unused columns"
-        guard record.isUnfinished else { throw similar(finding) }
-        guard EarlierLoads.mayBeEqual(content.unused, recorded.unused) else {
+        let isSame = recorded.unused == content.unused || target.options.ignoresUnused
+        guard isSame || (record.isUnfinished && mayBeEqual(content.unused, recorded.unused)) else {
             throw similar(
-                "\(finding). That load is unfinished: complete it with its own file, or with this one without those columns"
-            )
+                "has the commands of a load at \(record.time), and differs only in unused columns. If it is that file, "
+                    + "add --ignore-unused")
         }
     }
 

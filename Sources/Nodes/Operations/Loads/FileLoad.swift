@@ -9,17 +9,41 @@ import HoldfastProcesses
 /// let load = try FileLoad("usage.csv", command: "increment", of: Counter.self)
 /// let report = try await load.send(to: cluster)
 /// ```
-/// The file is CSV with a header, or JSON lines. The cluster records the load, so sending the same lines again only
+/// The file is CSV with a header, or JSON lines. The cluster records the load, so sending the same file again only
 /// completes what is missing. `docs/guides/load-a-file.md` has the rules. Messages name the options as the command does.
 public struct FileLoad: Sendable {
     /// How to read and send the file.
     public struct Options: Sendable {
-        /// Values to read from other columns than those of their names, each as in `id=customer`.
+        /// Values to read from other columns than those of their names, each as in `id=customer` or `by=data.tokens`.
         public var columns: [String] = []
+        /// Columns to treat as if the file did not have them.
+        public var ignoredColumns: [String] = []
+        /// Members that count in a smaller unit: with `["by": 2]`, `27.50` is 2750. Nothing is rounded.
+        public var decimals: [String: Int] = [:]
+        /// What begins a fraction: `.` or `,`. If nil, a number that could be read in both ways is refused.
+        public var decimalMark: Character?
+        /// Lines that are no commands, as an editor counts.
+        public var skippedLines: Set<Int> = []
+        /// Whether the last line is no command, but a total, say.
+        public var skipsLastLine = false
+        /// Whether to skip lines whose id or a required member is empty.
+        public var skipsEmpty = false
+        /// If false, quotes in CSV are ordinary characters.
+        public var hasQuotes = true
+        /// Whether to load lines that only look like a mistake, with a note.
+        public var isAsWritten = false
+        /// Makes each line's key from these columns, so that it counts once in files that overlap.
+        public var keyColumns: [String] = []
+        /// Makes the key from all columns that are not ignored. Equal lines within one file all count.
+        public var makesKeyFromLine = false
+        /// With keys that are made: the file shares no line with loads that are older than this. If nil, it may with all.
+        public var overlap: Duration?
         /// Tells this load from others with the same lines, which then count again: a date, say.
         public var label = ""
         /// Whether the file may have been loaded when it was shorter. Then only its new lines are sent.
         public var hasGrown = false
+        /// Whether to compare the file with earlier ones by its commands alone, as unused cells may have changed.
+        public var ignoresUnused = false
         /// Where to write refused lines, with the reasons.
         public var refusedPath: String?
         /// Whether to treat lines as refused if the cluster no longer knows whether they have counted. It needs
@@ -30,9 +54,28 @@ public struct FileLoad: Sendable {
 
         /// The defaults.
         public init() {}
+
+        var makesKeys: Bool { makesKeyFromLine || !keyColumns.isEmpty }
+
+        func validate() throws(OperationFailure) {
+            guard !skipsDoubtful || refusedPath != nil else {
+                throw .usage("--skip-doubtful needs --refused FILE, which then lists the skipped lines.")
+            }
+            guard refusedPath != "" else { throw .usage("--refused is empty; name a file. Nothing was sent.") }
+            guard [makesKeyFromLine, !keyColumns.isEmpty, hasGrown].count(where: { $0 }) <= 1 else {
+                throw .usage("--key-from-line, --key-from and --grown each say which lines are new; use only one.")
+            }
+            if let overlap, !makesKeys || overlap <= .zero || overlap >= .seconds(3_650 * 86_400) {
+                throw .usage("--overlap needs --key-from-line or --key-from, and a time above 0 and below 3650d.")
+            }
+            guard decimals.values.allSatisfy({ (0...18).contains($0) }) else {
+                throw .usage("--decimals takes 0 to 18 places, as 64 bits hold no more; round the file's numbers.")
+            }
+            guard ".,".contains(decimalMark ?? ".") else { throw .usage("--decimal-mark is a point or a comma.") }
+        }
     }
 
-    /// What became of the lines. The four numbers add up to `lines`, unless the load was stopped or only checked.
+    /// What became of the lines. The four numbers after `lines` add up to it, unless the load was stopped or only checked.
     public struct Report: Encodable, Equatable, Sendable {
         /// The id of the load's record.
         public var load: String
@@ -46,6 +89,8 @@ public struct FileLoad: Sendable {
         public var refused = 0
         /// They were refused while the file was shorter.
         public var refusedEarlier = 0
+        /// How many lines of this run took effect on their ledger, while a receiver refused a change of their `also`.
+        public var undelivered = 0
         /// What was skipped or assumed, and the first refusals. Show them to a person.
         public var notes: [String]
 
@@ -61,7 +106,6 @@ public struct FileLoad: Sendable {
 
     var file: CheckedFile
     let spool: Spool
-    let options: Options
 
     /// Reads and checks all lines, and keeps them in a temporary file. Nothing is sent.
     /// - Parameters:
@@ -81,11 +125,10 @@ public struct FileLoad: Sendable {
         _ path: String, command: String, ofKind kind: String, knownKinds: [any Entity.Type] = [],
         options: Options = Options(), progress: OperationProgress = { _, _ in }
     ) throws(OperationFailure) {
-        let target = try LoadTarget(kind: kind, command: command, titles: options.columns, kinds: knownKinds)
-        self.options = options
+        let target = try LoadTarget(kind: kind, command: command, options: options, kinds: knownKinds)
         spool = try Spool()
         var writer = Spool.Writer(spool)
-        file = try Self.read(path, as: target, options, progress: progress) { try writer.add($0, $1) }
+        file = try Self.read(path, as: target, progress: progress) { try writer.add($0, $1) }
         try writer.flush()
     }
 
@@ -94,8 +137,8 @@ public struct FileLoad: Sendable {
         _ path: String, command: String, ofKind kind: String, knownKinds: [any Entity.Type] = [],
         options: Options = Options(), progress: OperationProgress = { _, _ in }
     ) throws(OperationFailure) -> Report {
-        let target = try LoadTarget(kind: kind, command: command, titles: options.columns, kinds: knownKinds)
-        return Report(try read(path, as: target, options, progress: progress) { _, _ in })
+        let target = try LoadTarget(kind: kind, command: command, options: options, kinds: knownKinds)
+        return Report(try read(path, as: target, progress: progress) { _, _ in })
     }
 
     /// Sends the lines that the cluster does not have. Refused lines are no error: see the report.
@@ -120,13 +163,10 @@ public struct FileLoad: Sendable {
     }
 
     private static func read(
-        _ path: String, as target: LoadTarget, _ options: Options, progress: OperationProgress,
+        _ path: String, as target: LoadTarget, progress: OperationProgress,
         keep: (LoadLine, LineHashes) throws -> Void
     ) throws(OperationFailure) -> CheckedFile {
-        guard !options.skipsDoubtful || options.refusedPath != nil else {
-            throw .usage("--skip-doubtful needs --refused FILE, which then lists the skipped lines.")
-        }
-        guard options.refusedPath != "" else { throw .usage("--refused is empty; name a file. Nothing was sent.") }
+        let options = target.options
         let name = path == "-" ? "standard input" : path
         let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
         var status = stat()
@@ -144,7 +184,7 @@ public struct FileLoad: Sendable {
         }
         do {
             return try CheckedFile(
-                TextLines(file: descriptor, name: name), name: name, target: target, label: options.label,
+                TextLines(file: descriptor, name: name), name: name, target: target,
                 keepsSource: options.refusedPath != nil, progress: { progress($0, size) }, keep: keep)
         } catch {
             throw .describing(error)

@@ -1,3 +1,5 @@
+import HoldfastJSON
+import HoldfastLedger
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -26,6 +28,11 @@ struct LineSender: Sendable {
         var repeatedKeys: [Item] = []
         /// Their shard does not know whether they have taken effect.
         var doubtful: [Item] = []
+        /// Their ledger has accepted them, but a receiver has refused a change of their `also`.
+        var undelivered: [(line: LoadLine, reason: String)] = []
+        /// It is not known whether their `also` was accepted.
+        var unconfirmed: [(line: LoadLine, reason: String)] = []
+        var entries = NewestEntries()
         /// Why some lines have no answer.
         var failure: Failure?
     }
@@ -47,6 +54,9 @@ struct LineSender: Sendable {
                 total.refused += outcome.refused
                 total.repeatedKeys += outcome.repeatedKeys
                 total.doubtful += outcome.doubtful
+                total.undelivered += outcome.undelivered
+                total.unconfirmed += outcome.unconfirmed
+                for (shard, cursor) in outcome.entries.all { total.entries.add(cursor, in: shard) }
                 total.failure = total.failure ?? outcome.failure
             }
             return total
@@ -62,8 +72,12 @@ struct LineSender: Sendable {
         var outcome = Outcome()
         for round in target.needsOrder ? Self.rounds(of: lane) : [lane] {
             for start in stride(from: 0, to: round.count, by: Self.requestsPerCall) {
-                await settle(Array(round[start...].prefix(Self.requestsPerCall)), &outcome)
+                let commits = await settle(Array(round[start...].prefix(Self.requestsPerCall)), &outcome)
                 if outcome.failure != nil { return outcome }
+                for (line, commit) in commits {
+                    outcome.entries.add(LogCursor(index: commit.index, term: commit.term), in: Int(commit.shard))
+                    if target.isLedger { await confirmChanges(of: line, commit, &outcome) }
+                }
             }
             if stopsAtDoubt, !outcome.doubtful.isEmpty { break }
         }
@@ -84,7 +98,8 @@ struct LineSender: Sendable {
         return rounds
     }
 
-    private func settle(_ items: [Item], _ outcome: inout Outcome) async {
+    private func settle(_ items: [Item], _ outcome: inout Outcome) async -> [(LoadLine, Committed)] {
+        var commits: [(LoadLine, Committed)] = []
         let deadline = ContinuousClock.now + timeout
         var open = items
         while true {
@@ -92,6 +107,7 @@ struct LineSender: Sendable {
             var again: [Item] = []
             var trouble: Failure?
             for (item, response) in zip(open, responses) {
+                if case .committed(let commit) = response { commits.append((item.line, commit)) }
                 switch response {
                 case .committed, .answered:
                     if !response.isReplayed {
@@ -99,7 +115,10 @@ struct LineSender: Sendable {
                     } else if !item.line.key.isEmpty {
                         outcome.repeatedKeys.append(item)
                     }
-                case .refused(let refusal): outcome.refused.append((item.index, item.line, refusal.message))
+                case .refused(let refusal):
+                    // An earlier file may have had this line, and it may have been corrected since.
+                    let start = response.isReplayed && !item.line.key.isEmpty ? "refused before under this key: " : ""
+                    outcome.refused.append((item.index, item.line, start + refusal.message))
                 case .failed(let failed) where failed.failure.code == .sessionExpired: outcome.doubtful.append(item)
                 case .failed(let failed) where failed.outcome != .invalid:
                     again.append(item)
@@ -110,11 +129,35 @@ struct LineSender: Sendable {
                 case .document: outcome.failure = .unexpectedAnswer
                 }
             }
-            guard let trouble, outcome.failure == nil else { return }
+            guard let trouble, outcome.failure == nil else { return commits }
             // The client gives up at once if a majority is missing; a load waits for it to return.
-            guard deadline - .now > Self.pause * 2 else { return outcome.failure = trouble }
+            guard deadline - .now > Self.pause * 2 else {
+                outcome.failure = trouble
+                return commits
+            }
             try? await Task.sleep(for: Self.pause)
             open = again
+        }
+    }
+
+    /// Waits for a line's `also`. A ledger lists only its newest refused changes, so its next line must wait too.
+    private func confirmChanges(of line: LoadLine, _ commit: Committed, _ outcome: inout Outcome) async {
+        guard (try? JSONValue.parse(line.payload))?["also"] != nil else { return }
+        let ledgers = EntityCollection<Ledger>(channel: cluster, timeout: timeout)
+        do throws(Failure) {
+            // A receiver that is away must not cost every line the whole time.
+            try await cluster.waitForFlow(
+                of: line.id, in: ShardID(kind: target.kind, number: Int(commit.shard)), at: commit.index,
+                timeout: outcome.unconfirmed.isEmpty ? timeout : .zero)
+            let list = try await ledgers[String(decoding: line.id, as: UTF8.self)].ask(
+                Ledger.UndeliveredChanges(of: commit.revision))
+            if !list.undelivered.isEmpty {
+                outcome.undelivered.append((line, list.undelivered.map(\.description).joined(separator: "; ")))
+            } else if !list.complete {
+                outcome.unconfirmed.append((line, "the ledger no longer lists its refused changes"))
+            }
+        } catch {
+            outcome.unconfirmed.append((line, error.message))
         }
     }
 

@@ -3,18 +3,6 @@ import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
 
-/// One command of a file.
-struct LoadLine: Hashable, Sendable {
-    /// Where it begins, as an editor counts.
-    var number: Int
-    var id: [UInt8] = []
-    /// Empty if it has none.
-    var key: [UInt8] = []
-    var payload: [UInt8] = []
-    /// Its row or object, for the file of refused lines.
-    var source: [UInt8] = []
-}
-
 /// Reads CSV or JSON lines as commands.
 struct LoadReader {
     private(set) var lines: TextLines
@@ -22,48 +10,28 @@ struct LoadReader {
     private(set) var csv: CSV?
     /// Of CSV, in the file's order.
     private(set) var header: [LoadTarget.Column] = []
-    /// The titles of columns that no command uses.
-    private(set) var unused: [String] = []
     /// Whether it has the columns of a file of refused lines.
     private(set) var hasMarks = false
-    /// How many lines above the header were skipped, without blank ones.
-    private(set) var titleCount = 0
     /// How often the header has come again so far, as in files that were joined.
     private(set) var repeatedHeaders = 0
-    /// The first lines that are read as one row, though they may be several.
-    private(set) var doubtfulRow: ClosedRange<Int>?
-    /// The first row that ends with an empty cell beyond the header, which a delimiter in a value would explain too.
-    private(set) var wideRow: Int?
+    var findings: Findings
 
     private let target: LoadTarget
     private let keepsSource: Bool
-    /// The first JSON line, which was read to recognize the format.
+    /// A line that was read ahead, to recognize the format or the last row.
     private var waiting: [UInt8]?
+    /// The titles of columns that no command uses.
+    private var unused: [String] = []
+    /// What the options name, and the file has not had so far.
+    private var unseenTitles: [String]
+    private var unseenLines: Set<Int>
+    private var emptyLines: (count: Int, first: Int)?
     /// The header's cells, with empty ones at its end.
     private var headerWidth = 0
-    /// The first row that has a cell for each column, since the last header.
-    private var fullRow: (number: Int, width: Int)?
+    /// Since the last header: the narrowest row that has a cell for each column, and the widest with a second reading.
+    private var narrowRow: (number: Int, width: Int)?
+    private var wideRow: (number: Int, width: Int)?
     private var jsonColumns: [String: LoadTarget.Column] = [:]
-
-    /// A line, and what it means whatever its spelling.
-    struct Parsed {
-        var line: LoadLine
-        var meaning: [UInt8]
-        /// A hash of the unused values.
-        var unused: UInt64
-        /// The members by name, as JSON.
-        var members: [(name: String, json: [UInt8])] = []
-    }
-
-    private struct Cell {
-        var column: LoadTarget.Column
-        var bytes: [UInt8]
-        var isJSON = false
-        /// From 1; nil in JSON.
-        var position: Int?
-
-        var place: String { position.map { "column \($0) (\(column.title))" } ?? "member “\(column.title)”" }
-    }
 
     /// How far down the header may be.
     private static let titleLinesMax = 50
@@ -75,16 +43,21 @@ struct LoadReader {
         self.lines = lines
         self.target = target
         self.keepsSource = keepsSource
+        findings = Findings(isAsWritten: target.options.isAsWritten)
+        unseenTitles = target.namedTitles
+        unseenLines = target.options.skippedLines
         var titles: [(number: Int, line: [UInt8])] = []
         while titles.count < Self.titleLinesMax, let line = try self.lines.next() {
-            guard let first = line.trimmed.first else { continue }
+            guard let first = line.trimmed.first, !skips(line, number: self.lines.number, isLast: false) else {
+                continue
+            }
             if first == UInt8(ascii: "{"), titles.isEmpty {
                 waiting = line
                 return
             }
             if try takeHeader(line) {
                 try refuseCommands(among: titles)
-                titleCount = titles.count
+                if !titles.isEmpty { findings.note("Skipped \(counted(titles.count, "line")) above the header.") }
                 return
             }
             titles.append((self.lines.number, line))
@@ -94,31 +67,72 @@ struct LoadReader {
 
     /// Nil at the end.
     /// - Throws: a `FileFlaw`, after which the next line can be read unless it is final.
-    mutating func next() throws -> Parsed? {
+    mutating func next() throws -> ParsedLine? {
         while let line = try waiting.take() ?? lines.next() {
-            let number = lines.number
-            if let csv {
-                var further: [[UInt8]] = []
-                let cells = try csv.cells(of: line, number: number) {
-                    guard let next = try lines.next() else { return nil }
-                    further.append(next)
-                    return next
-                }
-                if cells.allSatisfy(\.isEmpty) { continue }
-                if isHeader(cells) {
-                    fullRow = nil
-                    repeatedHeaders += 1
-                    continue
-                }
-                let parsed = try parse(row: cells, of: csv, number: number)
-                if !further.isEmpty { try checkQuotes(around: [line] + further, of: csv, number: number) }
-                try requireWhole(cells, number: number)
-                try checkWidth(cells.count, of: csv, number: number)
-                return parsed
-            }
-            if !line.trimmed.isEmpty { return try parse(object: line, number: number) }
+            guard !isBlank(line) else { continue }
+            let parsed = if let csv { try read(row: line, of: csv) } else { try read(object: line) }
+            if let parsed { return parsed }
         }
         return nil
+    }
+
+    /// Adds the findings that need the whole file.
+    mutating func end() {
+        for number in unseenLines.sorted() {
+            findings.add(FileFlaw(line: number, reason: "--skip-line names it, but no row begins there"))
+        }
+        if !jsonColumns.isEmpty, findings.flawCount == 0, let flaw = unseenTitle { findings.add(flaw) }
+        if let (count, first) = emptyLines {
+            findings.note("Skipped \(counted(count, "line")) with an empty value, first line \(first).")
+        }
+        if !unused.isEmpty { findings.note("Unused columns: \(unusedList)") }
+        if !target.knowsMembers, csv != nil {
+            findings.note(
+                "This program does not know the members of \(target.command), so values that are JSON are sent as such."
+            )
+        }
+    }
+
+    private var unusedList: String { Printable.text(unused.prefix(20).joined(separator: ", ")) }
+
+    /// A typing error in an option must not change the keys.
+    private var unseenTitle: FileFlaw? {
+        unseenTitles.first.map {
+            FileFlaw(
+                line: lines.number,
+                reason: "the file has no column “\($0)”"
+                    + (unused.isEmpty ? "" : "; the unused columns are: \(unusedList)"))
+        }
+    }
+
+    // MARK: Lines to skip
+
+    private func isBlank(_ line: [UInt8]) -> Bool {
+        // For speed.
+        if line.contains(where: \.isDigit) { return false }
+        guard let csv else { return line.trimmed.isEmpty }
+        return (try? csv.cells(of: line, number: 0) { nil })?.allSatisfy(\.isEmpty) ?? false
+    }
+
+    /// Whether the row that was just read is the last; false unless the options ask.
+    private mutating func isLast() throws -> Bool {
+        guard target.options.skipsLastLine else { return false }
+        repeat { waiting = try lines.next() } while waiting.map(isBlank) == true
+        return waiting == nil
+    }
+
+    private mutating func skips(_ line: [UInt8], number: Int, isLast: Bool) -> Bool {
+        guard unseenLines.remove(number) != nil || isLast else { return false }
+        findings.note("Skipped line \(number): \(line.shown)")
+        return true
+    }
+
+    private mutating func skipsEmpty(_ cells: [LoadCell], number: Int) -> Bool {
+        guard target.options.skipsEmpty else { return false }
+        let filled = cells.count { $0.column.needsValue && !$0.text.isEmpty }
+        guard filled < target.columns.count(where: \.needsValue) else { return false }
+        emptyLines = ((emptyLines?.count ?? 0) + 1, emptyLines?.first ?? number)
+        return true
     }
 
     // MARK: The header
@@ -141,10 +155,11 @@ struct LoadReader {
         guard found == target.columns.count(where: \.isRequired) else { return false }
         self.csv = csv
         header = columns
-        headerWidth = csv.plainCells(of: line).count
-        let cells = columns.enumerated().map { Cell(column: $1, bytes: [], position: $0 + 1) }
+        headerWidth = columns.count + csv.plainCells(of: line).reversed().prefix(while: \.isEmpty).count
+        let cells = cells(of: [])
         try refuseDoubles(in: cells, number: lines.number)
         for cell in cells { try note(cell, number: lines.number) }
+        if let unseenTitle { throw unseenTitle }
         return true
     }
 
@@ -153,10 +168,15 @@ struct LoadReader {
         guard let csv else { return }
         for (number, line) in titles {
             guard let cells = try? csv.cells(of: line, number: number, more: { nil }),
-                cells.count(where: { !$0.isEmpty }) > 1, (try? parse(row: cells, of: csv, number: number)) != nil
+                cells.count(where: { !$0.isEmpty }) > 1, let parsed = command(in: cells)
             else { continue }
+            // Above plain numbers, “Budget,$500” is a title.
+            let isPlain = parsed.numbers.allSatisfy { Double(String(decoding: $0.cell.bytes, as: UTF8.self)) != nil }
+            guard isPlain || !target.options.decimals.isEmpty else { continue }
             throw FileFlaw(
-                line: number, reason: "it looks like data, but the header is in line \(lines.number); move or remove it"
+                line: number,
+                reason: "it looks like data, but the header is in line \(lines.number); move it, or add "
+                    + "--skip-line \(number)"
             )
         }
     }
@@ -191,282 +211,190 @@ struct LoadReader {
             }
     }
 
-    private func refuseDoubles(in cells: [Cell], number: Int) throws(FileFlaw) {
+    private func refuseDoubles(in cells: [LoadCell], number: Int) throws(FileFlaw) {
         var names: Set<String> = []
-        for cell in cells where cell.column.role != .unused && cell.column.role != .note {
+        for cell in cells where cell.column.role.isUsed {
             guard !names.insert(cell.column.name).inserted else { continue }
             throw FileFlaw(line: number, place: cell.place, reason: "“\(cell.column.name)” is there twice; rename one")
         }
     }
 
-    private mutating func note(_ cell: Cell, number: Int) throws(FileFlaw) {
+    private mutating func note(_ cell: LoadCell, number: Int) throws(FileFlaw) {
         if let reason = target.objection(to: cell.column) {
             throw FileFlaw(line: number, place: cell.place, reason: reason, isFinal: true)
         }
         if cell.column.role == .note { hasMarks = true }
         let title = cell.column.title
+        unseenTitles.removeAll { NearestName.folded($0) == NearestName.folded(title) }
         if cell.column.role == .unused, !title.isEmpty, unused.count < Self.namesMax, !unused.contains(title) {
             unused.append(title)
         }
     }
 
-    // MARK: Lines
+    // MARK: Rows
 
-    /// Logs are seldom quoted. Two unrelated quotes in them would turn the rows between into one cell.
-    private mutating func checkQuotes(around texts: [[UInt8]], of csv: CSV, number: Int) throws(FileFlaw) {
-        let rows = texts.lazy.map(csv.plainCells).filter { [self] cells in
-            cells.count > 1 && (try? parse(row: cells, of: csv, number: number)) != nil
+    /// Nil if it is no command.
+    private mutating func read(row line: [UInt8], of csv: CSV) throws -> ParsedLine? {
+        let number = lines.number
+        var texts = [line]
+        let row = try target.options.hasQuotes ? quotedRow(&texts, of: csv) : csv.plainCells(of: line)
+        let hasLineEnd = lines.hasLineEnd
+        let isLast = try isLast()
+        if skips(line, number: number, isLast: isLast) || row.allSatisfy(\.isEmpty) { return nil }
+        if isHeader(row) {
+            narrowRow = nil
+            wideRow = nil
+            repeatedHeaders += 1
+            return nil
         }
-        let widths = Array(rows.map(\.count))
-        guard widths.count > 1 else { return }
-        // Without a number to read, any text with delimiters passes as a row. A short one may be “Main Street, 5”.
-        guard header.contains(where: { $0.role.isNumber && $0.isRequired }),
-            widths.count(where: { $0 >= header.count }) > 1
-        else {
-            if doubtfulRow == nil { doubtfulRow = number...lines.number }
-            return
-        }
-        throw FileFlaw(
-            line: number,
-            reason: "a quote opens here and closes in line \(lines.number), but these lines look like rows of their "
-                + #"own. Write a cell that begins with a quote as """text", or load the file as JSON lines"#)
-    }
-
-    /// Some programs omit empty cells at the end of a row, but then they end its line.
-    private func requireWhole(_ row: [[UInt8]], number: Int) throws(FileFlaw) {
-        guard row.count < header.count, !lines.hasLineEnd else { return }
-        throw FileFlaw(
-            line: number,
-            reason: "the file ends after \(row.count) of the header's \(counted(header.count, "column")), so it may be "
-                + "cut off. Load it when it is complete, or end the line")
-    }
-
-    /// A delimiter within a value moves the later cells to the right. If the last one is empty, only their number shows it.
-    private mutating func checkWidth(_ width: Int, of csv: CSV, number: Int) throws(FileFlaw) {
-        guard width >= header.count, header.last?.isRequired == false else { return }
-        if width > headerWidth, wideRow == nil { wideRow = number }
-        let first = fullRow ?? (number, width)
-        fullRow = first
-        guard width != first.width else { return }
-        let (wide, narrow) = width > first.width ? (number, first.number) : (first.number, number)
-        // Otherwise the first row would be reported again for each later one.
-        if wide != number { fullRow = (number, width) }
-        throw FileFlaw(
-            line: wide,
-            reason: "it has more cells than line \(narrow); write numbers without separators, put text with "
-                + "“\(Unicode.Scalar(csv.delimiter))” in quotes, or remove the empty cells at its end")
-    }
-
-    private func parse(row: [[UInt8]], of csv: CSV, number: Int) throws(FileFlaw) -> Parsed {
-        if let extra = row.indices.first(where: { $0 >= header.count && !row[$0].isEmpty }) {
+        if let extra = row.dropFirst(header.count).firstIndex(where: { !$0.isEmpty }) {
             throw FileFlaw(
                 line: number, place: "column \(extra + 1)",
-                reason: "\(row[extra].shown) is beyond the header's \(counted(header.count, "column")); write numbers "
-                    + "without separators, and put text with “\(Unicode.Scalar(csv.delimiter))” in quotes")
+                reason:
+                    "\(row[extra].shown) is beyond the header's \(counted(header.count, "column")); put values with "
+                    + "“\(Unicode.Scalar(csv.delimiter))” in quotes")
         }
-        let cells = header.indices.map {
-            Cell(column: header[$0], bytes: $0 < row.count ? row[$0] : [], position: $0 + 1)
-        }
-        var parsed = try parse(cells, number: number)
+        if texts.count > 1 { checkQuotes(around: texts, of: csv, number: number) }
+        let cells = cells(of: row)
+        if skipsEmpty(cells, number: number) { return nil }
+        var parsed = try ParsedLine(cells, number: number, of: csv, as: target)
+        if !hasLineEnd { checkEnd(after: row.count, number: number) }
+        checkWidth(of: row, parsed, csv)
         if keepsSource { parsed.line.source = csv.row(cells.filter { $0.column.role != .note }.map(\.bytes)) }
         return parsed
     }
 
-    private mutating func parse(object line: [UInt8], number: Int) throws(FileFlaw) -> Parsed {
+    /// - Parameter texts: the row's first line; gets its further ones.
+    private mutating func quotedRow(_ texts: inout [[UInt8]], of csv: CSV) throws -> [[UInt8]] {
+        do {
+            return try csv.cells(of: texts[0], number: lines.number) {
+                guard let next = try lines.next() else { return nil }
+                texts.append(next)
+                return next
+            }
+        } catch var flaw as FileFlaw {
+            flaw.reason += ". If quotes have no meaning in this file, add --no-quotes"
+            throw flaw
+        }
+    }
+
+    private func cells(of row: [[UInt8]]) -> [LoadCell] {
+        header.indices.map { LoadCell(column: header[$0], bytes: $0 < row.count ? row[$0] : [], position: $0 + 1) }
+    }
+
+    /// Tries another reading of a line.
+    private func command(in row: [[UInt8]]) -> ParsedLine? {
+        guard row.dropFirst(header.count).allSatisfy(\.isEmpty) else { return nil }
+        return try? ParsedLine(cells(of: row), number: 0, of: csv, as: target)
+    }
+
+    /// Logs are seldom quoted. Two unrelated quotes in them would turn the rows between into one cell.
+    private mutating func checkQuotes(around texts: [[UInt8]], of csv: CSV, number: Int) {
+        let rows = texts.map(csv.plainCells).filter { $0.count > 1 && command(in: $0) != nil }
+        guard rows.count > 1 else { return }
+        let finding =
+            "a quote opens here and closes in line \(number + texts.count - 1), but these lines may be rows of their own"
+        // Without a number to read, any text with delimiters passes as a row. A short one may be “Main Street, 5”.
+        guard header.contains(where: { $0.role.isNumber && $0.isRequired }),
+            rows.count(where: { $0.count >= header.count }) > 1
+        else { return findings.note("line \(number): \(finding). They are read as one row.", on: .quotes) }
+        findings.doubt(line: number, finding, asWritten: "reads them as one row", otherwise: "add --no-quotes")
+    }
+
+    /// Some programs omit the last line end, and some the empty cells at the end of a row.
+    private mutating func checkEnd(after width: Int, number: Int) {
+        // With `--grown`, the unused cells tell which file this is.
+        let hasGrown = target.options.hasGrown
+        guard header.dropFirst(width).contains(where: { $0.role.isUsed || $0.keyName != nil || hasGrown }) else {
+            return findings.note("Line \(number) has no line end, and is taken to be complete.")
+        }
+        findings.doubt(
+            line: number,
+            "the file ends after \(width) of the header's \(counted(header.count, "column")), so it may be cut off",
+            asWritten: "takes the others as empty", otherwise: "add --skip-line last")
+    }
+
+    /// A delimiter within a value moves the later cells to the right. If the last one is empty, only their number shows it.
+    private mutating func checkWidth(of row: [[UInt8]], _ parsed: ParsedLine, _ csv: CSV) {
+        guard row.count >= header.count, header.last?.isRequired == false else { return }
+        let this = (number: parsed.line.number, width: row.count)
+        if this.width < narrowRow?.width ?? .max { narrowRow = this }
+        var finding: String { "a “\(Unicode.Scalar(csv.delimiter))” may be part of a value, as it has more cells than" }
+        if this.width > wideRow?.width ?? headerWidth, hasSecondReading(row, parsed, csv) {
+            wideRow = this
+            findings.note("line \(this.number): \(finding) the header. The empty ones are dropped.", on: .width)
+        }
+        guard let wide = wideRow, let narrow = narrowRow, wide.width > narrow.width else { return }
+        wideRow = nil
+        findings.doubt(
+            line: wide.number, "\(finding) line \(narrow.number)", asWritten: "drops the empty cells at its end",
+            otherwise: "put that value in quotes")
+    }
+
+    /// Whether the row is another command if two neighbouring cells are one value.
+    private func hasSecondReading(_ row: [[UInt8]], _ parsed: ParsedLine, _ csv: CSV) -> Bool {
+        (0...(header.lastIndex(where: \.role.isUsed) ?? 0)).contains { position in
+            guard !row[position + 1].isEmpty else { return false }
+            var joined = row
+            let next = joined.remove(at: position + 1)
+            joined[position] += header[position].role.isNumber ? next : [csv.delimiter] + next
+            return command(in: joined).map { $0.meaning != parsed.meaning } ?? false
+        }
+    }
+
+    // MARK: JSON lines
+
+    private mutating func read(object line: [UInt8]) throws -> ParsedLine? {
+        let number = lines.number
+        let isLast = try isLast()
+        if skips(line, number: number, isLast: isLast) { return nil }
         let members: [String: JSONText]
         do throws(JSONError) { members = try JSON.decode(from: line) } catch {
             throw FileFlaw(
                 line: number, place: error.offset.map { "column \($0 + 1)" },
                 reason: "\(error.reason); each line must be one JSON object")
         }
-        var cells: [Cell] = []
-        for (name, value) in members {
-            let known = jsonColumns[name]
-            let cell = Cell(column: known ?? target.column(titled: name), bytes: value.bytes, isJSON: true)
-            if known == nil {
-                try note(cell, number: number)
-                if jsonColumns.count < Self.namesMax { jsonColumns[name] = cell.column }
-            }
-            cells.append(cell)
-        }
-        cells.sort { $0.column.title < $1.column.title }
+        let cells = try cells(of: members, under: "", number: number).sorted { $0.column.title < $1.column.title }
         try refuseDoubles(in: cells, number: number)
+        if skipsEmpty(cells, number: number) { return nil }
         for column in target.columns where column.isRequired && column.role != .key {
             guard !cells.contains(where: { $0.column.isRequired && $0.column.name == column.name }) else { continue }
             throw FileFlaw(
                 line: number,
-                reason: "it has no member “\(column.title)”; add it, or name another with --column \(column.name)=NAME")
+                reason: "it has no member “\(column.title)”; name another with --column \(column.name)=NAME or "
+                    + "\(column.name)=OUTER.INNER" + (column.needsValue ? ", or add --skip-empty" : ""))
         }
-        var parsed = try parse(cells, number: number)
+        var parsed = try ParsedLine(cells, number: number, of: nil, as: target)
         if keepsSource {
-            parsed.line.source = Self.object(
-                cells.filter { $0.column.role != .note }.map { ($0.column.title, $0.bytes) })
+            let own = members.filter { $0.key != RefusedLines.markTitle && $0.key != RefusedLines.errorTitle }
+            parsed.line.source = ParsedLine.object(own.sorted { $0.key < $1.key }.map { ($0.key, $0.value.bytes) })
         }
         return parsed
     }
 
-    private func parse(_ cells: [Cell], number: Int) throws(FileFlaw) -> Parsed {
-        var parsed = Parsed(line: LoadLine(number: number), meaning: [], unused: 0)
-        var members: [(name: String, json: [UInt8])] = []
-        for cell in cells {
-            do throws(MemberType.Unreadable) {
-                switch cell.column.role {
-                case .id: parsed.line.id = try Self.id(in: cell)
-                case .key: parsed.line.key = try Self.key(in: cell)
-                case .member(let type):
-                    if let json = try json(in: cell, type) { members.append((cell.column.name, json)) }
-                case .unused, .note:
-                    let text = Self.text(in: cell)
-                    if !text.isEmpty { parsed.unused &+= Checksum.xxh64(text) }
-                }
-            } catch {
-                throw FileFlaw(line: number, place: cell.place, reason: error.reason)
+    /// An object stands for its members if an option names one of them, as in `data.tokens`.
+    private mutating func cells(of members: [String: JSONText], under path: String, number: Int) throws(FileFlaw)
+        -> [LoadCell]
+    {
+        var found: [LoadCell] = []
+        for (name, value) in members {
+            let title = path + name
+            if value.bytes.first == UInt8(ascii: "{"),
+                target.namesMember(of: title, besides: members.keys.lazy.map { path + $0 }),
+                let inner = try? JSON.decode([String: JSONText].self, from: value.bytes)
+            {
+                found += try cells(of: inner, under: title + ".", number: number)
+                guard target.column(titled: title, isNested: true).role.isUsed else { continue }
             }
-        }
-        members.sort { $0.name < $1.name }
-        parsed.line.payload = Self.object(members)
-        try check(parsed.line, cells)
-        parsed.meaning = Self.meaning(of: parsed.line, members)
-        parsed.members = members
-        return parsed
-    }
-
-    private func check(_ line: LoadLine, _ cells: [Cell]) throws(FileFlaw) {
-        guard line.payload.count <= Limits.payloadBytesMax else {
-            throw FileFlaw(
-                line: line.number, reason: "the command has more than \(grouped(Limits.payloadBytesMax)) bytes")
-        }
-        do { try target.check(line.payload) } catch {
-            let failure = error as? JSONError
-            guard let failure, let cell = cells.first(where: { $0.column.name == failure.path }) else {
-                throw FileFlaw(line: line.number, reason: "\(error)")
+            let known = jsonColumns[title]
+            let cell = LoadCell(
+                column: known ?? target.column(titled: title, isNested: !path.isEmpty), bytes: value.bytes)
+            if known == nil {
+                try note(cell, number: number)
+                if jsonColumns.count < Self.namesMax { jsonColumns[title] = cell.column }
             }
-            let reason = failure.code == .missing ? "it is empty, but needs a value" : failure.reason
-            throw FileFlaw(line: line.number, place: cell.place, reason: reason)
+            found.append(cell)
         }
-    }
-
-    // MARK: Values
-
-    private static let null = Array("null".utf8)
-
-    /// A JSON string without its quotes; nothing for null.
-    private static func text(in cell: Cell) -> [UInt8] {
-        cell.isJSON ? (cell.bytes == null ? [] : unquoted(cell.bytes)) : cell.bytes
-    }
-
-    private static func unquoted(_ json: [UInt8]) -> [UInt8] {
-        guard json.first == .quote, let text = try? JSON.decode(String.self, from: json) else { return json }
-        return Array(text.utf8)
-    }
-
-    private static func requireUTF8(_ cell: Cell) throws(MemberType.Unreadable) {
-        guard isUTF8(cell.bytes) else {
-            throw .init(reason: "\(cell.bytes.shown) is not UTF-8; save the file as UTF-8")
-        }
-    }
-
-    /// An id or a key.
-    private static func name(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
-        try requireUTF8(cell)
-        guard
-            !cell.isJSON || cell.bytes.first == .quote || cell.bytes == null
-                || Int128(String(decoding: cell.bytes, as: UTF8.self)) != nil
-        else { throw .init(reason: "\(cell.bytes.shown) is neither a text nor a whole number") }
-        // Two unrelated quotes would otherwise turn the lines between them into one id.
-        guard cell.isJSON || cell.bytes.allSatisfy({ $0 >= 0x20 }) else {
-            throw .init(reason: "\(cell.bytes.shown) has a line break or control character; is a quote missing?")
-        }
-        let name = text(in: cell)
-        guard !isRounded(name) else {
-            throw .init(
-                reason: "\(name.shown) looks like a long number that a spreadsheet has rounded, so different ones may "
-                    + "have become equal; export the column as text")
-        }
-        return name
-    }
-
-    /// `1.23457E+17`
-    private static func isRounded(_ name: [UInt8]) -> Bool {
-        guard let plus = name.lastIndex(of: UInt8(ascii: "+")), plus >= 2, name[plus - 1] | 0x20 == UInt8(ascii: "e")
-        else { return false }
-        let fraction = name[1..<plus - 1]
-        let exponent = name[(plus + 1)...]
-        let hasPoint = fraction.first == UInt8(ascii: ".") || fraction.first == UInt8(ascii: ",")
-        return name[0].isDigit && (fraction.isEmpty || hasPoint) && fraction.dropFirst().allSatisfy(\.isDigit)
-            && exponent.count >= 2 && exponent.allSatisfy(\.isDigit)
-    }
-
-    /// What databases, spreadsheets and scripts write for a missing value, in small letters.
-    private static let placeholders = [
-        "null", "(null)", "<null>", #"\n"#, "na", "<na>", "n/a", "#n/a", "nan", "none", "nil", "undefined", "-",
-        "#ref!", "#value!", "#name?",
-    ].map { Array($0.utf8) }
-
-    static func isPlaceholder(_ name: [UInt8]) -> Bool {
-        placeholders.contains { $0.count == name.count && $0.elementsEqual(name) { $0 == $1.lowercased } }
-    }
-
-    private static func id(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
-        let id = try name(in: cell)
-        do throws(Failure) { try EntityID.validate(id) } catch { throw .init(reason: error.message) }
-        return id
-    }
-
-    private static func key(in cell: Cell) throws(MemberType.Unreadable) -> [UInt8] {
-        let key = try name(in: cell)
-        guard !key.isEmpty else { return key }
-        guard !isPlaceholder(key) else {
-            throw .init(
-                reason: "\(key.shown) stands for a missing value, and lines with the same key count once; give the "
-                    + "line a key of its own, or leave the cell empty")
-        }
-        do throws(Failure) { _ = try RequestID(key: String(decoding: key, as: UTF8.self)) } catch {
-            throw .init(reason: error.message)
-        }
-        return key
-    }
-
-    /// Nil if the command goes without the member.
-    private func json(in cell: Cell, _ type: MemberType) throws(MemberType.Unreadable) -> [UInt8]? {
-        try Self.requireUTF8(cell)
-        if cell.isJSON {
-            if cell.bytes == Self.null { return nil }
-            // Tools that convert CSV write numbers as strings.
-            guard cell.bytes.first == .quote, type != .text, type != .any else { return cell.bytes }
-        }
-        let text = Self.text(in: cell)
-        guard !text.isEmpty || (type == .text && cell.column.isRequired) else { return nil }
-        return try type.json(for: text, mayGroupByPoint: csv?.delimiter == UInt8(ascii: ";"))
-    }
-
-    private static func object(_ members: [(name: String, json: [UInt8])]) -> [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(64)
-        bytes.append(UInt8(ascii: "{"))
-        for (name, json) in members {
-            if bytes.count > 1 { bytes.append(UInt8(ascii: ",")) }
-            bytes += JSONValue.string(name).serialized()
-            bytes.append(UInt8(ascii: ":"))
-            bytes += json
-        }
-        bytes.append(UInt8(ascii: "}"))
-        return bytes
-    }
-
-    /// Loads are recognized by these bytes, so they must never change. `5`, `5.0` and `"5"` are equal, as a program
-    /// without the command's type guesses which it is.
-    private static func meaning(of line: LoadLine, _ members: [(name: String, json: [UInt8])]) -> [UInt8] {
-        var writer = ByteWriter()
-        writer.writeShort(line.id)
-        writer.writeShort(line.key)
-        for (name, json) in members {
-            let text = unquoted(json)
-            writer.writeLong(Array(name.utf8))
-            // For speed: digits without a zero at their end are canonical already.
-            let isCanonical = text.last != UInt8(ascii: "0") && text.allSatisfy(\.isDigit)
-            writer.writeLong(isCanonical ? text : (try? JSON.canonical(text)) ?? text)
-        }
-        return writer.bytes
+        return found
     }
 }

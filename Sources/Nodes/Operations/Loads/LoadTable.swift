@@ -12,6 +12,8 @@ struct LoadTable: Sendable {
     private let shards: KindQuestions
     private let timeout: Duration
 
+    private static let claimPrefix = "claim-"
+
     /// The first load registers the records' kind.
     init(_ cluster: Cluster, kind: String, timeout: Duration) async throws {
         self.cluster = cluster
@@ -41,6 +43,29 @@ struct LoadTable: Sendable {
         try await loads(where: "state->>'$.plan.content.lines' BETWEEN \(lines.lowerBound) AND \(lines.upperBound - 1)")
     }
 
+    /// The loads of the same lines, without keys or with keys that were made.
+    func loads(ofPlainID id: String, series: String) async throws -> [Load] {
+        try await loads(where: "id = '\(id)' OR state->>'$.plan.content.opening' = '\(series)\(id)'")
+    }
+
+    /// The oldest of a load and those that may share lines with it; nil if there are no others.
+    /// - Parameter overlap: how much older they can be; nil for any time.
+    func oldest(sharingWith load: Load, series: String, overlap: Duration?) async throws -> LoadRecord? {
+        let others = try await loads(where: "state->>'$.plan.content.opening' GLOB '\(series)*'").filter { other in
+            other.id != load.id && overlap.map { load.record.begun - other.record.begun <= $0 } ?? true
+        }
+        return others.isEmpty ? nil : (others + [load]).map(\.record).min { $0.begun < $1.begun }
+    }
+
+    /// How long all shards of the kind remember keys.
+    func keyWindow() async throws -> Duration {
+        try await patiently { () async throws(Failure) in
+            var seconds = Int64.max
+            for (_, code) in await shards.codes() { seconds = min(seconds, try code.get().keys?.rememberSeconds ?? 0) }
+            return .seconds(seconds)
+        }
+    }
+
     /// How many lines this load has refused, together with the shorter ones that it continues.
     func refusals(through id: String) async throws -> Int {
         let last = try await record(id)
@@ -57,22 +82,49 @@ struct LoadTable: Sendable {
 
     private func loads(where condition: String) async throws -> [Load] {
         var found: [Load] = []
-        for try await item in records.all(where: condition) {
+        for try await item in records.all(where: condition) where !item.id.hasPrefix(Self.claimPrefix) {
             if let record = item.state { found.append((item.id, record)) }
         }
         return found
     }
 
-    /// - Returns: the plan of another loader, if that was first.
-    func begin(_ id: String, _ plan: LoadRecord.Plan) async throws -> LoadRecord {
-        try await send(LoadRecord.Begin(plan: plan, position: "\(try await end())"), to: id)
+    /// Begins the load, unless another one with the same first line has claimed this number. Then it begins that one, so
+    /// that the caller sees it when it plans again. Thus two versions of a file cannot both plan to send the same lines.
+    /// - Parameter number: one more than the loads that the plan has considered; nil if keys make a claim needless.
+    func begin(_ id: String, _ plan: LoadRecord.Plan, claiming number: Int?) async throws {
+        var winner = (id: id, plan: plan)
+        if let number {
+            // A claim has its load's id in place of the first line's hash, so no release finds it as a load.
+            winner.plan.content.head = id
+            let claim = "\(Self.claimPrefix)\(plan.content.head)-\(number)"
+            guard let first = try await send(LoadRecord.Begin(plan: winner.plan, position: ""), to: claim).plan else {
+                throw Failure.unexpectedAnswer
+            }
+            winner = (first.content.head, first)
+            winner.plan.content.head = plan.content.head
+        }
+        _ = try await send(LoadRecord.Begin(plan: winner.plan, position: "\(try await end())"), to: winner.id)
     }
 
     /// Call it once the lines up to `done` have their answers.
-    func advance(_ id: String, _ record: LoadRecord, done: Int, sent: Int, refused: Int) async throws -> LoadRecord {
+    /// - Parameter entries: those of the answers since the last call.
+    /// - Throws: if a recovery has removed entries of this load. The next run sends their lines again.
+    func advance(
+        _ id: String, _ record: LoadRecord, done: Int, sent: Int, refused: Int, entries: NewestEntries = NewestEntries()
+    ) async throws -> LoadRecord {
+        let end = try await end()
+        var entries = entries
+        for case (let shard, let cursor?) in try FeedPosition(record.afterDone).cursors.enumerated() {
+            entries.add(cursor, in: shard)
+        }
+        for (shard, cursor) in entries.all where shard < end.cursors.count {
+            // Within a term, a log only grows.
+            if let last = end.cursors[shard], last.term == cursor.term, last.index >= cursor.index { continue }
+            guard try await lacks(cursor, in: shard) else { continue }
+            throw OperationFailure(.outcomeUnknown, "outcome-unknown", "a recovery may have undone some of its lines")
+        }
         let command = LoadRecord.Advance(
-            from: record.done, done: done, sent: sent, refused: record.refused + refused,
-            position: "\(try await end())")
+            from: record.done, done: done, sent: sent, refused: record.refused + refused, position: "\(end)")
         return try await send(command, to: id)
     }
 
@@ -93,12 +145,16 @@ struct LoadTable: Sendable {
     private func shardsWithout(_ position: FeedPosition) async throws -> [Int] {
         var found: [Int] = []
         for (shard, cursor) in position.cursors.enumerated() {
-            guard let cursor else { continue }
-            let page = try await shards.events(
-                in: shard, EventSelection(start: .after(cursor), limit: 1), .linearizable)
-            if page.status == .otherLog { found.append(shard) }
+            if let cursor, try await lacks(cursor, in: shard) { found.append(shard) }
         }
         return found
+    }
+
+    private func lacks(_ cursor: LogCursor, in shard: Int) async throws -> Bool {
+        let selection = EventSelection(start: .after(cursor), limit: 1)
+        return try await patiently { () async throws(Failure) in
+            try await shards.events(in: shard, selection, .linearizable).status == .otherLog
+        }
     }
 
     private func end() async throws -> FeedPosition {
@@ -127,4 +183,23 @@ struct LoadTable: Sendable {
             try await Task.sleep(for: LineSender.pause)
         }
     }
+}
+
+/// The newest of some log entries, for each shard and term. Logs that have these have all of them.
+struct NewestEntries: Sendable {
+    private var indexes: [Int: [Term: LogIndex]] = [:]
+
+    var all: [(shard: Int, cursor: LogCursor)] {
+        indexes.flatMap { shard, terms in terms.map { (shard, LogCursor(index: $1, term: $0)) } }
+    }
+
+    mutating func add(_ cursor: LogCursor, in shard: Int) {
+        let index = max(cursor.index, indexes[shard]?[cursor.term] ?? .zero)
+        indexes[shard, default: [:]][cursor.term] = index
+    }
+}
+
+extension LoadRecord {
+    /// Since 1970.
+    fileprivate var begun: Duration { .milliseconds(begunAt?.milliseconds ?? 0) }
 }

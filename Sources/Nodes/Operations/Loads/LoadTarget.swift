@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastJSON
+import HoldfastLedger
 import HoldfastPrimitives
 import HoldfastSchemas
 
@@ -7,12 +8,17 @@ import HoldfastSchemas
 struct LoadTarget: Sendable {
     let kind: String
     let command: String
+    let options: FileLoad.Options
     /// The entity's id, the key, and the command's members.
     private(set) var columns: [Column] = []
     /// False if this program does not have the command's type. Then every further column is a member.
     private(set) var knowsMembers = false
     /// Throws if a node would not accept the payload.
     private(set) var check: @Sendable ([UInt8]) throws -> Void = { _ in }
+    /// Whether it is the built-in kind, and not an application's own of that name.
+    private(set) var isLedger = false
+    /// The folded titles with a point, which may name nested members.
+    private var paths: [String] = []
 
     struct Column: Hashable, Sendable {
         var role: Role
@@ -20,21 +26,34 @@ struct LoadTarget: Sendable {
         var name: String
         /// As in the file.
         var title: String
+        /// Whether the file must have it.
         var isRequired = false
+        /// Whether each line must have it.
+        var needsValue = false
+        /// Whether an entity's lines with the same value count once.
+        var isUnique = false
+        var decimals: Int?
+        /// If keys are made from it: a hash that tells it from other columns.
+        var keyName: UInt64?
     }
 
     enum Role: Hashable, Sendable {
         case id, key
         case member(MemberType)
+        /// No command has it, but it tells files and lines apart.
         case unused
+        case ignored
         /// Added by `RefusedLines`.
         case note
 
+        var isUsed: Bool { self != .unused && self != .ignored && self != .note }
+        var mayHaveAmount: Bool { self == .member(.integer) || self == .member(.any) }
         var isNumber: Bool { self == .member(.integer) || self == .member(.number) }
     }
 
-    /// - Parameter titles: the values of `--column`.
-    init(kind: String, command: String, titles: [String], kinds: [any Entity.Type]) throws(OperationFailure) {
+    init(kind: String, command: String, options: FileLoad.Options, kinds: [any Entity.Type]) throws(OperationFailure) {
+        try options.validate()
+        self.options = options
         self.kind = kind
         self.command = command
         if let type = kinds.first(where: { $0.kind == kind }) { try learn(type) }
@@ -42,9 +61,18 @@ struct LoadTarget: Sendable {
         let taken = Set(columns.map { NearestName.folded($0.name) })
         let id = taken.contains("id") ? "entity-id" : "id"
         let key = taken.contains("key") ? "request-id" : "key"
-        columns.insert(Column(role: .id, name: id, title: id, isRequired: true), at: 0)
-        columns.append(Column(role: .key, name: key, title: key))
-        for title in titles { try rename(title) }
+        columns.insert(Column(role: .id, name: id, title: id, isRequired: true, needsValue: true), at: 0)
+        columns.append(Column(role: .key, name: key, title: key, isUnique: true))
+        for option in options.columns { try rename(option) }
+        for (name, places) in options.decimals { try scale(name, by: places) }
+        guard !options.makesKeys || !columns.contains(where: { $0.role == .key && $0.isRequired }) else {
+            throw .usage("--column \(key)=… reads the keys, and --key-from or --key-from-line makes them; use only one")
+        }
+        let needed = columns.filter(\.isRequired).map(\.title) + options.keyColumns
+        if let title = needed.first(where: options.ignoredColumns.hasTitle) {
+            throw .usage("--ignore names “\(title)”, but that column is needed")
+        }
+        paths = namedTitles.filter { $0.contains(".") }.map(NearestName.folded)
         let shared = Dictionary(grouping: columns) { NearestName.folded($0.title) }.values.first { $0.count > 1 }
         if let shared {
             throw .usage(
@@ -58,6 +86,7 @@ struct LoadTarget: Sendable {
             let names = E.commands.offered.map(\.name).joined(separator: ", ")
             throw OperationFailure(Failure(.unknownCommand, "\(kind) has no command “\(command)”; it has: \(names)"))
         }
+        isLedger = E.self == Ledger.self
         learn(listed.type, of: E.self)
     }
 
@@ -74,7 +103,8 @@ struct LoadTarget: Sendable {
         columns = members.map {
             Column(
                 role: .member(MemberType(schema: $0.value)), name: $0.key, title: $0.key,
-                isRequired: required.contains(.string($0.key)))
+                isRequired: required.contains(.string($0.key)), needsValue: required.contains(.string($0.key)),
+                isUnique: isLedger && command == "reserve" && $0.key == "hold")
         }
     }
 
@@ -88,11 +118,33 @@ struct LoadTarget: Sendable {
             columns[position].title = parts[1]
             columns[position].isRequired = true
         } else if !knowsMembers {
-            columns.append(Column(role: .member(.any), name: parts[0], title: parts[1], isRequired: true))
+            columns.append(
+                Column(role: .member(.any), name: parts[0], title: parts[1], isRequired: true, needsValue: true))
         } else {
             let names = columns.map(\.name).joined(separator: ", ")
             throw .usage("--column names “\(parts[0])”, but \(command) only has: \(names)")
         }
+    }
+
+    private mutating func scale(_ name: String, by places: Int) throws(OperationFailure) {
+        func isNamed(_ column: Column) -> Bool { NearestName.folded(column.name) == NearestName.folded(name) }
+        if !knowsMembers, !columns.contains(where: isNamed) { try rename("\(name)=\(name)") }
+        guard let position = columns.firstIndex(where: isNamed), columns[position].role.mayHaveAmount else {
+            let names = columns.filter(\.role.mayHaveAmount).map(\.name).joined(separator: ", ")
+            throw .usage("--decimals names “\(name)”, but in \(command) it can only name: \(names)")
+        }
+        columns[position].decimals = places
+        if places > 0 { columns[position].role = .member(.integer) }
+    }
+
+    /// The titles that the file must have.
+    var namedTitles: [String] {
+        columns.filter(\.isRequired).map(\.title) + options.keyColumns + options.ignoredColumns
+    }
+
+    /// Whether an option names a member of this object. A point may also be part of one of the other `titles`.
+    func namesMember(of object: String, besides titles: some Sequence<String>) -> Bool {
+        paths.contains { $0.hasPrefix(NearestName.folded(object) + ".") && !titles.hasTitle($0) }
     }
 
     /// Whether the order of an entity's lines can change the result.
@@ -101,24 +153,43 @@ struct LoadTarget: Sendable {
     private var isIncrement: Bool { kind == Counter.kind && command == "increment" }
 
     /// What the file's column with this title is for.
-    func column(titled title: String) -> Column {
+    func column(titled title: String, isNested: Bool = false) -> Column {
         let folded = NearestName.folded(title)
-        if var column = columns.first(where: { NearestName.folded($0.title) == folded }) {
+        var column = Column(role: .unused, name: title, title: title)
+        if options.ignoredColumns.hasTitle(title) {
+            column.role = .ignored
+        } else if let known = columns.first(where: { NearestName.folded($0.title) == folded }) {
+            if known.role != .key || !options.makesKeys { column = known }
             column.title = title
-            return column
+        } else if [RefusedLines.markTitle, RefusedLines.errorTitle].contains(title) {
+            column.role = .note
+        } else if !knowsMembers, !isNested, !title.isEmpty, !columns.map(\.name).hasTitle(title) {
+            column.role = .member(.any)
         }
-        if [RefusedLines.markTitle, RefusedLines.errorTitle].contains(title) {
-            return Column(role: .note, name: title, title: title)
+        let isPartOfLine = column.role != .ignored && column.role != .note
+        if options.makesKeyFromLine ? isPartOfLine : options.keyColumns.hasTitle(title) {
+            column.keyName = Checksum.xxh64(Array(NearestName.folded(column.name).utf8))
         }
-        let isUnused = knowsMembers || title.isEmpty || columns.contains { NearestName.folded($0.name) == folded }
-        return Column(role: isUnused ? .unused : .member(.any), name: title, title: title)
+        return column
     }
 
-    /// Why a file must not have this column; nil if it may.
+    /// Why a file must not have this column with these options; nil if it may.
     func objection(to column: Column) -> String? {
-        guard isIncrement, column.role == .unused,
-            ["min", "max", "expiresin"].contains(NearestName.folded(column.title))
+        if isIncrement, column.role == .unused, ["min", "max", "expiresIn"].hasTitle(column.title) {
+            return "increment would ignore it. Use `holdfast entity load counter add FILE`, or add --ignore "
+                + "'\(column.title)'"
+        }
+        // An amount in cents must not meet a limit in dollars.
+        guard knowsMembers, column.role.mayHaveAmount, column.decimals == nil,
+            let places = options.decimals.values.max()
         else { return nil }
-        return "increment would ignore it. Use `holdfast entity load counter add FILE`, or rename the column"
+        let scaling = column.role.isNumber ? ", or --decimals \(column.name)=\(places) to convert it too" : ""
+        return "its unit is unclear; add --decimals \(column.name)=0 to send it as it is\(scaling)"
+    }
+}
+
+extension Sequence<String> {
+    fileprivate func hasTitle(_ title: String) -> Bool {
+        contains { NearestName.folded($0) == NearestName.folded(title) }
     }
 }

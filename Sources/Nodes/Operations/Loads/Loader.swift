@@ -21,6 +21,8 @@ struct Loader {
     private var repeatedKeys: (count: Int, first: LoadLine?) = (0, nil)
 
     private static let refusalsShownMax = 10
+    /// How long keys must be remembered for files that overlap, unless the options say.
+    private static let overlapMin = Duration.seconds(86_400)
 
     /// - Parameters:
     ///   - isStopping: if true, the load ends after the current step, with no line in doubt.
@@ -30,7 +32,7 @@ struct Loader {
     ) async throws {
         file = load.file
         spool = load.spool
-        options = load.options
+        options = load.file.target.options
         report = FileLoad.Report(load.file)
         self.cluster = cluster
         self.isStopping = isStopping
@@ -42,23 +44,46 @@ struct Loader {
     mutating func run() async throws -> FileLoad.Report {
         guard file.content.lines > 0 else { return report }
         var record = try await table.record(file.id)
-        if record.plan == nil {
-            var earlier = EarlierLoads(of: file, spool, in: table, hasGrown: options.hasGrown)
-            let previous = try await earlier.continued()
-            report.notes += earlier.notes
+        if options.makesKeys, record.plan == nil || record.isUnfinished, let advice = try await keyWindowAdvice() {
+            throw OperationFailure.usage("\(advice) Nothing was sent.")
+        }
+        var claim = 0
+        while record.plan == nil {
+            let others = try await table.loads(beginningWith: file.content.head).filter { $0.id != file.id }
+            var earlier = EarlierLoads(of: file, spool, in: table)
+            let previous = try await earlier.continued(among: others)
             if let previous {
                 let done = try await complete(previous.id, previous.record, isWanted: previous.record.isUnfinished)
                 guard done == previous.record.lines else { return try await conclude(previous.id, done: done) }
             }
             let plan = LoadRecord.Plan(
                 content: file.content, step: file.step, previous: previous?.id, skipped: previous?.record.lines ?? 0)
-            record = try await table.begin(file.id, plan)
+            claim = max(claim, others.count) + 1
+            try await table.begin(file.id, plan, claiming: file.isKeyed ? nil : claim)
+            record = try await table.record(file.id)
         }
         try file.requireSame(as: record)
         if !record.isUnfinished {
-            report.notes.append("These lines were loaded at \(record.time). To count them once more, add --label.")
+            let advice = file.isKeyed ? "" : " To count them once more, add --label."
+            report.notes.append("These lines were loaded at \(record.time).\(advice)")
+        } else if options.hasGrown, !file.isKeyed, let skipped = record.plan?.skipped {
+            report.notes.append(
+                skipped == 0
+                    ? "The file continues no earlier load, so all its lines count."
+                    : "The file begins with the \(counted(skipped, "line")) of an earlier load, and only the rest counts."
+            )
         }
         return try await conclude(file.id, done: try await complete(file.id, record, isWanted: true))
+    }
+
+    /// Nil if the kind remembers keys for long enough.
+    private func keyWindowAdvice() async throws -> String? {
+        let window = try await table.keyWindow()
+        guard window < options.overlap ?? Self.overlapMin else { return nil }
+        let days = max(35, (options.overlap?.components.seconds ?? 0) / 86_400 + 1)
+        return "“\(file.target.kind)” may forget a key after \(grouped(window.components.seconds)) s, and cannot "
+            + "recognize its line in a later file then. Set a time that is longer than your files overlap, as in "
+            + "`holdfast kinds set \(file.target.kind) --remember-keys \(days)d`."
     }
 
     /// Accounts for the lines that this run has not sent.
@@ -71,6 +96,15 @@ struct Loader {
                 "\(counted(repeatedKeys.count, "line has", "lines have")) a key that the same entity had before, in this "
                     + "file or elsewhere, and did not count again. The first is \(line.key.shown) in line \(line.number)."
             )
+        }
+        if options.makesKeys, report.applied == report.lines {
+            report.notes.append(
+                "No line was known by its key. Any that were loaded without keys, or with other columns or values in "
+                    + "their keys, have counted again.")
+        }
+        // The load is complete, so a node that fails now must not fail it.
+        if file.isKeyed, !options.makesKeys, report.applied > 0, let advice = try? await keyWindowAdvice() {
+            report.notes.append(advice)
         }
         if report.refusedEarlier > 0 {
             report.notes.append(
@@ -111,19 +145,25 @@ struct Loader {
         if record.isUnfinished, refusedFile == nil, let path = options.refusedPath {
             refusedFile = try RefusedLines(path: path, of: file, keeping: record.done)
         }
+        var oldest: LoadRecord?
+        if options.makesKeys, record.isUnfinished {
+            oldest = try await table.oldest(
+                sharingWith: (id, record), series: file.target.series, overlap: options.overlap)
+        }
         func end(after done: Int) -> Int { min(done + plan.step, plan.content.lines) }
         while record.isUnfinished, !isStopping() || record.hasStepUnderWay {
             progress(record.done)
             do {
                 var done = record.done
-                var refused = 0
+                var outcome = LineSender.Outcome()
                 if record.hasStepUnderWay {
                     done = end(after: record.done)
-                    refused = try await send(record.done..<done, of: id, record)
+                    outcome = try await send(record.done..<done, of: id, record, sharingWith: oldest)
                 }
                 let isLast = isStopping()
                 let allowed = isLast ? done : end(after: done)
-                record = try await table.advance(id, record, done: done, sent: allowed, refused: refused)
+                record = try await table.advance(
+                    id, record, done: done, sent: allowed, refused: outcome.refused.count, entries: outcome.entries)
                 if isLast { break }
             } catch {
                 throw stopped(by: error, record)
@@ -133,12 +173,15 @@ struct Loader {
         return record.done
     }
 
-    /// - Returns: how many were refused.
-    private mutating func send(_ step: Range<Int>, of id: String, _ record: LoadRecord) async throws -> Int {
+    /// - Parameter oldest: the first load that may have sent some of these lines, if others than this one may have.
+    private mutating func send(_ step: Range<Int>, of id: String, _ record: LoadRecord, sharingWith oldest: LoadRecord?)
+        async throws -> LineSender.Outcome
+    {
         var items: [LineSender.Item] = []
         for index in step { items.append(LineSender.Item(index: index, line: try lines.line(at: index).line)) }
         let sender = LineSender(
-            cluster: cluster, target: file.target, load: id, position: try FeedPosition(record.beforeDoubt),
+            cluster: cluster, target: file.target, load: id,
+            position: try FeedPosition(oldest?.start ?? record.beforeDoubt),
             timeout: options.timeout)
         var outcome = await sender.send(items, stopsAtDoubt: !options.skipsDoubtful)
         report.applied += outcome.applied
@@ -148,10 +191,15 @@ struct Loader {
         guard outcome.doubtful.isEmpty || options.skipsDoubtful else {
             let first = outcome.doubtful.map(\.line.number).min() ?? 0
             let last = items.last?.line.number ?? 0
+            let sharing = oldest.map {
+                "If the file shares no line with a load as old as \($0.time), say how far back it reaches, as in "
+                    + "--overlap 7d. Otherwise add "
+            }
             throw OperationFailure(
                 .refused, "in-doubt",
                 "lines \(first) to \(last) of \(file.name) may have been sent before, and the cluster has forgotten "
-                    + "keys since. It cannot tell which of them have counted, so the load stops there. Add "
+                    + "keys since. It cannot tell which of them have counted, so the load stops there. "
+                    + (sharing ?? "Add ")
                     + "--skip-doubtful --refused FILE to load the rest and get the lines in doubt with their keys. "
                     + "`holdfast kinds set \(file.target.kind) --remember-keys` gives later loads more time.")
         }
@@ -161,15 +209,31 @@ struct Loader {
         }
         outcome.refused.sort { $0.index < $1.index }
         try refusedFile?.append(outcome.refused)
-        for (_, line, reason) in outcome.refused.prefix(Self.refusalsShownMax - refusalsShown) {
-            report.notes.append("line \(line.number): \(Printable.text(reason))")
-            refusalsShown += 1
+        for (_, line, reason) in outcome.refused { show(reason, of: line) }
+        report.undelivered += outcome.undelivered.count
+        for (line, reason) in outcome.undelivered { show("it took effect, but \(reason)", of: line) }
+        if let (line, reason) = outcome.unconfirmed.first {
+            report.notes.append(
+                "The `also` of \(counted(outcome.unconfirmed.count, "line")) is not confirmed; a refusal shows in the "
+                    + "ledger's events `undelivered`. Line \(line.number): \(Printable.text(reason))")
         }
-        return outcome.refused.count
+        return outcome
+    }
+
+    private mutating func show(_ refusal: String, of line: LoadLine) {
+        guard refusalsShown < Self.refusalsShownMax else { return }
+        report.notes.append("line \(line.number): \(Printable.text(refusal))")
+        refusalsShown += 1
     }
 
     private func stopped(by error: any Error, _ record: LoadRecord) -> OperationFailure {
         var failure = OperationFailure.describing(error)
+        // No later run can tell.
+        if report.undelivered > 0 {
+            failure.message +=
+                " (Before that, the `also` of \(counted(report.undelivered, "line")) was refused: see the ledgers' "
+                + "events `undelivered`.)"
+        }
         // Running it again does not help with these.
         guard failure.code != "in-doubt", failure.code != Failure.Code.unknownCommand.rawValue else { return failure }
         // Exit code 69 would say that nothing happened.

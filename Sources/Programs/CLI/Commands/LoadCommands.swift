@@ -40,8 +40,9 @@ struct CounterLoading: AsyncParsableCommand {
 
 struct LoadOptions: ParsableArguments, Sendable {
     static let discussion = """
-        All lines are checked before the first is sent. The cluster records the load, so loading the same lines again \
-        only completes what is missing. The exit code is 65 if lines were refused.
+        All lines are checked before the first is sent. The cluster records the load, so loading the same file again \
+        only completes what is missing. Lines that different files share count again, unless they have keys. \
+        The exit code is 65 if lines were refused.
         """
 
     @Argument(
@@ -55,6 +56,50 @@ struct LoadOptions: ParsableArguments, Sendable {
     )
     var columns: [String] = []
 
+    @Option(help: ArgumentHelp("Treat a column as if the file did not have it. Repeatable.", valueName: "header"))
+    var ignore: [String] = []
+
+    @Option(
+        help: ArgumentHelp("Count in a smaller unit: with by=2, 27.50 is 2750. Repeatable.", valueName: "name=places"))
+    var decimals: [String] = []
+
+    @Option(
+        help: ArgumentHelp("What begins a fraction: point or comma.", valueName: "mark"),
+        transform: { text in
+            let marks: [String: Character] = ["point": ".", ".": ".", "comma": ",", ",": ","]
+            guard let mark = marks[text] else { throw ValidationError("it must be point or comma.") }
+            return mark
+        })
+    var decimalMark: Character?
+
+    @Option(help: ArgumentHelp("Skip a line, such as a total: its number, or last. Repeatable.", valueName: "line"))
+    var skipLine: [String] = []
+
+    @Flag(help: "Skip lines whose id or a required value is empty.")
+    var skipEmpty = false
+
+    @Flag(help: "Read quotes as ordinary characters.")
+    var noQuotes = false
+
+    @Flag(help: "Load lines that only look like a mistake, with a note.")
+    var asWritten = false
+
+    @Option(
+        help: ArgumentHelp(
+            "For files that overlap: make each line's key from this column. Repeatable.", valueName: "header"))
+    var keyFrom: [String] = []
+
+    @Flag(help: "Make the key from all columns. Equal lines within one file all count.")
+    var keyFromLine = false
+
+    @Option(
+        help: ArgumentHelp("With such keys: the file shares no line with older loads, as in 7d.", valueName: "time"),
+        transform: { text in
+            guard let period = Period(text) else { throw ValidationError("it must be a time, as in 12h or 7d.") }
+            return Duration.seconds(period.seconds)
+        })
+    var overlap: Duration?
+
     @Option(help: ArgumentHelp("Write refused lines here, with the reasons.", valueName: "file"), completion: .file())
     var refused: String?
 
@@ -66,6 +111,9 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Flag(help: "The file was loaded when it was shorter: send only its new lines.")
     var grown = false
 
+    @Flag(help: "Compare the file with earlier ones by its commands alone, as unused cells have changed.")
+    var ignoreUnused = false
+
     @Flag(help: "Treat lines as refused if the cluster no longer knows whether they have counted.")
     var skipDoubtful = false
 
@@ -75,14 +123,42 @@ struct LoadOptions: ParsableArguments, Sendable {
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
-    func load(kind: String, command: String) async throws {
+    private func fileOptions() throws -> FileLoad.Options {
         var options = FileLoad.Options()
         options.columns = columns
+        options.ignoredColumns = ignore
+        for option in decimals {
+            let parts = option.split(separator: "=")
+            guard parts.count == 2, let places = Int(parts[1]) else {
+                throw CommandFailure.usage("--decimals is “\(option)”; write NAME=PLACES, as in --decimals by=2")
+            }
+            options.decimals[String(parts[0])] = places
+        }
+        options.decimalMark = decimalMark
+        for line in skipLine where line != "last" {
+            guard let number = Int(line) else {
+                throw CommandFailure.usage("--skip-line is “\(line)”; write a line's number, or last")
+            }
+            options.skippedLines.insert(number)
+        }
+        options.skipsLastLine = skipLine.contains("last")
+        options.skipsEmpty = skipEmpty
+        options.hasQuotes = !noQuotes
+        options.isAsWritten = asWritten
+        options.keyColumns = keyFrom
+        options.makesKeyFromLine = keyFromLine
+        options.overlap = overlap
+        options.ignoresUnused = ignoreUnused
         options.label = label ?? ""
         options.hasGrown = grown
         options.refusedPath = refused
         options.skipsDoubtful = skipDoubtful
         options.timeout = cluster.longLimit
+        return options
+    }
+
+    func load(kind: String, command: String) async throws {
+        let options = try fileOptions()
         let kinds = dryRun ? Self.offlineKinds(for: command) : [try await cluster.code(of: kind)].compactMap { $0 }
         guard !dryRun else {
             let report = try checking {
@@ -137,10 +213,17 @@ struct LoadOptions: ParsableArguments, Sendable {
             Foundation.exit(code)
         }
         let earlier = report.refusedEarlier > 0 ? ", \(grouped(report.refusedEarlier)) refused earlier" : ""
+        let undelivered = report.undelivered > 0 ? ", \(grouped(report.undelivered)) with a refused `also`" : ""
         show(
             report,
             text: "\(grouped(report.applied)) applied, \(grouped(report.repeated)) repeated, "
-                + "\(grouped(report.refused)) refused\(earlier)")
+                + "\(grouped(report.refused)) refused\(earlier)\(undelivered)")
+        if report.refused == 0, report.undelivered > 0 {
+            throw CommandFailure(
+                .findings, "unfinished",
+                "\(grouped(report.undelivered)) of \(total) lines took effect, but a receiver has refused a change of "
+                    + "their `also`. Do not load them again; the ledgers' events `undelivered` list what to correct.")
+        }
         guard report.refused > 0 else { return }
         let label = report.refused == report.lines ? ", with a new --label if they are unchanged" : ""
         throw CommandFailure(
