@@ -156,6 +156,9 @@ import Testing
         ("coalesce(n, state->>'m') = 1", "a"), (#"id > '' AND "tip" IS NULL"#, "ab"),
         ("'' = '' OR n > ''", "ab"), ("n = 1 AND ('' = '' OR n > '')", "a"), ("'false' OR n > 1", "b"),
         (#""n" BETWEEN 2 AND 9 AND "n" >= revision"#, "b"), (#""tip" IS NULL OR id = "tip""#, "ab"),
+        ("'' != '' AND n > ''", ""), ("n > '' OR '' = ''", "ab"), ("'all' = 'all' OR n > 'all'", "ab"),
+        (#"date("now", "-1 day") > "2020" AND n = 2"#, "b"), (#""1" = "0" OR n = 2"#, "b"),
+        ("state->>'m' IS NULL OR state->>'m' > 1", "ab"),
     ])
     func `a part that is always true or false is no mistake`(condition: String, expected: String) throws {
         #expect(try ids(where: condition) == expected)
@@ -164,9 +167,10 @@ import Testing
     @Test(arguments: [
         #""m" != 'x'"#, #"id > '' AND "m" NOT BETWEEN 1 AND 9"#, #"id > '' AND "Tip" != 'x'"#,
         #"id > '' AND "tip.to" != 'x'"#, "id > '' AND 'tip' != 'x'", "n != '2'", "n != '2' AND revision != 2",
-        "id > '' AND state->>'m' > 1", #"n != "tip""#, #"abs(n) != "tip""#, #""n" = "" OR id = "n""#,
+        "id > '' AND state->>'m' > 1", #"n != "tip""#, #"n > 0 AND id != "n""#, #""n" = "" OR id = "n""#,
         "n > ''", "NOT '' = '' OR n > ''", "n = 1 AND '' = '' OR n > ''", "'true' AND n > 1", "n > 1 = '1'",
         #"n != "revison""#, "n != '5 EUR'", "abs(n) != '$keep'",
+        #"iif("tip" = 'x', n, 0)"#, #"id LIKE "m%" AND "m" != 'x'"#, "'' != '' OR n > ''", "id = 'a' = '1'",
     ])
     func `a comparison that cannot be right is refused`(condition: String) {
         #expect(throws: ConditionError.self) { try ids(where: condition) }
@@ -208,5 +212,14 @@ import Testing
         let rows = [row("a", "1"), row("b", "2")]
         #expect(try page(.ranking(order: #""n" desc"#), rows).entities.map(\.id) == ["b", "a"])
         #expect(try page(.aggregate(sum: #""n" * 2"#), where: "n > 0", rows).aggregate?.sum == 6)
+    }
+
+    @Test(arguments: [#"abs("n") > revision"#, #"abs(revision) != "n""#, #""n" - revision"#, #""n" * "n" = 4"#])
+    func `a word in double quotes is a member where a number is needed`(condition: String) throws {
+        #expect(try ids(where: condition) == "b")
+    }
+
+    @Test func `the type of a member is checked although the first state lacks it`() {
+        #expect(throws: ConditionError.otherType("n", isNumber: true)) { try ids(where: "n < '1'", ["null", "5"]) }
     }
 }

@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test func `any sequence of tokens is analyzed without a trap`() {
-        let words = "( ) , id 5 'a' ifnull json_extract state -> ->> || - < = IN BETWEEN AND NOT IS".split(
+        let words = "( ) , id 5 'a' ifnull json_extract state -> ->> || - < = IN BETWEEN AND NOT IS CASE END".split(
             separator: " ")
         var random = RandomGenerator(seed: 1)
         for _ in 0..<5_000 {
@@ -151,7 +151,7 @@ import Testing
 
     @Test(arguments: [
         "substr(id, -5, 2) != 12", "25 < (lower(id))", "substr(id, 6) >= 2026-12-01", "state > 100", "revision > '5'",
-        "'balance' > 1", "'balance' > revision",
+        "'balance' > 1", #""0" != 0"#, "'balance' > revision",
         "abs(balance) < '9'", "balance / 100 < '10'",
         "unixepoch(substr(id, -10)) < strftime('%s', 'now', '-90 days')",
         "strftime('%Y', id) > strftime('%Y', 'now') - 1",
@@ -160,7 +160,11 @@ import Testing
         #expect(throws: ConditionError(.textWithNumber)) { try holds(expression) }
     }
 
-    @Test(arguments: ["0 < balance < 10", "balance < 10 || balance > 100", "id > '' AND (balance > 1 & balance < 9)"])
+    @Test(arguments: [
+        "0 < balance < 10", "balance = 5 || balance + 1 > 9", "id LIKE 'a%' || id LIKE 'b%'",
+        "balance < 10 || balance > 100",
+        "id > '' AND (balance > 1 & balance < 9)",
+    ])
     func `comparisons in a row are refused`(expression: String) {
         #expect(throws: ConditionError(.chainedComparisons)) { try holds(expression) }
     }
@@ -171,7 +175,7 @@ import Testing
         "substr(id, 1, 1) != 1 || 'x'", "substr(id, 1, 1) + 0 = 0", "CAST(substr(id, 2) AS INTEGER) = 0",
         "length(trim(id)) = 5", "id != 2 * length(id)", "id IN ('alice', -5)", "length(id) - 5 != id",
         "balance = 6 OR 1", #"balance = 6 OR "1""#, "revision != ''", "revision IN (7, '7')", "balance > 1 = 1",
-        "balance = 6 = false", "balance > 9 != revision > 1",
+        "balance = 6 = false", "id LIKE 'b' || '%' = 0", "id BETWEEN 'a' || 'a' AND 'b'", "balance > 9 != revision > 1",
     ])
     func `what only resembles a mistake is evaluated`(expression: String) throws {
         #expect(try holds(expression))

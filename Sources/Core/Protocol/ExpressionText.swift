@@ -1,141 +1,195 @@
-/// Finds the parts of a caller's SQLite expression that SQLite would silently misread.
+/// Finds the parts of a caller's SQLite expression that have two readings, of which SQLite would silently take one.
 ///
 /// SQLite takes an unknown name in double quotes as a text, and every text is greater than every number. So
 /// `"balance" > 100` would hold for all entities. `id = "alice"` relies on the same rule, so it cannot be switched off.
 /// Scripts fill variables into expressions, so a part that is always true or false is no mistake by itself.
 /// - SeeAlso: https://www.sqlite.org/quirks.html#dblquote
 package struct ExpressionText: Sendable {
-    /// The expression, with backticks around the words in double quotes that cannot be meant as texts. Backticks always
-    /// enclose a name, so an owner of release 0.4 refuses what it would have misread.
-    package private(set) var sql = ""
-    /// Texts that stand where a member was probably meant, if the state has one of that name.
+    /// The expression, with backticks around the words in double quotes that are names. Backticks always enclose a name,
+    /// so an owner of release 0.4 refuses what it would have misread.
+    package private(set) var sql: String
+    /// Texts that have a second reading if the state has a member of that name.
     package private(set) var doubtfulTexts: [String] = []
     /// The words in double quotes that are read as members.
     package private(set) var quotedMembers: [String] = []
     /// Members that are read as in `state->>'name'`, where nothing allows for their absence.
     package private(set) var requiredMembers: [String] = []
     /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
-    package private(set) var comparedMembers: [ComparedMember] = []
-    /// The first part that is valid SQL, but never means what its author wants.
+    package private(set) var comparedMembers: [(name: String, isWithNumber: Bool, isOrder: Bool)] = []
     package private(set) var mistake: Mistake?
     /// Whether a constant stands in place of a comparison, as in `'balance > 100'` or `balance = 5 OR 50`.
     package private(set) var hasLoneConstant = false
     /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
     package private(set) var isJSONPath = false
+    package private(set) var readsOnlyID = false
 
-    private let members: [String]
-    /// Members that stand where a script's variable could, as in `"owner" = "" OR id = "owner"`.
-    private var ambiguousMembers: [String] = []
+    package static let columns = ["id", "revision", "state"]
 
-    package struct ComparedMember: Sendable {
-        package var name: String
-        package var isWithNumber: Bool
-        package var isOrder: Bool
-    }
-
-    package enum Mistake: Sendable {
-        /// As `state->'balance' > 100`.
-        case jsonWithNumber
-        /// As `id > 100` or `id = 007`.
-        case idWithNumber
-        /// As `substr(id, -2) = 12`.
-        case textWithNumber
-        /// As `0 < balance < 10`, or `a < 1 || b < 1`.
-        case chainedComparisons
-    }
+    package enum Mistake: Sendable { case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons }
 
     /// - Parameter members: those that the kind's states declare, if they are known.
     package init(_ text: String, members: [String]? = nil) {
-        self.members = members ?? []
-        var bytes = Array(text.utf8)
-        let tokens = ExpressionTokens(bytes)
-        for term in tokens.terms { read(term, of: tokens, requoting: &bytes) }
-        if tokens.hasChainedComparisons { mistake = .chainedComparisons }
-        requiredMembers = tokens.terms.flatMap(tokens.requiredMembers)
-        // A longer one is refused later, and its nesting has no bound.
-        if bytes.count <= EntitySelection.conditionBytesMax { noteTypes(in: ExpressionTokens(bytes)) }
+        sql = text
+        // A longer one is refused.
+        guard text.utf8.count <= EntitySelection.conditionBytesMax else { return }
+        resolveQuotes(among: members ?? [])
+        let tree = ExpressionTree(Array(sql.utf8))
+        let nodes = tree.all
+        isJSONPath = tree.type == .json
+        readsOnlyID = tree.tokens.allSatisfy { $0.form != .name || $0.text.lowercased() == "id" }
+        hasLoneConstant = tree.hasLoneConstant
+        let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)
+        requiredMembers = nodes.compactMap(\.path).filter { Self.isName($0) && !optional.contains($0) }
+        // A subquery has columns of its own.
+        if !tree.tokens.contains(where: { $0.syntax == "select" }) { checkTypes(in: tree) }
+        if nodes.contains(where: \.isChain) { mistake = .chainedComparisons }
+    }
+
+    /// A word in double quotes is a name where a number is needed, and where nothing else reads the entity.
+    private mutating func resolveQuotes(among members: [String]) {
+        var bytes = Array(sql.utf8)
+        let tree = ExpressionTree(bytes)
+        let (nodes, terms) = (tree.all, tree.terms)
+        func requote(_ token: ExpressionToken, with quote: Unicode.Scalar) {
+            for end in [token.range.lowerBound, token.range.upperBound - 1] { bytes[end] = UInt8(ascii: quote) }
+        }
+        func isWord(_ token: ExpressionToken) -> Bool {
+            let isName =
+                token.text.contains(where: \.isLetter) && Self.isName(token.text.filter { !" -.".contains($0) })
+            return token.form == .doubleQuoted && (isName || members.contains(token.text))
+        }
+        let labels = nodes.flatMap(\.labels).compactMap(\.token)
+        var names = nodes.flatMap(\.numbers).compactMap(\.token).filter(isWord)
+        let compared = terms.filter(\.readsEntity).flatMap(\.tokens).filter { !labels.contains($0) }
+        /// A script's variable, as in `"bob" = "" OR id = "bob"`, shows in another term that it is a text.
+        func isVariable(_ text: ExpressionToken) -> Bool {
+            compared.contains { $0.form == text.form && $0.text.filter { !"*%".contains($0) } == text.text }
+        }
+        for term in terms where !term.readsEntity && !term.isSwitch && !term.tokens.contains(where: names.contains) {
+            let texts = term.tokens.filter { $0.isText && !labels.contains($0) }
+            guard let word = texts.first(where: isWord) else {
+                doubtfulTexts += texts.prefix(1).filter { !isVariable($0) }.map(\.text)
+                continue
+            }
+            // `"paid" IS NULL` and `"status" = 'open'` are standard SQL for a name.
+            let isStandard = !term.mayBeNull.isEmpty || texts.contains { $0.form == .text && !$0.text.isEmpty }
+            if isStandard || !isVariable(word) || members.contains(word.text) { names.append(word) }
+        }
+        // Any other word could be a name too: beside one in quotes, in an order, or where nothing reads the entity.
+        for node in terms + nodes.filter({ $0.level == .comparison }) where !node.all.contains(where: \.isLogic) {
+            let hasQuotedName = node.tokens.contains {
+                names.contains($0) || bytes[$0.range.lowerBound] == Self.backtick
+            }
+            let ordered = node.has("<", "<=", ">", ">=") ? node.parts.compactMap(\.token) : []
+            let others = hasQuotedName || !node.readsEntity ? Array(node.tokens) : ordered
+            doubtfulTexts += others.filter { isWord($0) && !(names + labels).contains($0) }.map(\.text)
+        }
+        for name in names { requote(name, with: "`") }
+        for label in labels.filter(isWord) { requote(label, with: "'") }
+        quotedMembers = names.map(\.text)
         sql = String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Tells names from texts in one term.
-    private mutating func read(_ term: Range<Int>, of tokens: ExpressionTokens, requoting bytes: inout [UInt8]) {
-        var hasSubject = term.contains(where: tokens.isColumn)
-        var hasQuotedName = term.contains { tokens[$0].type == .name }
-        let parts = term.map { tokens[$0] }.filter { $0.nesting == 0 && $0.symbol != "-" && $0.keyword != "not" }
-        if parts.count == 1, parts[0].isTruthValue { return }
-        for position in term where tokens[position].type == .doubleQuoted && !tokens.isColumn(at: position) {
-            let token = tokens[position]
-            if tokens[position - 1].isArrow {
-                token.requote(in: &bytes, with: "'")
-            } else if tokens.isBesideNumber(position) || (!hasSubject && tokens.mayBeSubject(position)) {
-                let mayBeVariable = parts.count > 1 && tokens.isVariable(at: position, in: term)
-                if mayBeVariable, !members.contains(token.text) {
-                    doubtfulTexts.append(token.text)
-                } else {
-                    quotedMembers.append(token.text)
-                    if mayBeVariable { ambiguousMembers.append(token.text) }
-                    token.requote(in: &bytes, with: "`")
+    private static let backtick = UInt8(ascii: "`")
+
+    /// A text is not compared with a number, unless converting one of them would give the same result.
+    private mutating func checkTypes(in tree: ExpressionTree) {
+        let nodes = tree.deciding
+        let names = tree.tokens.filter { $0.form == .name }.map(\.text)
+        let equalities = nodes.filter { !$0.isOrder }.flatMap(\.sides).filter(\.side.readsEntity)
+        let types = Dictionary(equalities.map { ([$0.spelling, $1.spelling], [$1.type]) }, uniquingKeysWith: +)
+        /// A test for a missing value, as `a != ''` or `ifnull(a, 0) = 0`; or for both types, as `a IN (5, '5')`.
+        func fitsAnyType(_ constant: ExpressionTree, _ other: ExpressionTree) -> Bool {
+            let missing = other.has("ifnull", "coalesce") ? other.parts.last : nil
+            return constant.type == .text && ["", "null", "none"].contains(constant.spelling.lowercased())
+                || (missing?.spelling == constant.spelling && missing?.type == constant.type)
+                || [.text, .number].allSatisfy(types[[other.spelling, constant.spelling], default: []].contains)
+        }
+        for node in nodes {
+            for (side, other) in node.sides
+            where node.isOrder || !(fitsAnyType(side, other) || fitsAnyType(other, side)) {
+                switch (side.type, other.type) {
+                case (.json, .number): mistake = .jsonWithNumber
+                case (.text, .number): mistake = .textWithNumber
+                case (.id, .number):
+                    // SQLite turns the number into a text, but `007` into “7”.
+                    let isKept = other.readsEntity || Int64(other.spelling).map(String.init) == other.spelling
+                    if node.isOrder || !isKept { mistake = .idWithNumber }
+                case (.member(let name), .number), (.member(let name), .text):
+                    comparedMembers.append((name, other.type == .number, node.isOrder))
+                // SQLite reads the word as the member, since another part names that.
+                case (.text, let type)
+                where type != .unknown && side.token?.form == .doubleQuoted && names.contains(side.spelling):
+                    comparedMembers.append((side.spelling, false, node.isOrder))
+                default: break
                 }
-                hasSubject = true
-                hasQuotedName = true
-            } else if hasQuotedName || tokens[position - 1].isNumeric || tokens[position + 1].isNumeric {
-                doubtfulTexts.append(token.text)
             }
         }
-        guard !hasSubject else { return }
-        if let text = parts.first(where: { $0.type == .text }), !tokens.isUsedWithColumn(text) {
-            doubtfulTexts.append(text.text)
-        }
-        if parts.count == 1, parts[0].isText || (parts[0].type == .number && term.lowerBound > 0) {
-            hasLoneConstant = true
-        }
-    }
-
-    private mutating func noteTypes(in tokens: ExpressionTokens) {
-        isJSONPath = tokens.type(of: tokens.all.indices) == .json
-        // A subquery has columns of its own.
-        guard !tokens.all.contains(where: { $0.keyword == "select" }) else { return }
-        let comparisons = tokens.comparisons
-        for comparison in comparisons where !tokens.isRightForAnyType(comparison, among: comparisons) {
-            if tokens.followsEmptyFilter(comparison.sides[0].lowerBound) { continue }
-            for sides in [comparison.sides, comparison.sides.reversed()] {
-                note(sides[0], beside: sides[1], isOrder: comparison.isOrder, in: tokens)
-            }
-        }
-    }
-
-    /// Finds comparisons of a text with a number, whose result does not depend on their values.
-    private mutating func note(_ side: Range<Int>, beside other: Range<Int>, isOrder: Bool, in tokens: ExpressionTokens)
-    {
-        // A test for a missing value, as in `balance != ''`. Any other text could be a misspelt name or number.
-        func isNoValue(_ part: Range<Int>) -> Bool {
-            !isOrder && part.count == 1 && ["", "null", "none"].contains(tokens[part.lowerBound].text.lowercased())
-        }
-        switch (tokens.type(of: side), tokens.type(of: other)) {
-        case (.json, .number): mistake = mistake ?? .jsonWithNumber
-        case (.text, .number) where !isNoValue(side): mistake = mistake ?? .textWithNumber
-        case (.id, .number):
-            // SQLite turns the number into a text, but `007` into “7”.
-            let isConstant = !other.contains(where: tokens.isColumn)
-            let number = other.filter { tokens[$0].nesting == 0 }.map { tokens[$0].text }.joined()
-            if isOrder || (isConstant && Int64(number).map(String.init) != number) {
-                mistake = mistake ?? .idWithNumber
-            }
-        case (.member(let name), .number):
-            comparedMembers.append(ComparedMember(name: name, isWithNumber: true, isOrder: isOrder))
-        case (.member(let name), .text) where !isNoValue(other) || ambiguousMembers.contains(name):
-            comparedMembers.append(ComparedMember(name: name, isWithNumber: false, isOrder: isOrder))
-        default: break
-        }
-    }
-
-    /// Whether a reader would expect the text to equal a number.
-    package static func spellsNumber(_ text: some StringProtocol) -> Bool {
-        text.contains(where: \.isNumber) && text.allSatisfy { $0.isNumber || "+-.,eE ".contains($0) }
     }
 
     /// Whether it can be a member's name without further quotes in a JSON path.
     package static func isName(_ word: some StringProtocol) -> Bool {
         !word.isEmpty && word.allSatisfy { $0.isLetter || $0.isNumber || $0 == "_" }
+    }
+}
+
+extension ExpressionTree {
+    fileprivate var isOrder: Bool { has("<", "<=", ">", ">=", "between") }
+
+    /// As a script writes one. In quotes, `true` is none: SQLite reads every such word as false.
+    fileprivate var isSwitch: Bool {
+        ["", "0", "1", "false"].contains(spelling.lowercased()) || token?.syntax == "true"
+    }
+
+    /// A number may come first, as the whole may be a value.
+    fileprivate var hasLoneConstant: Bool {
+        let firstEnd = tokens.prefix { !["and", "or"].contains($0.syntax) }.endIndex
+        return terms.map { $0.operators == ["-"] && $0.parts.count == 1 ? $0.parts[0] : $0 }.contains { term in
+            guard let token = term.token, !term.isSwitch else { return false }
+            return token.isText || (token.form == .number && term.tokens.startIndex > firstEnd)
+        }
+    }
+
+    /// SQLite compares the 0 or 1 of one comparison with what follows. That is right if a truth value follows, as in
+    /// `a = 5 = false` or `a > 1 != b > 1`.
+    fileprivate var isChain: Bool {
+        guard level == .comparison, let last = parts.last else { return false }
+        let middle = parts.dropFirst().dropLast().flatMap { $0.level == .arithmetic ? [$0] + $0.parts : [$0] }
+        let isJoined = middle.contains { $0.has("||", "|", "&") }
+        let orders = operators.filter { $0.first?.isLetter == false }.map { ["<", "<=", ">", ">="].contains($0) }
+        guard orders.count > 1 else { return isJoined && !last.isSwitch && !has("between", "escape") }
+        return isJoined || (last.isSwitch && last.type == .text)
+            || zip(orders, orders.dropFirst()).contains { $0 == $1 && ($0 || !last.isSwitch) }
+    }
+
+    /// Its parts that must be numbers.
+    fileprivate var numbers: [ExpressionTree] {
+        level == .arithmetic || has("abs", "round") ? parts : sides.filter { $0.other.type == .number }.map(\.side)
+    }
+
+    /// Its parts that must be texts: steps of a path, keys of an object, and `now` with its modifiers.
+    fileprivate var labels: [ExpressionTree] {
+        if has("json_object") { return stride(from: 0, to: parts.count, by: 2).map { parts[$0] } }
+        if has("date", "time", "datetime", "julianday", "unixepoch", "strftime") {
+            return Array(parts.drop { $0.spelling.lowercased() != "now" })
+        }
+        return zip(operators, parts.dropFirst()).filter { $0.0.hasPrefix("->") }.map(\.1)
+    }
+
+    /// What it tests for null, or gives a default.
+    fileprivate var mayBeNull: [ExpressionTree] {
+        let isTest = has("is", "isnull", "notnull") || (level == .comparison && operators == ["not"])
+        return has("ifnull", "coalesce", "typeof") ? all : isTest ? parts.prefix(1).flatMap(\.all) : []
+    }
+
+    /// As `all`, without what a comparison of two texts switches off, as in `'' = '' OR balance > ''`.
+    fileprivate var deciding: [ExpressionTree] {
+        let isOff = parts.contains { test in
+            let texts = test.parts.compactMap(\.token).filter(\.isText).map { Array($0.text.utf8) }
+            guard test.tokens.count == 3, texts.count == 2, test.has("=", "==", "!=", "<>") else { return false }
+            let holds = (texts[0] == texts[1]) == test.has("=", "==")
+            return level == (holds ? .or : .and)
+        }
+        return isOff ? [] : [self] + parts.flatMap(\.deciding)
     }
 }

@@ -245,9 +245,7 @@ extension KindQuestions {
         var selection = selection
         selection.after = after
         // An owner does this too, unless it is of release 0.4.
-        if selection.condition.utf8.count <= EntitySelection.conditionBytesMax {
-            selection.condition = ExpressionText(selection.condition).sql
-        }
+        selection.condition = ExpressionText(selection.condition).sql
         return try await entities(in: shard, selection)
     }
 

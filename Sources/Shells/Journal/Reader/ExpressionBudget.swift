@@ -1,23 +1,34 @@
 import CHoldfastSQLite
 
+#if canImport(Darwin)
+    import Darwin
+#elseif canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#endif
+
 /// Limits what a caller's expression may cost for one entity.
 ///
 /// SQLite can only be interrupted between two steps, and one call of a function is one step. So values are limited by the
 /// size of the state, which bounds the functions that take linear time. The others are replaced by versions that count
 /// their worst case first.
+///
+/// Nothing here reads the wall clock, so a busy machine refuses no more than an idle one.
 final class ExpressionBudget {
     private(set) var valueBytesMax = 0
 
     private let handle: OpaquePointer
     private var functions: [CostlyFunction] = []
     private var checks = 0
-    private var end = ContinuousClock.now
+    private var end = Duration.zero
     /// In comparisons of two characters.
     private var workLeft = 0
 
     private static let stepsPerCheck: Int32 = 100
     private static let checksMax = 10_000
-    private static let timeMax = Duration.milliseconds(100)
+    /// For a loop whose steps each copy a large value, which SQLite does not count. Other loops run out of steps long before.
+    private static let processorTimeMax = Duration.milliseconds(500)
     private static let valueBytes = (base: 64 << 10, perStateByte: 4, max: 8 << 20)
     private static let work = (base: 10_000_000, perStateByte: 64)
 
@@ -51,10 +62,14 @@ final class ExpressionBudget {
     }
 
     private func isSpent() -> Bool {
-        // Most evaluations end before the first check, so the clock is only read here.
-        if checks == 0 { end = .now + Self.timeMax }
         checks += 1
-        return checks > Self.checksMax || ContinuousClock.now > end
+        // SQLite counts steps across evaluations, so even the shortest may meet one check.
+        guard checks > 1 else { return false }
+        var time = timespec()
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
+        let used = Duration.seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
+        if checks == 2 { end = used + Self.processorTimeMax }
+        return checks > Self.checksMax || used > end
     }
 }
 

@@ -25,6 +25,8 @@ final class RowCondition {
     /// Set if the expression is only the name of a member.
     private(set) var plainMember: PlainMember?
 
+    var readsOnlyID: Bool { text.readsOnlyID && members.isEmpty }
+
     private static let scalarBytesMax = 1_024
 
     /// A condition, for `holds`.
@@ -138,7 +140,8 @@ final class RowCondition {
 
     /// Refuses names that would silently be null, texts that were meant as members, and constants of the wrong type.
     /// - Parameter state: any state of the kind, as a type may write members that it does not read.
-    /// - Returns: false if further states must be checked: a text is tested against a number, and may spell it.
+    /// - Returns: false if further states must be checked: this one lacks a member, or has a text that is tested
+    ///   against a number.
     func checkNames(state: [UInt8]) throws(ConditionError) -> Bool {
         let declared = Set(known ?? [])
         // Without the kind's members, a path may name an optional one that this state lacks.
@@ -147,14 +150,17 @@ final class RowCondition {
         guard let present = try? JSON.decode([String: JSONText].self, from: state) else { return true }
         let names = declared.union(present.keys)
         if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
-        let columns = names.union(["id", "revision", "state"])
+        let columns = names.union(ExpressionText.columns)
         if let name = text.doubtfulTexts.first(where: columns.contains) { throw .textOrMember(name) }
         var isSettled = true
         for member in text.comparedMembers {
-            guard let value = present[member.name]?.bytes, let first = value.first else { continue }
+            guard let value = present[member.name]?.bytes, let first = value.first, first != UInt8(ascii: "n") else {
+                if names.contains(member.name) { isSettled = false }
+                continue
+            }
             if member.isWithNumber, first == UInt8(ascii: "\"") {
                 let content = String(decoding: value.dropFirst().dropLast(), as: UTF8.self)
-                if member.isOrder || ExpressionText.spellsNumber(content) {
+                if member.isOrder || Self.spellsNumber(content) {
                     throw .otherType(member.name, isNumber: false)
                 }
                 isSettled = false
@@ -163,6 +169,11 @@ final class RowCondition {
             }
         }
         return isSettled
+    }
+
+    /// Whether a reader would expect the text to equal a number.
+    private static func spellsNumber(_ text: String) -> Bool {
+        text.contains(where: \.isNumber) && text.allSatisfy { $0.isNumber || "+-.,eE ".contains($0) }
     }
 
     /// For `select`, which shows an unknown name as null. A word in double quotes may have been meant as a text.
@@ -336,7 +347,8 @@ public struct ConditionError: Error, Hashable, Sendable {
         ConditionError(
             message:
                 "the expression cannot be used: “\(name)” is a \(isNumber ? "number" : "text"), and every number is "
-                + "less than every text. Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST"
+                + "less than every text. Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST. "
+                + "If “\(name)” is meant as a text, put it in single quotes"
         )
     }
 

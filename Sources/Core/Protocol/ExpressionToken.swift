@@ -1,0 +1,80 @@
+/// A name, constant or operator of an SQLite expression.
+struct ExpressionToken: Equatable {
+    enum Form { case name, keyword, number, text, doubleQuoted, symbol }
+
+    var form: Form
+    /// Without its quotes.
+    var text: String
+    var range: Range<Int>
+
+    /// An operator, keyword or function, in small letters; empty for other tokens.
+    var syntax: String { form == .keyword || form == .symbol ? text.lowercased() : "" }
+    var isText: Bool { form == .text || form == .doubleQuoted }
+
+    private static let longSymbols = ["->>", "->", "<=", ">=", "<>", "!=", "==", "||", "<<", ">>"]
+    private static let keywords: Set<String> = [
+        "and", "or", "not", "is", "isnull", "notnull", "null", "true", "false", "in", "like", "glob", "escape",
+        "between", "distinct", "case", "when", "then", "else", "end", "as", "collate", "select", "from", "where",
+    ]
+
+    /// Without spaces and comments.
+    static func all(in bytes: [UInt8]) -> [ExpressionToken] {
+        var tokens: [ExpressionToken] = []
+        var rest = bytes[...]
+        while let byte = rest.first {
+            if rest.starts(with: "--".utf8) {
+                rest = rest.drop { $0 != UInt8(ascii: "\n") }
+            } else if rest.starts(with: "/*".utf8) {
+                rest = rest[(rest.dropFirst(2).firstRange(of: "*/".utf8)?.upperBound ?? rest.endIndex)...]
+            } else if byte <= UInt8(ascii: " ") {
+                rest = rest.dropFirst()
+            } else {
+                // SQLite refuses a quote that is not closed.
+                guard var token = first(in: rest) else { break }
+                // The names of functions, types and collations are no columns.
+                if token.syntax == "(", tokens.last?.form == .name { tokens[tokens.count - 1].form = .keyword }
+                if ["as", "collate"].contains(tokens.last?.syntax) { token.form = .keyword }
+                tokens.append(token)
+                rest = rest[token.range.upperBound...]
+            }
+        }
+        return tokens
+    }
+
+    private static func first(in rest: ArraySlice<UInt8>) -> ExpressionToken? {
+        func token(_ form: Form, _ bytes: ArraySlice<UInt8>) -> ExpressionToken {
+            ExpressionToken(form: form, text: String(decoding: bytes, as: UTF8.self), range: bytes.indices)
+        }
+        switch Unicode.Scalar(rest[rest.startIndex]) {
+        case "'": return quoted(.text, in: rest, until: "'")
+        case "\"": return quoted(.doubleQuoted, in: rest, until: "\"")
+        case "`": return quoted(.name, in: rest, until: "`")
+        case "[": return quoted(.name, in: rest, until: "]")
+        case "0"..."9": return token(.number, rest.prefix { isInWord($0) || $0 == UInt8(ascii: ".") })
+        case _ where isInWord(rest[rest.startIndex]):
+            let word = token(.name, rest.prefix(while: isInWord))
+            return keywords.contains(word.text.lowercased()) ? token(.keyword, rest[word.range]) : word
+        default: return token(.symbol, rest.prefix(longSymbols.first { rest.starts(with: $0.utf8) }?.utf8.count ?? 1))
+        }
+    }
+
+    private static func isInWord(_ byte: UInt8) -> Bool {
+        switch Unicode.Scalar(byte) {
+        case "a"..."z", "A"..."Z", "0"..."9", "_", "$": true
+        default: byte >= 0x80
+        }
+    }
+
+    private static func quoted(_ form: Form, in rest: ArraySlice<UInt8>, until quote: Unicode.Scalar) -> Self? {
+        var start = rest.startIndex + 1
+        while let end = rest[start...].firstIndex(of: UInt8(ascii: quote)) {
+            start = end + 2
+            // A doubled quote stands for itself.
+            if rest[(end + 1)...].first == rest[end] { continue }
+            let text = String(decoding: rest[(rest.startIndex + 1)..<end], as: UTF8.self)
+            let isColumn = form == .doubleQuoted && ExpressionText.columns.contains(text.lowercased())
+            return ExpressionToken(form: isColumn ? .name : form, text: text, range: rest.startIndex..<end + 1)
+        }
+        return nil
+    }
+}
