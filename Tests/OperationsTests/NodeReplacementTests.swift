@@ -27,15 +27,19 @@ struct NodeReplacementTests {
         return (one, two, three)
     }
 
-    @Test func `a repair that times out after it has replaced the node has an unknown outcome`() async throws {
+    @Test func `a repair that times out after it has replaced the node has an unknown outcome, and keeps the pins`()
+        async throws
+    {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let (one, two, three) = try await startThree()
+        _ = try await one.change(.move(group: one.clusterMap().group("counter/1"), node: three.id))
         await three.stop()
         let failure = await #expect(throws: OperationFailure.self) {
             _ = try await NodeReplacement.run(
                 configuration("three", seeds: [one.address]), kinds: [Counter.self], timeout: .zero)
         }
         #expect(failure?.kind == .outcomeUnknown)
+        #expect(try await one.status().shards.compactMap(\.pinned) == [NodeID(4)])
         for node in [two, one] { await node.stop() }
     }
 

@@ -84,7 +84,8 @@ public struct NodeReplacement: Hashable, Sendable {
         let pinned = status.shards.filter { $0.pinned == member.id }
         let newName: String
         do {
-            newName = try await fill(node, replacing: member, pins: pinned.map(\.group), timeout, progress)
+            try await pin(pinned.map { ($0.group, $0.shard) }, to: node, replacing: member)
+            newName = try await fill(node, replacing: member, timeout, progress)
         } catch {
             await node.stop()
             throw error
@@ -113,11 +114,30 @@ public struct NodeReplacement: Hashable, Sendable {
         return member.status == .removed ? nil : (aside, member, status)
     }
 
+    /// Comes before the removal, which drops the old member's pins, so that the directory has them at every moment.
+    private static func pin(_ shards: [(group: GroupID, name: String)], to node: Node, replacing old: Member)
+        async throws
+    {
+        for shard in shards {
+            // The move is refused until the coordinator counts the new node as up.
+            let end = ContinuousClock.now + .seconds(30)
+            while (try? await node.change(.move(group: shard.group, node: node.id))) == nil {
+                guard ContinuousClock.now < end else {
+                    throw OperationFailure(
+                        .outcomeUnknown, "unfinished",
+                        "node \(node.id) has joined, but its pins are not confirmed. Start the node as before, run "
+                            + "`holdfast cluster move SHARD \(node.id)` for \(shards.map(\.name).joined(separator: ", ")), "
+                            + "and then `holdfast cluster remove \(old.id)`.")
+                }
+                try await Task.sleep(for: .milliseconds(100))
+            }
+        }
+    }
+
     /// Removes the old member, waits until the new node has its replicas, and returns its name.
     private static func fill(
-        _ node: Node, replacing old: Member, pins: [GroupID], _ timeout: Duration, _ progress: OperationProgress
+        _ node: Node, replacing old: Member, _ timeout: Duration, _ progress: OperationProgress
     ) async throws -> String {
-        var pins = pins
         let clock = ContinuousClock()
         let end = clock.now + timeout
         do throws(Failure) {
@@ -131,11 +151,7 @@ public struct NodeReplacement: Hashable, Sendable {
         while clock.now < end {
             if let status = try? await node.status(timeout: .seconds(2)) {
                 let isGone = status.members.first { $0.node == old.id }.map { $0.status == .removed } ?? true
-                if isGone, status.isSettled {
-                    guard let group = pins.last else { return status.members.first { $0.node == node.id }?.name ?? "" }
-                    // Only now, as a pin may displace a replica that the shard needed until the old node was replaced.
-                    if (try? await node.change(.move(group: group, node: node.id))) != nil { pins.removeLast() }
-                }
+                if isGone, status.isSettled { return status.members.first { $0.node == node.id }?.name ?? "" }
                 let complete = status.shards.count {
                     $0.owner != nil && $0.voters == $0.wanted && !$0.voters.contains(old.id)
                 }
@@ -146,8 +162,7 @@ public struct NodeReplacement: Hashable, Sendable {
         throw OperationFailure(
             .outcomeUnknown, "unfinished",
             "node \(node.id) has replaced node \(old.id), but does not have all its replicas yet. Start it as "
-                + "before to continue; `holdfast cluster shards` shows the progress."
-                + (pins.isEmpty ? "" : " Shards that were pinned to the old node must be pinned again."))
+                + "before to continue; `holdfast cluster shards` shows the progress.")
     }
 
     /// `20260301T120000Z`
