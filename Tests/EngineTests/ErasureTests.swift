@@ -178,6 +178,16 @@ import Testing
         #expect(try progress().pending.isEmpty)
     }
 
+    @Test func `a follower with a full disk is pending for that reason`() throws {
+        try send("sold")
+        let receipt: ErasureReceipt = try document(erasure())
+        let follower = try #require(cluster.engines.last { $0.replica(GroupID(1))?.servingTerm == nil })
+        follower.diskReported(isFull: true)
+        try cluster.pass(.seconds(2))
+        let progress: ErasureProgress = try document(.erasure(at: receipt.index))
+        #expect(progress.pending.contains { $0.node == follower.node && $0.reason.contains("disk is full") })
+    }
+
     @Test func `a member that cannot be reached is pending, as it may have had a replica`() throws {
         try cluster.join()
         try cluster.pass(.seconds(10))

@@ -126,10 +126,18 @@ extension Engine {
             } else {
                 post(.wipeWanted(group: replica.group, index: index), to: member)
             }
-            let away = isReplica ? "it cannot be reached" : "it cannot be reached, and may have had a replica"
-            progress.pending.append(.init(node: member, reason: member == node || isFit(member) ? obstacle : away))
+            progress.pending.append(.init(node: member, reason: trouble(of: member, isReplica: isReplica) ?? obstacle))
         }
         respondOnceConfirmed(.json(progress), after: replica.applied, for: pending, in: replica)
+    }
+
+    /// What keeps a member from writing at all; nil if nothing does.
+    private func trouble(of member: NodeID, isReplica: Bool) -> String? {
+        guard member == node || peers.isInReach(member) else {
+            return isReplica ? "it cannot be reached" : "it cannot be reached, and may have had a replica"
+        }
+        let isImpaired = member == node ? disk.isImpaired : !isFit(member)
+        return isImpaired ? "its disk is full or does not complete writes" : nil
     }
 
     /// The checkpoint after an erasure removes the entity from the journal's tables.
