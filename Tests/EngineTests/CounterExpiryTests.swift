@@ -160,4 +160,33 @@ import Testing
         #expect(try text(send(Counter.SetBalance(to: 0))) == "1")
         #expect(node.engine.openWork.isEmpty)
     }
+
+    @Test func `a refusal says if no window is running, and its advice opens the limit`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        func warns(_ command: Counter.Add) throws -> Bool? {
+            let token = cluster.ask(try request(command), at: try owner(in: cluster).node)
+            try cluster.deliver()
+            guard case .refused(let refusal)? = cluster.responses[token] else { return nil }
+            return refusal.message.contains("No expiry is pending")
+        }
+        _ = try send(request(Counter.SetBalance(to: 3)), to: cluster)
+        #expect(try warns(add) == true)
+        #expect(try warns(Counter.Add(by: 1, max: 3)) == false)
+        _ = try send(request(Counter.Add(by: 0, expiresIn: 1)), to: cluster)
+        #expect(try warns(add) == false)
+        try cluster.pass(.seconds(2))
+        #expect(try send(request(add), to: cluster) == ["1"])
+    }
+
+    @Test func `a read after the window's end shows 0, although the timer is late`() throws {
+        let node = try LoneNode()
+        _ = node.ask(try request(Counter.Add(by: 1, expiresIn: 1)))
+        let query = EntityQuery(
+            kind: Counter.kind, entity: Self.id, name: "balance", payload: [], consistency: .linearizable)
+        node.turn { engine in
+            engine.beginTurn(now: node.now, wall: WallTime(milliseconds: 60_000))
+            engine.request(.query(query), token: 1_001)
+        }
+        #expect(text(node.responses[1_001]) == "0")
+    }
 }

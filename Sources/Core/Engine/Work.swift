@@ -98,6 +98,15 @@ extension Engine {
         return !replica.shard!.hasOverdueExpiry(counter, wall: time, at: now)
     }
 
+    /// A read does not show the balance of a window that has ended. But it leaves an expiry that a restore has suspended,
+    /// so that an operator can look before deciding, and it never waits for a backup or a full disk.
+    func expireBeforeRead(of entity: [UInt8], in replica: Replica) {
+        guard replica.shard!.hasOverdueExpiry(entity, wall: time, at: now), !isFenced(replica), !disk.isImpaired,
+            let due = replica.shard!.expiryTimer(of: entity)?.due, due >= (directory?.timersHeldBefore ?? .min)
+        else { return }
+        _ = expire(entity, in: replica)
+    }
+
     /// The answer to a message, or to a command that the shard sent itself.
     func workAnswered(_ group: GroupID, _ id: UInt64, isDelivery: Bool, _ response: Response) {
         // Otherwise another owner continues the work.

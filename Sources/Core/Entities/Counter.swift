@@ -107,10 +107,13 @@ extension Counter.Event: DirectJSON {
 extension Counter.Increment: DirectJSON {
     public init(json: JSONReader) throws {
         by = try json.member("by").int64()
-        for name in ["min", "max", "expiresIn"] where try json.optionalMember(name) != nil {
+        // Ignoring one of these would count beyond the caller's limit.
+        for name in ["min", "max", "expiresIn", "minimum", "maximum", "expires_in", "expires-in"]
+        where try json.optionalMember(name) != nil {
             throw Failure(
                 .unknownMember,
-                "increment has no member “\(name)”, and nothing happened. Send the command “add”, which has it")
+                "increment has no member “\(name)”, and nothing happened. Send the command “add”, which has "
+                    + "min, max and expiresIn")
         }
     }
 

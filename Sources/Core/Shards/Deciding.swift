@@ -134,7 +134,7 @@ extension ShardMachine {
             record.reply = try RecordedOutcome.encoded(outcome)
             proposal.outcome = outcome
         case .unchanged(var outcome, let actions):
-            if outcome.isRefusal { addExpiry(of: command.entity, to: &outcome) }
+            if outcome.isRefusal { addExpiry(for: command, to: &outcome) }
             guard isRecordedWithoutEvents(command) || !actions.isEmpty || (trial == .fatal && command.request != nil)
             else {
                 return .answer(Answer(outcome: outcome, revision: revision), after: commitBarrier(position))

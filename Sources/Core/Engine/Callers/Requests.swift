@@ -76,7 +76,9 @@ extension Engine {
         if !crashGuard.entitiesOnTrial.isEmpty, waitBehindTrial(pending, in: replica) { return }
         switch pending.request {
         case .command(let command): decide(command, pending, replica)
-        case .query(let query): ask(query, pending, replica, isLocal: false)
+        case .query(let query):
+            expireBeforeRead(of: query.entity, in: replica)
+            ask(query, pending, replica, isLocal: false)
         case .history(let history):
             if let failure = erased(history, replica) {
                 return respondOnceConfirmed(.failed(failure), after: replica.applied, for: pending, in: replica)

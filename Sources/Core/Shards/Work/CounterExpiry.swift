@@ -1,4 +1,5 @@
 import HoldfastEntities
+import HoldfastJSON
 package import HoldfastPrimitives
 
 /// Ends a counter's window on time.
@@ -32,11 +33,21 @@ extension ShardMachine {
         return changingTimers[key] == nil ? work.timer(key) : nil
     }
 
-    /// Tells a refused caller when the counter's window ends.
+    /// Tells a refused caller when the counter's window ends, or that the window it asks for is not running.
+    ///
+    /// A refusal starts none, as that would wipe a balance although the caller was told that nothing has changed.
     @inline(never)
-    func addExpiry(of entity: [UInt8], to refusal: inout CommandResult) {
-        guard runtime.isCounter, let end = expiry(of: entity) else { return }
-        refusal.json = Counter.OutOfRange.json(refusal.json, expiringAt: end)
+    func addExpiry(for command: CommandRequest, to refusal: inout CommandResult) {
+        guard runtime.isCounter else { return }
+        if let end = expiry(of: command.entity) {
+            refusal.json = Counter.OutOfRange.json(refusal.json, expiringAt: end)
+        } else if let seconds = (try? JSON.decode(Counter.Add.self, from: command.payload))?.expiresIn,
+            let range = try? JSON.decode(Counter.OutOfRange.self, from: refusal.json), range.balance != 0
+        {
+            refusal.refusalMessage =
+                "\(range). No expiry is pending, so waiting does not help: set the counter to 0, or start a window "
+                + "by adding 0 with an expiry of \(seconds) s"
+        }
     }
 
     private func expiry(of entity: [UInt8]) -> Moment? {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
 
@@ -95,18 +96,21 @@ struct CounterSender: ParsableArguments {
 
     /// Prints the reply.
     func send<C: Command<Counter>>(_ command: C, to id: String) async throws where C.Reply == Int64 {
-        let entity = try EntityID(id)
+        _ = try EntityID(id)
         let request = options.makeRequestID()
         do {
             let receipt = try await cluster.withCluster { cluster in
-                let counters = try await cluster.counters(timeout: self.cluster.limit)
-                return try await counters[entity].send(command, requestID: request, ifRevision: options.revision)
+                _ = try await cluster.counters(timeout: self.cluster.limit)
+                // A typed refusal would lack what the shard adds to its message.
+                let message = try command.encodedMessage()
+                return try await RawEntity(cluster, Counter.kind, id, timeout: self.cluster.limit).send(
+                    message.name, String(decoding: message.payload, as: UTF8.self), requestID: request,
+                    ifRevision: options.revision)
             }
+            let value = try JSON.decode(Int64.self, from: receipt.reply)
             output.show(
-                EntityReport(entity: id, value: receipt.reply, requestID: request, receipt: ReceiptLine(receipt)),
-                text: "\(receipt.reply)")
-        } catch let error as CommandError<C.Refusal> {
-            throw CommandFailure(error, requestID: request)
+                EntityReport(entity: id, value: value, requestID: request, receipt: ReceiptLine(receipt)),
+                text: "\(value)")
         } catch let failure as Failure {
             throw CommandFailure(failure, requestID: request)
         }
