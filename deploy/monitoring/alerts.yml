@@ -50,7 +50,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'a shard refuses more timers, or more work for one receiver or handler'
-          runbook: 'Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some.'
+          runbook: 'Repair the receiver or handler that `holdfast outbox list` names; the backlog then drains. For timers, cancel some.'
       - alert: HoldfastKeysFull
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="keys-full"})'
         for: 15s

@@ -160,7 +160,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .backlogFull:
             (
                 "a shard refuses more timers, or more work for one receiver or handler",
-                "Repair the receiver or handler, or make room with `holdfast outbox drop`. For timers, cancel some."
+                "Repair the receiver or handler that `holdfast outbox list` names; the backlog then drains. "
+                    + "For timers, cancel some."
             )
         case .keysFull:
             ("a shard has no room for more idempotency keys, and refuses commands with new ones", Self.keysAdvice)

@@ -105,7 +105,7 @@ struct OutboxDrop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop",
         abstract: "Delete a message or an effect without delivering it.",
-        discussion: "Its sender gets neither a reply nor a refusal.")
+        discussion: "Its sender gets neither a reply nor a refusal. An amount that it carries is lost.")
 
     @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
     var id: String
@@ -117,7 +117,10 @@ struct OutboxDrop: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
-        guard yes else { throw ValidationError("dropping cannot be undone; add --yes to drop \(id).") }
+        guard yes else {
+            throw ValidationError(
+                "dropping cannot be undone, and loses any amount that it carries; add --yes to drop \(id).")
+        }
     }
 
     func run() async throws { try await settle(id, isDropped: true, cluster, output) }
