@@ -110,10 +110,10 @@ import Testing
         let cases: [(ShardQuestion.Content, oldest: UInt16)] = [
             (Self.list([:]), 2), (Self.list([.select: "n"]), 3), (Self.list([:], as: .revisions), 4),
             (Self.list([:], as: .ranking(order: "n")), 4), (Self.list([:], as: .aggregate()), 4),
-            (Self.list([:], as: .groups(by: "n")), 5),
+            (Self.list([:], as: .groups(by: "n")), 5), (Self.list([:], as: .idsWithoutEvents), 6),
         ]
         for (content, oldest) in cases {
-            for version: UInt16 in 2...5 {
+            for version: UInt16 in 2...6 {
                 let refusal = ShardQuestion(kind: "k", shard: 7, content).refusal(in: version)
                 #expect(refusal?.failure.code == (version < oldest ? .badExpression : nil))
                 #expect((request(content).spoken(in: version) == nil) == (version < oldest))

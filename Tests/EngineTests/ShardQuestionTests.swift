@@ -24,7 +24,7 @@ import Testing
 
     @Test func `shard questions survive a round trip, and are refused when truncated`() throws {
         let selections = [
-            ListResult.revisions, .ranking(order: "n desc"), .aggregate(sum: "a", max: "c"),
+            ListResult.revisions, .idsWithoutEvents, .ranking(order: "n desc"), .aggregate(sum: "a", max: "c"),
             .groups(by: "g", sum: "a", min: "b"),
         ].map {
             EntitySelection([.condition: "1", .select: "n"], as: $0, limit: 9)

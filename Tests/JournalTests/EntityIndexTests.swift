@@ -132,6 +132,38 @@ import Testing
         try file.close()
     }
 
+    @Test(arguments: [true, false]) func `ids without events are found in every part of the log`(isIndexed: Bool) throws
+    {
+        var generator = RandomGenerator(seed: 1)
+        let log = try IndexedLog(isAllowed: isIndexed)
+        var expected: Set<String> = []
+        for round in 0..<40 {
+            let names = (0..<Int.random(in: 1...12, using: &generator)).map {
+                ["a\(round).\($0)refused", "b\(round)refused", "a\($0)"].randomElement(using: &generator)!
+            }
+            expected.formUnion(names.filter { $0.hasPrefix("a") && $0.hasSuffix("refused") })
+            try log.append(names)
+            try log.append(["a-cart-refused"], to: GroupID(2))
+            if round == 30 { try log.settle() }
+        }
+        #expect(try (log.folder.rows("SELECT 1 FROM index_runs").count > 1) == isIndexed)
+        let reader = try JournalReader(path: log.file.path, index: log.file.index)
+        func ids(_ query: ListQuery) throws -> Set<String> {
+            var found: Set<String> = []
+            var next: String? = ""
+            while let after = next {
+                let selection = EntitySelection(query, as: .idsWithoutEvents, after: Array(after.utf8), limit: 1)
+                let page = try reader.entities(group1, selection, changed: []).get()
+                found.formUnion(page.entities.map(\.id))
+                next = page.next
+            }
+            return found
+        }
+        #expect(try ids([.prefix: "a"]) == expected)
+        #expect(try ids([.condition: "id GLOB 'a*'"]) == expected)
+        #expect(try ids([.condition: "balance IS NULL"]).isEmpty)
+    }
+
     /// The two spellings of é are equal as Swift's strings, and "e\0" ends early as one of C.
     @Test(arguments: 1...3) func `histories and erasures find the same as without the index`(seed: UInt64) throws {
         var generator = RandomGenerator(seed: seed)
@@ -377,9 +409,16 @@ private final class IndexedLog {
     /// The end of the first shard's log.
     var last: LogPoint { makers[group1]?.last ?? .zero }
 
+    /// A name that ends in `refused` gets no event.
     func append(_ names: [String], to group: GroupID = group1) throws {
         var entries: [Entry] = []
         for name in names {
+            if name.hasSuffix("refused") {
+                var record = EntryRecord.increment(name, 1)
+                record.events = Array("[]".utf8)
+                entries.append(makers[group, default: LogMaker()].record(record))
+                continue
+            }
             let revision = (revisions[group]?[Array(name.utf8)] ?? 0) + 1
             revisions[group, default: [:]][Array(name.utf8)] = revision
             entries.append(makers[group, default: LogMaker()].record(.increment(name, revision)))

@@ -18,8 +18,8 @@ public enum FormatVersion {
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
     public static let newest: UInt32 = fourth
-    /// Wire version 5 adds a request and nothing that is stored, so it needs no floor of its own.
-    package static let newestOnWire: UInt32 = 5
+    /// Wire versions 5 and 6 each add a request and nothing that is stored, so they need no floor.
+    package static let newestOnWire: UInt32 = 6
 }
 
 // The first version that has each feature. Compare floors and peers with these, so that the code says what it asks.
@@ -88,6 +88,8 @@ extension FormatVersion {
 
     /// A shard can aggregate by groups.
     package static var groupedAggregates: UInt32 { 5 }
+    /// A shard can list the ids that have no events.
+    package static var idsWithoutEvents: UInt32 { 6 }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

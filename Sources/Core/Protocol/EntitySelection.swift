@@ -48,11 +48,14 @@ package enum ListResult: Hashable, Sendable {
     case aggregate(sum: String = "", min: String = "", max: String = "")
     /// The same, and an `Aggregate` for each value of `by`.
     case groups(by: String, sum: String = "", min: String = "", max: String = "")
+    /// As `revisions`, for the ids with a command that was recorded before their first event, if they have any. An id may
+    /// be on several pages, and `after` is an index of the log. A condition that reads more than the id selects none.
+    case idsWithoutEvents
 
     /// The expressions that it has.
     var texts: [String] {
         switch self {
-        case .states, .revisions: []
+        case .states, .revisions, .idsWithoutEvents: []
         case .ranking(let order): [order]
         case .aggregate(let sum, let min, let max): [sum, min, max]
         case .groups(let key, let sum, let min, let max): [key, sum, min, max]
@@ -72,7 +75,7 @@ public struct EntitySelection: Hashable, Sendable {
     public var limit: UInt32
     /// What to return in place of each state; empty for the whole. From wire version 3 on.
     package var select = ""
-    /// Anything but `.states` needs wire version 4, and `.groups` version 5.
+    /// Anything but `.states` needs wire version 4, `.groups` version 5, and `.idsWithoutEvents` version 6.
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
     package var stateMembers: [String]?
@@ -102,8 +105,11 @@ public struct EntitySelection: Hashable, Sendable {
     /// All of its SQLite expressions and members' names.
     package var expressions: [String] { [condition, select] + result.texts }
 
+    /// Whether the list may need the entity's state.
     package func takes(_ entity: [UInt8]) -> Bool {
-        (prefix.isEmpty || entity.starts(with: prefix)) && (after.isEmpty || after.lexicographicallyPrecedes(entity))
+        if case .idsWithoutEvents = result { return false }
+        return (prefix.isEmpty || entity.starts(with: prefix))
+            && (after.isEmpty || after.lexicographicallyPrecedes(entity))
     }
 }
 

@@ -37,6 +37,7 @@ private enum ResultTag {
     static let ranking: UInt8 = 2
     static let aggregate: UInt8 = 3
     static let groups: UInt8 = 4
+    static let idsWithoutEvents: UInt8 = 5
 }
 
 /// Says which work items are listed.
@@ -123,6 +124,7 @@ extension ByteWriter {
         case .ranking: write(ResultTag.ranking)
         case .aggregate: write(ResultTag.aggregate)
         case .groups: write(ResultTag.groups)
+        case .idsWithoutEvents: write(ResultTag.idsWithoutEvents)
         }
         for text in selection.result.texts { writeShort(text) }
     }
@@ -202,6 +204,7 @@ extension ByteReader {
             switch try read(UInt8.self) {
             case ResultTag.states: .states
             case ResultTag.revisions: .revisions
+            case ResultTag.idsWithoutEvents: .idsWithoutEvents
             case ResultTag.ranking: .ranking(order: try readShortString())
             case ResultTag.aggregate:
                 .aggregate(sum: try readShortString(), min: try readShortString(), max: try readShortString())
@@ -272,7 +275,9 @@ extension ShardQuestion {
     package func refusal(in version: UInt16) -> RequestFailure? {
         guard case .read(.entities(let selection)) = content else { return nil }
         let release: String
-        if case .groups = selection.result, version < FormatVersion.groupedAggregates {
+        if selection.result == .idsWithoutEvents, version < FormatVersion.idsWithoutEvents {
+            release = "0.5 or older, which cannot find them"
+        } else if case .groups = selection.result, version < FormatVersion.groupedAggregates {
             release = "0.4 or older, which has no `group-by`"
         } else if selection.result != .states, version < FormatVersion.aggregates {
             release = "0.3 or older, which cannot sort or aggregate"

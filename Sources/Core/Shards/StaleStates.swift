@@ -8,6 +8,8 @@ public struct StaleStates: Sendable {
     var pepper: UniqueID?
     /// The serving code's ids: it gets another when its form is recorded. Empty if the kind has never changed.
     var codeIDs: [UInt32] = []
+    /// Only for `isBeforeFirstEvent`, as an erasure must copy them while a read holds them.
+    var tombstones: TombstoneTable?
 
     /// No state is out of date.
     public init() {}
@@ -17,6 +19,12 @@ public struct StaleStates: Sendable {
     package func isErased(_ row: EntityRow) -> Bool {
         guard let pepper, let erasure = erased[Erasure.hash(row.entity, pepper)] else { return false }
         return row.revision <= erasure.revision
+    }
+
+    /// Whether an entry that left the entity at this revision came after its last erasure, and before any event since.
+    package func isBeforeFirstEvent(of entity: [UInt8], _ index: LogIndex, revision: UInt64) -> Bool {
+        guard let erasure = tombstones?.lastErasure(of: entity) else { return revision == 0 }
+        return revision == erasure.revision && index > erasure.index
     }
 
     /// The entry as it will be once the journal has overwritten those entities.
@@ -50,6 +58,12 @@ extension ShardMachine {
             stale.codeIDs =
                 [codeID] + [runtime.version, runtime.form?.id ?? codeID].filter { forms.isOwn($0, runtime) }
         }
+        return stale
+    }
+
+    package var staleStatesWithTombstones: StaleStates {
+        var stale = staleStates
+        stale.tombstones = tombstones
         return stale
     }
 }

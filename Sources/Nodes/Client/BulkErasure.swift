@@ -4,8 +4,13 @@ internal import HoldfastProtocol
 
 /// Entities that were counted in order to be erased. Nothing is erased until ``erase()``.
 public struct BulkErasure: Sendable {
+    fileprivate typealias Target = (id: String, revision: UInt64, shard: Int)
+
     fileprivate let questions: KindQuestions
-    fileprivate var entities: [(id: String, revision: UInt64, shard: Int)] = []
+    fileprivate var entities: [Target] = []
+    /// Ids that match and are stored, but are in no list. They are not in `count`, which callers take from an aggregate.
+    fileprivate var withoutEvents: [Target] = []
+    fileprivate var note: String?
     /// Each shard's position after the count. A later erasure of an entity answers every attempt to erase it.
     fileprivate var traces: [Int: [UInt8]] = [:]
 
@@ -15,7 +20,9 @@ public struct BulkErasure: Sendable {
     /// The ids of the entities that matched, shard by shard.
     public var ids: [String] { entities.map(\.id) }
 
-    /// What became of the counted entities. The four other numbers add up to `counted`.
+    package var countWithoutEvents: Int { withoutEvents.count }
+
+    /// What became of the counted entities. `erased`, `changed`, `unknown` and `remaining` add up to `counted`.
     public struct Report: Encodable, Sendable {
         /// How many entities matched.
         public var counted: Int
@@ -29,9 +36,14 @@ public struct BulkErasure: Sendable {
         public var remaining: Int
         /// Why not all are erased; nil if they are.
         public var unfinished: String?
+        /// How many further ids were erased that had no events, as when all their commands were refused; nil for none.
+        public var erasedWithoutEvents: Int?
+        /// Why such ids may be left; nil if all shards were searched for them.
+        public var note: String?
     }
 
     /// Erases each counted entity, as ``EntityReference/erase()`` does, unless it has had events since the count.
+    /// It also erases the matching ids that have no events, unless the condition reads more than the id.
     ///
     /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
     /// safe: it completes what is missing, and reports on all counted entities.
@@ -45,9 +57,22 @@ public struct BulkErasure: Sendable {
     package func erase(key: String? = nil, progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?) async
         -> Report
     {
-        var report = Report(counted: count, remaining: count)
+        var report = await erase(entities, key: key, progress: progress, until: reasonToStop)
+        report.note = note
+        guard report.unknown + report.remaining == 0 else { return report }
+        let others = await erase(withoutEvents, key: key, progress: { _ in }, until: reasonToStop)
+        if others.erased > 0 { report.erasedWithoutEvents = others.erased }
+        // One that has changed is a new entity, which was not counted.
+        if others.unknown + others.remaining > 0 { report.unfinished = others.unfinished }
+        return report
+    }
+
+    private func erase(_ entities: [Target], key: String?, progress: (Int) -> Void, until reasonToStop: () -> String?)
+        async -> Report
+    {
+        var report = Report(counted: entities.count, remaining: entities.count)
         var firstFailure: String?
-        for start in stride(from: 0, to: count, by: Self.erasuresAtOnce) {
+        for start in stride(from: 0, to: entities.count, by: Self.erasuresAtOnce) {
             progress(start)
             report.unfinished = Task.isCancelled ? "the task was cancelled" : reasonToStop()
             guard report.unfinished == nil else { return report }
@@ -125,10 +150,27 @@ extension KindQuestions {
                 .countMismatch,
                 "\(counted(count, "entity matches", "entities match")), not \(expected); nothing was erased")
         }
-        for entity in erasure.entities where erasure.traces[entity.shard] == nil {
+        if ExpressionText(condition).readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
+        for entity in erasure.entities + erasure.withoutEvents where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
         }
         return erasure
+    }
+
+    private func addIDsWithoutEvents(_ query: ListQuery, to erasure: inout BulkErasure) async throws(Failure) {
+        var known = Set(erasure.entities.map { Array($0.id.utf8) })
+        do throws(Failure) {
+            try await scan(EntitySelection(query, as: .idsWithoutEvents, limit: EntitySelection.limitMax)) {
+                shard, page in
+                for entity in page.entities where known.insert(Array(entity.id.utf8)).inserted {
+                    erasure.withoutEvents.append((entity.id, entity.revision, shard))
+                }
+            }
+        } catch {
+            // Erasing must go on working during an upgrade.
+            guard error.code == .badExpression else { throw error }
+            erasure.note = "ids whose commands were all refused may be left: \(error.message)"
+        }
     }
 }
 

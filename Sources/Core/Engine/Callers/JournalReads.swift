@@ -101,7 +101,7 @@ extension Engine {
         let (isInquiry, needsLog) =
             switch subject {
             case .history, .feed, .traces: (false, true)
-            case .list: (false, false)
+            case .list(let selection, _, _): (false, selection.result == .idsWithoutEvents)
             case .entries, .digest, .checkpoint, .states: (true, false)
             }
         let token = reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
@@ -109,6 +109,7 @@ extension Engine {
             token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
         read.pepper = pepper
         switch subject {
+        case .list where needsLog: read.stale = replica.shard?.staleStatesWithTombstones ?? StaleStates()
         case .list, .feed: read.stale = replica.shard?.staleStates ?? StaleStates()
         default: break
         }

@@ -278,7 +278,7 @@ extension Parameter {
 
 private let erasureReport = JSONValue.record(
     ["counted": .count, "erased": .count, "changed": .count, "unknown": .count, "remaining": .count],
-    optional: ["unfinished": .text])
+    optional: ["unfinished": .text, "erasedWithoutEvents": .count, "note": .text])
 
 /// Proxies give up on a silent request, and then nobody learns what was erased.
 private let bulkErasureTime = Duration.seconds(20)

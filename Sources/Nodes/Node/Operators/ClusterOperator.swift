@@ -97,8 +97,9 @@ extension ClusterOperator {
     ) async
         -> BulkErasure.Report
     {
-        if erasure.count > 0 {
-            await audit("erase", "up to \(counted(erasure.count, "entity", "entities")) of \(kind)")
+        let count = erasure.count + erasure.countWithoutEvents
+        if count > 0 {
+            await audit("erase", "up to \(counted(count, "entity", "entities")) of \(kind)")
         }
         return await erasure.erase(key: key, progress: progress, until: reasonToStop)
     }

@@ -17,7 +17,7 @@ struct EntityErase: AsyncParsableCommand {
 
             With --prefix or --where it first counts the entities that match, and shows some; without --yes that is \
             all. It erases only those, and leaves any that change after the count. It is safe to interrupt and to run \
-            again.
+            again. Ids whose commands were all refused are erased too, unless --where reads more than the id.
             """)
 
     @Argument(help: "The entity's kind, as in counter.")
@@ -99,7 +99,7 @@ struct EntityErase: AsyncParsableCommand {
                 try await questions.prepareErasure(
                     prefix: filter.prefix ?? "", where: filter.condition ?? "", expecting: count)
             }
-            guard yes || erasure.count == 0 else {
+            guard yes || erasure.count + erasure.countWithoutEvents == 0 else {
                 let preview = try await preview(of: erasure, questions)
                 let question = "Erasing cannot be undone. To go ahead, add: --yes --count \(erasure.count)"
                 throw CommandFailure.usage((preview + [question]).joined(separator: "\n"))
@@ -119,6 +119,12 @@ struct EntityErase: AsyncParsableCommand {
             bar.end()
             signals.cancel()
             output.show(report, text: Self.summary(of: report))
+            if !output.json {
+                if let others = report.erasedWithoutEvents {
+                    StandardError.line("Also erased: \(counted(others, "id")) without events.")
+                }
+                if let note = report.note { StandardError.line("Note: \(note).") }
+            }
             if let reason = report.unfinished {
                 let message = "not all are erased: \(Printable.text(reason)). Run it again to count and erase the rest."
                 throw report.unknown > 0
@@ -144,6 +150,10 @@ struct EntityErase: AsyncParsableCommand {
             let page = try await questions.entities(in: try EntityID(id).shard(of: questions.shards), selection)
             let state = page.entities.first { $0.id == id }?.state?.description ?? ""
             lines.append("  " + Printable.text("\(id)  \(state.prefix(100))\(state.count > 100 ? "…" : "")"))
+        }
+        if erasure.countWithoutEvents > 0 {
+            lines.append(
+                "  and \(counted(erasure.countWithoutEvents, "id")) without events, such as those of refused commands")
         }
         return lines
     }

@@ -61,6 +61,23 @@ struct EntityIndex {
         return true
     }
 
+    /// The end of the run that has `position`, and positions in it that include the newest of each id with the prefix.
+    func run(at position: Int64, prefix: [UInt8], in replica: Int64) throws(JournalError)
+        -> (end: Int64, newest: [Int64])?
+    {
+        let search = "SELECT last_position FROM index_runs WHERE last_position >= \(position) ORDER BY 1"
+        guard let end = try connection.integer(search) else { return nil }
+        // UTF-8 has no byte 0xFF.
+        let row = try connection.prepare(
+            """
+            SELECT position, distances FROM entity_positions
+            WHERE run = ?1 AND entity >= ?2 AND entity < ?3 AND replica = ?4
+            """, [.integer(end), .text(prefix), .text(prefix + [0xFF]), .integer(replica)])
+        var newest: [Int64] = []
+        while try row.step() { newest += try Distances.positions(row).suffix(1) }
+        return (end, newest.sorted())
+    }
+
     /// The listed positions of the entities with this id, of all kinds.
     func positions(of entity: [UInt8]) throws(JournalError) -> [Int64] {
         let row = try connection.prepare(Self.rows, [.text(entity)])

@@ -54,7 +54,7 @@ struct EntityWalk {
         var values: [RowCondition?] = []
         switch selection.result {
         case .states: result = .list
-        case .revisions: result = .revisions
+        case .revisions, .idsWithoutEvents: result = .revisions
         case .ranking(let text):
             let order = ListOrder(text)
             // Ties go by id, which is the first column. So these mean the same as a constant and as a column's number.

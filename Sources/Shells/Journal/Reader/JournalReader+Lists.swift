@@ -20,6 +20,7 @@ extension JournalReader {
         _ id: GroupID, _ selection: EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]> = [],
         stale: StaleStates = StaleStates(), isWanted: () -> Bool = { true }
     ) throws(JournalError) -> Result<EntityPage, ConditionError> {
+        if selection.result == .idsWithoutEvents { return try idsWithoutEvents(id, selection, stale) }
         var walk: EntityWalk
         do throws(ConditionError) { walk = try EntityWalk(selection) } catch { return .failure(error) }
         let changed = StateRows.order(of: changed).map { changed[$0] }
