@@ -32,11 +32,16 @@ extension EndToEnd {
             "counter increment bob --by -4 --min 0", "counter increment bob --min 2 --max 1",
             "counter increment bob --expires-in 0", "counter set bob -50", "counter set bob 1 2",
             "entity timers counter bob", "counter get alice bob carol", "counter get alice bob --json",
+            "counter set 007 2", "counter increment 007 --max 2 --expires-in 60",
+            #"entity send counter bob increment {"by":1,"maximum":1}"#, "counter sum --group-by id --csv",
+            "entity list counter --order-by id --limit 9 --csv", "counter sum --csv --json",
+            "counter sum --group-by iif(id='bob','null',NULL)", "counter get a\u{9B}\u{202E} --json",
+            "counter set bob \u{1B}[2J",
         ]
 
         private static func say(_ words: String, _ stage: Stage, _ node: ChildNode) async throws -> String {
             let result = try await stage.run(words.split(separator: " ").map(String.init), at: node)
-            var lines = ["$ holdfast \(words)"]
+            var lines = ["$ holdfast \(words.filter { (" "..."~").contains($0) })"]
             for text in [result.output, result.errors] where !text.isEmpty {
                 lines.append(fixed(text, stage).trimmingCharacters(in: .newlines))
             }

@@ -12,6 +12,8 @@ extension EndToEnd {
             try Data(#"{"checkpoint-entries": 200, "retain": 10}"#.utf8).write(to: URL(fileURLWithPath: settings))
             let node = try await stage.start(
                 stage.launch("node1", arguments: ["--config", settings, "--shards", "1"]))
+            _ = try await stage.increment("early", by: 1, at: node)
+            _ = try await stage.run(["counter", "increment", "refused", "--max", "0"], at: node)
             try await stage.load(counters: 30, times: 100, at: node)
             let data = ["--data", node.launch.data]
             func first() async throws -> Int64 {
@@ -24,6 +26,16 @@ extension EndToEnd {
             _ = await waitUntil(within: hangLimit, every: .milliseconds(100)) { (try? await first()) ?? 0 > 100 }
             try #require(try await first() > 100)
             return node
+        }
+
+        @Test func `trimmed events are named, and an id of which only a key is left is erased`() async throws {
+            try await Stage.run { stage in
+                let node = try await startTrimmedNode(stage)
+                let events = try await stage.run(["events", "list", "counter", "early"], at: node)
+                #expect(events.output.isEmpty && events.errors.contains("Revisions 1 to 1 are trimmed"), "\(events)")
+                let erased = try await stage.run(["entity", "erase", "counter", "--prefix", "ref", "--yes"], at: node)
+                #expect(erased.exit == .code(0) && erased.errors.contains("1 id without events"), "\(erased)")
+            }
         }
 
         @Test func `compacting a trimmed journal frees space and keeps the states`() async throws {

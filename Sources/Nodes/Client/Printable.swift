@@ -1,6 +1,7 @@
 /// Escapes text from data that could control the terminal: cursor movements, colours, and changes of direction.
 ///
-/// Uses JSON's escapes, so that JSON stays valid.
+/// Uses JSON's escapes, so that JSON stays valid. `StandardOutput` and `StandardError` apply it to every line. They
+/// cannot tell whose a tab or a line break is, so a command that prints rows also applies it to each cell.
 package enum Printable {
     /// - Parameter keepsLines: for this program's own text, which may have line breaks and tabs.
     package static func text(_ text: String, keepsLines: Bool = false) -> String {

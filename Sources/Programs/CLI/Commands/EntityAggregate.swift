@@ -35,13 +35,16 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var filter: FilterOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var format: CSVOptions
+
+    func validate() throws { try format.check(beside: output) }
 
     func run() async throws {
         let values: ListQuery = [.sum: sum, .min: min, .max: max].compactMapValues { $0 }
         let result = try await output.whileWaiting("scanning") {
             try await cluster.aggregate(values, by: grouping, of: kind, filter)
         }
-        output.show(result, withCount: count || values.isEmpty)
+        output.show(result, withCount: count || values.isEmpty, asCSV: format.csv)
     }
 }
 
@@ -60,12 +63,15 @@ struct CounterSum: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var filter: FilterOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var format: CSVOptions
+
+    func validate() throws { try format.check(beside: output) }
 
     func run() async throws {
         let result = try await output.whileWaiting("scanning") {
             try await cluster.aggregate([.sum: "balance"], by: grouping, of: Counter.kind, filter)
         }
-        output.show(result, withCount: false)
+        output.show(result, withCount: false, asCSV: format.csv)
     }
 }
 
@@ -83,13 +89,24 @@ extension ClusterOptions {
 
 extension OutputOptions {
     /// One line, or one for each group.
-    fileprivate func show(_ result: AggregateDocument, withCount: Bool) {
-        let lines = (result.groups ?? [result]).map { row in
-            let cells = [
-                row.key.map { Printable.text($0.string ?? $0.description) }, withCount ? "\(row.count)" : nil,
-                row.sum?.description, row.min?.description, row.max?.description,
-            ]
-            return cells.compactMap { $0 }.joined(separator: "\t")
+    fileprivate func show(_ result: AggregateDocument, withCount: Bool, asCSV: Bool) {
+        func values(_ row: AggregateDocument) -> [(title: String, value: JSONValue)] {
+            let count = withCount ? Optional(JSONValue(row.count)) : .none
+            return zip(["count", "sum", "min", "max"], [count, row.sum.map(JSONValue.integer), row.min, row.max])
+                .compactMap { title, value in value.map { (title, $0) } }
+        }
+        let rows = result.groups ?? [result]
+        if asCSV {
+            Spreadsheet.print(header: (result.groups == nil ? [] : ["group"]) + values(result).map(\.title))
+            for row in rows { Spreadsheet.print((row.key.map { [$0] } ?? []) + values(row).map(\.value)) }
+            return
+        }
+        // A text keeps its quotes if it would look like the group of null, or of a number.
+        let others = Set(rows.compactMap(\.key).filter { $0.string == nil }.map(\.description))
+        let lines = rows.map { row in
+            let key = row.key.map { key in key.string.flatMap { others.contains($0) ? nil : $0 } ?? key.description }
+            return ((key.map { [Printable.text($0)] } ?? []) + values(row).map(\.value.description)).joined(
+                separator: "\t")
         }
         show(result, lines: lines)
     }

@@ -143,11 +143,13 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var format: CSVOptions
 
     /// Entities in one request.
     private static let pageLimit = 1_024
 
     func validate() throws {
+        try format.check(beside: output)
         if let limit, limit < 1 { throw ValidationError("--limit is \(limit); it must be at least 1.") }
         guard orderBy == nil || (limit ?? .max) <= Self.pageLimit else {
             throw ValidationError("--order-by needs a --limit from 1 to \(Self.pageLimit).")
@@ -160,6 +162,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         where text == "" && !output.json {
             StandardError.line("\(option) is empty, and has no effect.")
         }
+        var table: [ListedEntity] = []
         let next = try await cluster.withCluster { cluster in
             let timeout = self.cluster.limit
             let questions = try await cluster.questions(about: kind, timeout: timeout)
@@ -170,13 +173,14 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             var left = limit ?? .max
             while true {
                 let page = try await questions.list(query, after: cursor, limit: min(left, Self.pageLimit))
-                for entity in page.entities { show(entity) }
+                if format.csv { table += page.entities } else { page.entities.forEach(show) }
                 if left == (limit ?? .max) { noteNullMembers(in: page.entities) }
                 left -= page.entities.count
                 cursor = page.next
                 guard page.next != nil, left > 0 else { return page.next }
             }
         }
+        if format.csv { try showCSV(table) }
         guard limit != nil, orderBy == nil else { return }
         if output.json {
             StandardOutput.json(["next": next])
@@ -194,6 +198,24 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         StandardError.line(
             "--select: null in each state so far: \(Printable.text(names.sorted().joined(separator: ", "))). "
                 + "A list without --select shows the members.")
+    }
+
+    /// A column for each member. Any state may add one, so the header needs the whole list.
+    private func showCSV(_ entities: [ListedEntity]) throws {
+        func members(of entity: ListedEntity) throws -> JSONObject {
+            guard let state = entity.state else { return JSONObject() }
+            let value = try JSONValue.parse(state.bytes)
+            return value.object ?? ["value": value]
+        }
+        var seen: Set<String> = []
+        let names = try entities.flatMap { try members(of: $0).keys.filter { seen.insert($0).inserted } }
+        let own = ["id", "revision"]
+        Spreadsheet.print(header: own + names.map { own.contains($0) ? "state.\($0)" : $0 })
+        for entity in entities {
+            let state = try members(of: entity)
+            Spreadsheet.print([.string(entity.id), JSONValue(entity.revision)] + names.map { state[$0] ?? .null })
+            if entity.state == nil { StandardError.line("“\(entity.id)” is in quarantine, so its cells are empty.") }
+        }
     }
 
     private func show(_ entity: ListedEntity) {

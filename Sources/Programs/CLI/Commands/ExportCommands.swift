@@ -101,6 +101,7 @@ final class LineSink {
     private var file: Int32
     private var buffer: [UInt8] = []
     private(set) var lines = 0
+    private lazy var isShown = isatty(file) == 1
 
     private static let bufferBytes = 256 << 10
 
@@ -137,7 +138,8 @@ final class LineSink {
 
     /// Writes a line, which includes its line end.
     func write(_ line: [UInt8]) throws(CommandFailure) {
-        buffer += line
+        // An export has a digest of its bytes, so it is escaped only where nobody can import it.
+        buffer += isShown ? Array(Printable.text(String(decoding: line, as: UTF8.self), keepsLines: true).utf8) : line
         lines += 1
         if buffer.count >= Self.bufferBytes { try drain() }
     }

@@ -54,6 +54,9 @@ struct LedgerHolds: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var options: ReadOptions
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var format: CSVOptions
+
+    func validate() throws { try format.check(beside: output) }
 
     func run() async throws {
         var holds: [Ledger.OpenHold] = []
@@ -64,6 +67,13 @@ struct LedgerHolds: AsyncParsableCommand, ShowingCommand {
                 holds += page.holds
                 after = page.next
             } while after != nil
+        }
+        if format.csv {
+            Spreadsheet.print(header: ["hold", "estimate", "until"])
+            for hold in holds {
+                Spreadsheet.print([.string(hold.hold), .integer(hold.by), .string(hold.until.iso8601)])
+            }
+            return
         }
         var table = TextTable(("HOLD", .left), ("ESTIMATE", .right), ("UNTIL", .left))
         for hold in holds { table.add(hold.hold, "\(hold.by)", hold.until.iso8601) }
@@ -84,19 +94,22 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
+    @OptionGroup var format: CSVOptions
+
+    func validate() throws { try format.check(beside: output) }
 
     func run() async throws {
         try await cluster.withLedger(ledger.id) { _, cluster in
             var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after)
-            if !output.json { StandardOutput.line(Self.line("REVISION", "TIME", "EVENT", "BY", "BALANCE", "WHY")) }
+            if format.csv {
+                Spreadsheet.print(header: ["revision", "time", "event", "by", "balance", "why"])
+            } else if !output.json {
+                StandardOutput.line(Self.line("REVISION", "TIME", "EVENT", "BY", "BALANCE", "WHY"))
+            }
             var isLast = false
             while !isLast {
-                let before = reader.after
                 let events: [EntityEvent]
-                (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
-                if let first = events.first?.revision, first - 1 > before {
-                    StandardError.line("Revisions \(before + 1) to \(first - 1) are trimmed or erased.")
-                }
+                (events, isLast) = try await reader.nextNotingGaps(of: cluster, timeout: self.cluster.limit)
                 try show(events)
             }
         }
@@ -107,11 +120,18 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
         for stored in events {
             let event = try JSON.decode(Ledger.Event.self, from: stored.event.bytes)
             let (by, balance, reasons) = Self.parts(of: event)
-            StandardOutput.line(
-                Self.line(
-                    "\(stored.revision)", Moment(milliseconds: stored.recordedAt).iso8601,
-                    stored.event.onlyMember?.key ?? "", by == 0 ? "" : "\(by)", "\(balance)",
-                    Printable.text(reasons.compactMap { $0 }.joined(separator: "; "))))
+            let time = Moment(milliseconds: stored.recordedAt).iso8601
+            let type = stored.event.onlyMember?.key ?? ""
+            let why = Printable.text(reasons.compactMap { $0 }.joined(separator: "; "))
+            if format.csv {
+                Spreadsheet.print([
+                    JSONValue(stored.revision), .string(time), .string(type), .integer(by), .integer(balance),
+                    why.isEmpty ? .null : .string(why),
+                ])
+            } else {
+                StandardOutput.line(
+                    Self.line("\(stored.revision)", time, type, by == 0 ? "" : "\(by)", "\(balance)", why))
+            }
         }
     }
 

@@ -36,7 +36,7 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
             var reader = EventReader(kind: entity.kind, id: entity.id, after: after)
             var left = limit ?? .max
             while left > 0 {
-                let (events, isLast) = try await reader.next(
+                let (events, isLast) = try await reader.nextNotingGaps(
                     of: cluster, limit: min(left, Int(EntityHistory.limitMax)), timeout: self.cluster.limit)
                 output.show(events, kind: entity.kind, id: entity.id)
                 left -= events.count
@@ -76,6 +76,28 @@ struct EventReader {
         if let last = page.events.last { after = last.revision }
         if page.isLast { from = page.through.next }
         return (page.events, page.isLast)
+    }
+
+    /// Like `next`, and says on standard error which revisions are no longer there.
+    mutating func nextNotingGaps(
+        of cluster: some ClusterAccess, limit: Int = Int(EntityHistory.limitMax), timeout: Duration
+    ) async throws -> (events: [EntityEvent], isLast: Bool) {
+        let before = after
+        var missingThrough = before
+        var page = try await next(of: cluster, limit: limit, timeout: timeout)
+        let query = EntityQuery(kind: kind, entity: entity, name: "", payload: [], consistency: .linearizable)
+        if page.events.isEmpty, page.isLast,
+            case .answered(let state) = await cluster.perform(.query(query), timeout: timeout)
+        {
+            missingThrough = state.revision
+            // Those revisions may have been written just now.
+            page = try await next(of: cluster, limit: limit, timeout: timeout)
+        }
+        if let first = page.events.first { missingThrough = max(first.revision, 1) - 1 }
+        if missingThrough > before {
+            StandardError.line("Revisions \(before + 1) to \(missingThrough) are trimmed or erased.")
+        }
+        return page
     }
 }
 
@@ -123,7 +145,7 @@ extension OutputOptions {
             var event = FeedEventDocument(item, kind: kind)
             guard !json else {
                 if offset == batch.events.count - 1 { event.position = "\(batch.position)" }
-                return String(decoding: event.json, as: UTF8.self)
+                return Printable.text(String(decoding: event.json, as: UTF8.self), keepsLines: true)
             }
             return Printable.text(
                 "\(event.recordedAt)  \(kind)/\(event.id ?? "")  \(event.revision)  \(event.type ?? "") "

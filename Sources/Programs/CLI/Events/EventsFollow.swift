@@ -193,6 +193,12 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             name: name, kind: kind, types: type, isShared: shared, limit: exec == nil ? 4_096 : batch, cluster: cluster,
             timeout: self.cluster.limit, start: try start, progress: progress)
         var pipe = PipedEvents()
+        if exec == nil, OutputReader.isProgram {
+            let note =
+                "in a pipe, an event is acknowledged once the next is read, so a program that reads ahead loses "
+                + "events if it crashes. With --exec it loses none."
+            StandardError.line(output.json ? JSONValue.object(["note": .string(note)]).description : "Note: \(note)")
+        }
         var pause = Self.pauses.lowerBound
         try await poll(every: .milliseconds(50)) {
             // The command is ending and releases the consumer.

@@ -55,9 +55,9 @@ package enum StandardOutput {
     private static let bufferBytesMax = 64 << 10
 
     /// - Parameter isOwn: the text is this program's own and may have colours. Otherwise, control characters are
-    ///   escaped on a terminal.
+    ///   escaped, also in a pipe or a file, which may be shown later.
     package static func line(_ text: String, isOwn: Bool = false) {
-        let text = isOwn || !Terminal.isOutput ? text : Printable.text(text, keepsLines: true)
+        let text = isOwn ? text : Printable.text(text, keepsLines: true)
         let isFull = buffer.withLock { buffer in
             buffer.append(contentsOf: text.utf8)
             buffer.append(UInt8(ascii: "\n"))
@@ -118,7 +118,7 @@ package enum StandardError {
     static func writeInBackground() { isInBackground.withLock { $0 = true } }
 
     package static func line(_ text: String) {
-        let text = isTerminal ? Printable.text(text, keepsLines: true) : text
+        let text = Printable.text(text, keepsLines: true)
         guard isInBackground.withLock({ $0 }) else { return write(text + "\n") }
         LogOutput.standardError.line(text)
     }
