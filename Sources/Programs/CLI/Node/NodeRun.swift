@@ -146,7 +146,9 @@ struct NodeRun: Sendable {
                 do throws(Failure) {
                     return try await register(kind, shards: try await shardCount(of: kind.kind))
                 } catch {
-                    guard [.unavailable, .timedOut, .overloaded].contains(error.code) else { throw error }
+                    // Registering twice does no harm.
+                    let passing: [Failure.Code] = [.unavailable, .timedOut, .overloaded, .outcomeUnknown]
+                    guard passing.contains(error.code) else { throw error }
                     if isFirst {
                         run.logger.warning("waiting for the cluster", metadata: ["error": "\(error.message)"])
                     }
