@@ -87,6 +87,7 @@ package final class CrashTest: Sendable {
     /// Several, as real callers belong to several programs.
     private let clients: [Cluster]
     let clock: RunClock
+    private let hasGivenUp = Atomic(false)
     private let toolFailure = Mutex<String?>(nil)
     private let faultsEnded = Atomic<Int64>(.max)
     private let commandsAnswered = Atomic(0)
@@ -213,11 +214,12 @@ package final class CrashTest: Sendable {
     /// Whether faults are over, so that callers begin nothing new.
     package var isEnding: Bool { faultsEnded.load(ordering: .relaxed) != .max }
 
-    /// Whether a run with a workload was interrupted, or the tool has failed. What goes wrong then is no finding.
-    var isAbandoned: Bool { workload != nil && (Task.isCancelled || toolFailure.withLock { $0 != nil }) }
+    /// Whether a run with a workload was interrupted, or cannot go on. What goes wrong then is no finding.
+    var isAbandoned: Bool { workload != nil && (Task.isCancelled || hasGivenUp.load(ordering: .relaxed)) }
 
     /// Notes why the run cannot go on. With a workload, that is a finding only if a node has crashed.
     func abandon(after error: any Error) async {
+        defer { hasGivenUp.store(true, ordering: .relaxed) }
         guard workload != nil, await !fleet.hasCrashedNode else { return fail("\(error)") }
         if !isAbandoned { toolFailure.withLock { $0 = "\(error)" } }
     }
