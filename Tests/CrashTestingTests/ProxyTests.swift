@@ -87,11 +87,24 @@ import Testing
             faults.choose(for: add(to: "a", key: key), at: second * 1_000_000_000)[0]
         }
         faults.mode = .withholding(round: 0)
-        let first = ["a", "a", "b", "c", "d"].map { attempt($0, at: 0) }
-        #expect(first == [.unknownAfterCommit, .unknownAfterCommit, .unknownBeforeCommit, .unavailable, nil])
+        #expect((0...3).contains { _ in attempt("a", at: 0) != nil })
+        let first = ["a", "b", "c", "d"].map { attempt($0, at: 0) }
+        #expect(first == [.unknownAfterCommit, .unknownBeforeCommit, .unavailable, nil])
         faults.mode = .none
         #expect(attempt("a", at: 34) == .unknownAfterCommit)
         #expect(attempt("new", at: 34) == nil && attempt("a", at: 35) == nil)
+    }
+
+    @Test func `a fault that stops a caller can take any of a call's first four commands`() {
+        var faults = AnswerFaults(seed: 1)
+        for mode in [AnswerFaults.Mode.withholding(round: 0), .stalling(afterCommit: true)] {
+            let taken = (0..<40).compactMap { _ in
+                faults.heal()
+                faults.mode = mode
+                return (0..<9).first { !faults.choose(for: add(to: "e\($0)", key: "k"), at: 0).isEmpty }
+            }
+            #expect(Set(taken) == [0, 1, 2, 3])
+        }
     }
 
     @Test func `the report names the commands that never got an answer`() {

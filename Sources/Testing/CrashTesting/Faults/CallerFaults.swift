@@ -5,7 +5,7 @@ extension Nemesis {
     /// How long a fault of the proxy waits for commands.
     private static let patience = Duration.seconds(5)
 
-    /// Causes faults until the test is over.
+    /// Causes faults until the test is over. One that has begun has its whole time, as long as any caller is left.
     func followTest(_ workload: ShellWorkload) async throws {
         var plan = NemesisPlan(settings)
         // Those that had their whole turn.
@@ -29,15 +29,14 @@ extension Nemesis {
             try await strike(step)
             if await !workload.isOver { tried.insert(step.fault) }
         }
+        try await waitForLongFaults()
         try await fleet.checkAlive()
         if let failure = fleet.proxy?.record.failure { throw ChildError(failure) }
         report.missed = missedFaults(met: await workload.faultsMet(), tried: tried)
     }
 
     private func missedFaults(met: Set<Fault>, tried: Set<Fault>) -> MissedFaults? {
-        let missed = NemesisPlan.firstRound(of: settings.faults).filter {
-            !met.contains($0) || ($0 == .errors && !errorsToGive.isEmpty)
-        }
+        let missed = NemesisPlan.firstRound(of: settings.faults).filter { !met.contains($0) }
         guard !missed.isEmpty else { return nil }
         let possible = missed.filter { skipNote($0) == nil }
         let starved = possible.filter { $0.needsHTTPCommands && tried.contains($0) }
@@ -55,10 +54,10 @@ extension Nemesis {
             areRequired: settings.workload?.requiresAllFaults ?? false)
     }
 
-    /// Waits for so long, but only until the workload is over, or the condition holds.
+    /// Waits for so long, but only until no caller is left, or the condition holds.
     private func wait(_ limit: Duration, orUntil condition: () -> Bool = { false }) async throws {
         _ = await waitUntil(within: limit, every: .milliseconds(50)) {
-            condition() ? true : await test.workload?.isOver ?? false
+            condition() ? true : await test.workload?.hasCallers == false
         }
         try Task.checkCancellation()
     }
@@ -93,6 +92,7 @@ extension Nemesis {
         record.hasHappened = try await inject(.errors, for: .milliseconds(step.down))
         if record.hasHappened { try await wait(Self.patience) { errorsToGive.isSubset(of: given) } }
         errorsToGive.subtract(given)
+        record.isWhole = errorsToGive.isEmpty
     }
 
     /// Returns once the commands are chosen; see `waitForLongFaults`.
@@ -108,20 +108,31 @@ extension Nemesis {
 
     // MARK: Processes and nodes
 
+    /// A server is idle at most moments, so it is killed at two chosen ones.
     func killWorkload(_ step: PlannedFault) async throws {
         guard let workload = test.workload else { return }
-        if settings.isTest {
-            // A server is idle at most moments. This way it dies with commands that are committed and not answered,
-            // and, if it goes on without their answers, with others that never arrive.
-            _ = try await inject(.stalling(afterCommit: true), for: .milliseconds(500))
-            fleet.proxy?.changeFaults { $0.mode = .stalling(afterCommit: false) }
-            try await wait(.seconds(1))
-        }
-        record.hasHappened = await workload.kill()
+        guard settings.isTest else { return record.hasHappened = try await killAndStart(workload, step) }
+        // While it acts on an answer.
+        await workload.waitUntilActive(since: workload.activity(), within: Self.patience)
+        record.hasHappened = try await killAndStart(workload, step)
+        await workload.waitUntilActive(within: settings.duration)
+        if await workload.isOver { return record.isWhole = false }
+        // With commands that are committed and not answered, and, if it goes on without their answers, with others
+        // that never arrive.
+        _ = try await inject(.stalling(afterCommit: true), for: .milliseconds(500))
+        fleet.proxy?.changeFaults { $0.mode = .stalling(afterCommit: false) }
+        try await wait(.seconds(1))
+        record.isWhole = try await killAndStart(workload, step)
+    }
+
+    /// - Returns: false if it was too late for that.
+    private func killAndStart(_ workload: ShellWorkload, _ step: PlannedFault) async throws -> Bool {
+        let isKilled = await workload.kill()
         fleet.proxy?.changeFaults { $0.heal() }
-        guard record.hasHappened else { return }
+        guard isKilled else { return false }
         try await Task.sleep(for: .milliseconds(step.down))
         try await workload.start()
+        return true
     }
 
     /// Cuts a node off from the others, while callers still reach it.

@@ -116,7 +116,7 @@ final class Nemesis {
         guard record.hasHappened else { return }
         // Only the restarted server can show that it has survived.
         if step.fault == .workload, settings.isTest { activity = await test.workload?.activity() }
-        if let activity { await test.workload?.note(step.fault, after: activity) }
+        if let activity, record.isWhole { await test.workload?.note(step.fault, after: activity) }
         record.endedAt = max(record.endedAt, test.now)
         record.restartedAt = min(record.restartedAt, test.now)
         report.records.append(record)

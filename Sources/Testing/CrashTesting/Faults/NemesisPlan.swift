@@ -148,7 +148,11 @@ struct NemesisPlan {
 
     /// An estimate of how long a test must send to meet this fault, with two seconds for a pause and a restart.
     static func secondsNeeded(for fault: Fault) -> Int64 {
-        fault == .away ? 1 : (down(fault).upperBound + 999) / 1_000 + 2
+        switch fault {
+        case .away: 1
+        case .workload: 7
+        default: (down(fault).upperBound + 999) / 1_000 + 2
+        }
     }
 
     /// Ranges that include times shorter and longer than the election time-out of 600 to 1,200 ms, and than the two

@@ -35,6 +35,11 @@ struct AnswerFaults: Sendable {
         case withholding(round: Int)
         /// Commands get no answer, and their connections break when the stall is over.
         case stalling(afterCommit: Bool)
+
+        /// Whether it begins a fault that takes only one command of each caller.
+        var stopsCallers: Bool {
+            if case .withholding = self { true } else { self == .stalling(afterCommit: true) }
+        }
     }
 
     /// Longer than the 30 seconds for which clients retry by default.
@@ -48,15 +53,19 @@ struct AnswerFaults: Sendable {
     private static let withholdings: [AnswerFault] = [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
     /// For how many entities one fault withholds commands, or fails a read.
     private static let entitiesMax = 32
+    private static let passedMax = 3
 
     var mode = Mode.none {
         didSet {
             turns = [:]
             failedReads = []
+            toPass = mode.stopsCallers ? Int.random(in: 0...Self.passedMax, using: &generator) : 0
         }
     }
     /// By command without its key.
     private var turns: [ProxiedCommand: Int] = [:]
+    /// Commands before the mode begins. Without them, it would always take the first command of an idle server's call.
+    private var toPass = 0
     private var failedReads: Set<Substring> = []
     /// Varies the first error, as many entities get only one command.
     private var errorsStarted = 0
@@ -85,6 +94,10 @@ struct AnswerFaults: Sendable {
         guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }
         let commands = request.commands.sorted { $0.key < $1.key }
         guard let (position, command) = commands.randomElement(using: &generator) else { return [:] }
+        guard toPass == 0 else {
+            toPass -= 1
+            return [:]
+        }
         var subject = commands[0].value
         subject.key = nil
         switch mode {

@@ -81,7 +81,7 @@ struct Timeline: Sendable {
     mutating func end(at time: Int64) {
         extend(to: time)
         noteSilence(until: time)
-        silenceAtEnd = time - (lastAnswer ?? time)
+        silenceAtEnd = max(0, time - (lastAnswer ?? time))
     }
 
     private mutating func noteSilence(until time: Int64) {

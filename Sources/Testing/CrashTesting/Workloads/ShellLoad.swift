@@ -17,11 +17,11 @@ package struct ShellLoad: CrashLoad {
             try? await Task.sleep(for: .milliseconds(20))
         }
         result = await workload.finish()
-        record = test.fleet.proxy?.record ?? record
-        record.timeline.end(at: test.clock.time(of: await workload.endedAt ?? .now))
         await withoutCancellation {
             while !test.isEnding { try? await Task.sleep(for: .milliseconds(20)) }
         }
+        record = test.fleet.proxy?.record ?? record
+        record.timeline.end(at: test.clock.time(of: await workload.endedAt ?? .now))
         hasMetFault = await !workload.faultsMet().isEmpty
     }
 

@@ -57,6 +57,12 @@ actor ShellWorkload {
     /// Whether the command or the server has ended, or a test's time is up.
     var isOver: Bool { endedAt != nil || job?.exit != nil || server?.exit != nil || isLate }
 
+    /// Whether a fault can still change the verdict. After a test has passed, its server may have work left.
+    var hasCallers: Bool {
+        guard isOver else { return true }
+        return job?.exit == .code(0) && !isTestCutOff && server != nil && server?.exit == nil
+    }
+
     /// Starts what does not run: all at first, and later what a fault has killed.
     func start() async throws(ChildError) {
         activityAtStart = await activity()
@@ -114,9 +120,9 @@ actor ShellWorkload {
         let exit = job.exit
         let wasLate = isLate
         endedAt = .now
+        isTestCutOff = settings.isTest && exit == nil
         let hasStopped = await stop(job)
         if let exit { return result(exit == .code(0), "it ended with \(exit)", log: log) }
-        isTestCutOff = settings.isTest
         if wasLate { return result(false, Self.tooLong(run.duration, raise: "--seconds"), log: log) }
         if settings.isTest || Task.isCancelled {
             return result(nil, "it was stopped, as the run could not go on", log: log)
