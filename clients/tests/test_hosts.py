@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from drivers import APPLICATION
 from holdfast import Client
+from shell import Shell
 
 HOSTS = Path(__file__).with_name("hosts")
 PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
@@ -21,6 +22,7 @@ PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
 # Shows connections and sessions that nobody has closed.
 PYTHON = [sys.executable, "-W", "always::ResourceWarning"]
 WORDS = 5
+IS_LONG = os.environ.get("HOLDFAST_LONG") == "1"
 
 
 @pytest.fixture(autouse=True)
@@ -95,6 +97,21 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
     assert figures(url, f"credit:{host}") == (10_000 - sum(costs.values()), 0)
 
 
+@pytest.mark.parametrize("seed", range(1, 11 if IS_LONG else 2))
+def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell, seed: int) -> None:
+    (shell.folder / "stream.py").write_text(STREAM)
+    shell.environment["CALLS"] = "400" if IS_LONG else "160"
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    reading = f"python3 {Path(__file__).with_name('reading.py')}"
+    report = shell.run(
+        f"holdfast crash-test --serve 'uvicorn stream:app --port {port} --no-access-log'"
+        f" --test '{reading} read {port} {seed}' --check '{reading} check' --setting shards=1 --seed {seed}"
+    )
+    assert report["passed"], report
+    print(report["faults"], report["workload"]["check"]["output"])
+
+
 def test_django_under_gunicorn(url: str) -> None:
     options = "--bind=fd://{fd} --preload --workers=2 --threads=4 --timeout=0 --log-level=warning"
     # gunicorn itself leaves a copy of its listening socket unclosed.
@@ -120,7 +137,7 @@ def test_celery(url: str) -> None:
     ("runtime", "program"), [(sys.executable, "burst.py"), ("node", "burst.cjs")], ids=["asyncio", "node"]
 )
 def test_a_burst_counts_within_the_usual_limit_of_files(url: str, runtime: str, program: str) -> None:
-    count = 10_000 if os.environ.get("HOLDFAST_LONG") == "1" else 1_500
+    count = 10_000 if IS_LONG else 1_500
     subprocess.check_call(
         ["sh", "-c", 'ulimit -n 1024 && exec "$@"', "sh", runtime, HOSTS / program, str(count)], timeout=600
     )

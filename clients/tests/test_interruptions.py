@@ -5,6 +5,7 @@ import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
+from types import SimpleNamespace
 
 import mocks
 import pytest
@@ -115,6 +116,38 @@ def test_calls_leave_the_queue_when_they_time_out_or_are_cancelled() -> None:
     with mocks.running(["mock"], script) as urls:
         asyncio.run(main(urls))
     assert len(script.seen) == 2
+
+
+@pytest.mark.parametrize(("timeout", "last"), [(None, "int"), (30, "NotCommitted")])
+def test_only_the_default_time_out_pauses_while_the_queue_moves(
+    monkeypatch: pytest.MonkeyPatch, timeout: int | None, last: str
+) -> None:
+    # Each request takes 10 s, and the fifth needs a second attempt.
+    answers = [*[ok] * 4, hang_up, ok]
+    script = Script(answers)
+    clock = SimpleNamespace(monotonic=lambda: 10.0 * len(script.seen))
+    for module in ("_attempts", "_queue", "_retries"):
+        monkeypatch.setattr(f"holdfast.{module}.time", clock)
+
+    async def main(urls: list[str]) -> object:
+        async with AsyncClient(urls, connections_max=1, timeout=timeout) as client:
+            client._patience = 3600
+            calls = [client.counter("a").balance() for _ in range(5)]
+            return (await asyncio.gather(*calls, return_exceptions=True))[-1]
+
+    with mocks.running(["mock"], script) as urls:
+        assert type(asyncio.run(main(urls))).__name__ == last
+    program = f"""
+        let [seconds, send] = [0, fetch];
+        performance.now = () => seconds * 1000;
+        globalThis.fetch = (...all) => send(...all).finally(() => {{ seconds += 10; }});
+        globalThis.setInterval = () => {{}};
+        const timeoutMilliseconds = {timeout * 1_000 if timeout else "undefined"};
+        const narrow = new Client(url, {{ connectionsMax: 1, timeoutMilliseconds }});
+        const all = await Promise.allSettled([1, 2, 3, 4, 5].map(() => narrow.counter("a").balance()));
+        console.log(all[4].reason?.name ?? "int");"""
+    with mocks.running(["mock"], Script(answers)) as [url]:
+        assert javascript(program, url).strip() == last
 
 
 def test_calls_that_wait_leave_room_in_the_queue(clients: Clients) -> None:

@@ -3,6 +3,5 @@
 const { readFileSync } = require("node:fs");
 const { Client } = require("holdfast");
 
-const options = { timeoutMilliseconds: 3_600_000 };
-const counter = new Client(process.env.HOLDFAST_URLS, options).counter("burst.cjs");
+const counter = new Client(process.env.HOLDFAST_URLS).counter("burst.cjs");
 for (let call = 0; call < Number(process.argv[2]); call++) counter.add({ by: 1 }).then(() => readFileSync(__filename));

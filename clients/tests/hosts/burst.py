@@ -13,7 +13,7 @@ async def call(client: AsyncClient) -> None:
 
 
 async def main() -> None:
-    async with AsyncClient(os.environ["HOLDFAST_URLS"], timeout=3_600) as client:
+    async with AsyncClient(os.environ["HOLDFAST_URLS"]) as client:
         await asyncio.gather(*(call(client) for _ in range(int(sys.argv[1]))))
 
 

@@ -69,6 +69,7 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
     const results = !hasFailed && answer.results?.length === items.length ? answer.results : [];
     const failureOfAll = hasFailed ? answer : mismatch;
     let temporary: _Failure | undefined;
+    let isFinal = true;
     items = items.filter((item, place) => {
       const own = results[place];
       if (own?.status === 200) {
@@ -79,9 +80,11 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
       const failure = own ? new _Failure(own.status, own.body.error) : failureOfAll;
       const { error, mayRepeat } = caller.noteFailure(item.command, failure);
       item.result = error;
+      isFinal &&= !failure.isTemporary;
       if (mayRepeat) temporary ??= failure;
       return mayRepeat;
     });
+    if (isFinal) attempts.noteFinalAnswer();
     if (!temporary || !(await attempts.goOn(temporary))) return [];
   }
 }

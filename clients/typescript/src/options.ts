@@ -4,13 +4,13 @@ import type { _Filters } from "./filters.js";
 
 export interface ClusterOptions {
   token?: string;
-  /** The time-out for a call with all its attempts; 30,000 by default. */
+  /** The time-out for a call with all its attempts. By default 30,000, and its wait behind calls that get answers. */
   timeoutMilliseconds?: number;
   /** The most requests in one part of a batch; 1,000 by default. */
   batchCountMax?: number;
   /** The most bytes in one part of a batch; 1 MiB by default. */
   batchBytesMax?: number;
-  /** For each node; by default 128, and 512 for all. Further calls wait, within their time-out. */
+  /** For each node; by default 128, and 512 for all. Further calls wait for their turn. */
   connectionsMax?: number;
   /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they are rounded. */
   exactIntegers?: boolean;

@@ -1,7 +1,7 @@
 // Bounds the requests that are under way to one node, and so its connections.
 
 import type { _CallOptions } from "./options.js";
-import { onAbort } from "./transport.js";
+import { now, onAbort } from "./transport.js";
 
 // A timer with a longer delay would fire at once.
 const delayMillisecondsMax = 2 ** 31 - 1;
@@ -27,7 +27,17 @@ export class _Place {
     return this.priority !== "slow" && this.isAdmitted && ending.waiting.size + normal.waiting.size > 0;
   }
 
-  /** Waits until it is admitted, the time is up or the signal is aborted. */
+  /** When a call ahead of it has last got its final answer. */
+  get progressAt(): number {
+    const { ending, slow, normal } = this.queue;
+    return this.priority === "slow" ? slow.answeredAt : Math.max(ending.answeredAt, slow.answeredAt, normal.answeredAt);
+  }
+
+  noteProgress(): void {
+    this.queue[this.priority].answeredAt = now();
+  }
+
+  /** Waits until it is admitted, the time is up or the signal is aborted. It keeps its position for a further wait. */
   async enter(milliseconds: number, signal: _CallOptions["signal"]): Promise<void> {
     if (signal?.aborted) return;
     let end = () => {};
@@ -54,7 +64,11 @@ export class _Place {
   }
 }
 
-const noPlaces = () => ({ admitted: new globalThis.Set<_Place>(), waiting: new globalThis.Map<_Place, () => void>() });
+const noPlaces = () => ({
+  admitted: new globalThis.Set<_Place>(),
+  waiting: new globalThis.Map<_Place, () => void>(),
+  answeredAt: -Infinity,
+});
 
 /** Slow calls get at most half of the places, so that those to a failed shard leave room for others. */
 export class _Queue {

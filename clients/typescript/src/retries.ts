@@ -32,7 +32,7 @@ const identity = (command: _Command) => JSON.stringify([command.kind, `${command
 
 /** The attempts of one call. Each round tries the nodes once, the best first, and ends with a pause. */
 export class _Attempts {
-  private readonly deadline: number;
+  private deadline: number;
   private readonly local: _Node;
   private last: _Attempt | undefined;
   private untried: _Node[];
@@ -63,7 +63,7 @@ export class _Attempts {
       const wasDown = node.isDown(patience);
       const place = new _Place(node.queue, this.isSlow ? "slow" : request.isEnding ? "ending" : "normal");
       try {
-        await place.enter(this.deadline - now(), this.signal);
+        await this.awaitTurn(place);
         if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
         if (!place.isAdmitted) {
           const reason = `${node.url}: all ${node.queue.size} connections were in use until the time-out`;
@@ -76,6 +76,19 @@ export class _Attempts {
         place.leave();
       }
     }
+  }
+
+  private async awaitTurn(place: _Place): Promise<void> {
+    while (!place.isAdmitted) {
+      const began = now();
+      await place.enter(this.deadline - began, this.signal);
+      if (!this.caller.hasDefaultTimeout || place.progressAt <= began) return;
+      this.deadline += place.progressAt - began;
+    }
+  }
+
+  noteFinalAnswer(): void {
+    this.last?.place?.noteProgress();
   }
 
   /** The attempt begins only now, so that the wait for a connection is not taken for the node's silence. */
@@ -151,6 +164,7 @@ export class _Caller {
   readonly nodes: _Node[];
   readonly fields: Record<string, string>;
   readonly timeout: number;
+  readonly hasDefaultTimeout: boolean;
   readonly patience: number;
   /** Local reads stay with one node, as another replica may be behind it. */
   local: _Node;
@@ -176,6 +190,7 @@ export class _Caller {
     }
     this.fields = { "Content-Type": "application/json", ...tokenField(options.token) };
     this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
+    this.hasDefaultTimeout = options.timeoutMilliseconds === undefined;
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
     this.bytesMax = within("batchBytesMax", options.batchBytesMax ?? batchBytesMax, 1, batchBytesMax);
@@ -252,6 +267,7 @@ export class _Caller {
     const attempts = new _Attempts(this, request.signal, request.waitMilliseconds);
     for (;;) {
       const answer = await attempts.make<Result>(request, [command]);
+      if (!(answer instanceof _Failure && answer.isTemporary)) attempts.noteFinalAnswer();
       if (!(answer instanceof _Failure)) {
         this.noteReceipt(command);
         return answer;

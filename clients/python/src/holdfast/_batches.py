@@ -62,6 +62,8 @@ async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item]
             if failure.status == 413 and len(items) > 1:
                 return items
             outcomes = [failure] * len(items)
+        if not any(isinstance(outcome, _Failure) and outcome.is_temporary for outcome in outcomes):
+            attempts.note_final_answer()
         unsettled: list[tuple[_Item, _Failure]] = []
         for item, outcome in zip(items, outcomes, strict=True):
             if isinstance(outcome, _Failure):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import collections
+import math
 import threading
+import time
 from collections.abc import Callable
 from typing import Literal
 
@@ -28,8 +30,21 @@ class _Place:
         waiting = self.queue.waiting
         return self.priority != "slow" and self.is_admitted and bool(waiting["ending"] or waiting["normal"])
 
+    @property
+    def progress_at(self) -> float:
+        """When a call ahead of it has last got its final answer."""
+        answered_at = self.queue.answered_at
+        return answered_at["slow"] if self.priority == "slow" else max(answered_at.values())
+
+    def note_progress(self) -> None:
+        self.queue.answered_at[self.priority] = time.monotonic()
+
     def enter(self, on_admission: Callable[[], object]) -> None:
+        """Can be repeated, and keeps its position."""
         with self.queue.lock:
+            if self.is_admitted:
+                on_admission()
+                return
             self.queue.waiting[self.priority][self] = on_admission
             self.queue.admit()
 
@@ -47,6 +62,7 @@ class _Queue:
     def __init__(self, size: int) -> None:
         self._size = size
         self._shares: dict[_Priority, int] = {"ending": size, "slow": max(1, size // 2), "normal": size}
+        self.answered_at = dict.fromkeys(self._shares, -math.inf)
         # A signal handler may make a call, too.
         self.lock = threading.RLock()
         self.admitted: dict[_Priority, set[_Place]] = {priority: set() for priority in self._shares}

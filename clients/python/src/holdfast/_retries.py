@@ -73,7 +73,7 @@ class _Attempts:
             place = _Place(caller._queue(node), priority)
             try:
                 node.places.add(place)
-                await caller._enter(place, max(0.0, self._deadline - time.monotonic()))
+                await self._await_turn(place)
                 if not place.is_admitted:
                     reason = f"{node.url}: all {caller._connections_max} connections were in use until the time-out"
                     advice = "Use a batch, or raise timeout or connections_max"
@@ -84,6 +84,20 @@ class _Attempts:
             finally:
                 place.leave()
                 node.places.discard(place)
+
+    async def _await_turn(self, place: _Place) -> None:
+        while True:
+            began = time.monotonic()
+            await self._caller._enter(place, max(0.0, self._deadline - began))
+            if not self._caller._has_default_timeout or place.progress_at <= began:
+                return
+            self._deadline += place.progress_at - began
+            if place.is_admitted:
+                return
+
+    def note_final_answer(self) -> None:
+        if self._last and self._last.place:
+            self._last.place.note_progress()
 
     async def _send(self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command]) -> Any:
         """The attempt begins only now, so that the wait for a connection is not taken for the node's silence."""
@@ -167,7 +181,7 @@ class _Caller:
         urls: str | Sequence[str],
         *,
         token: str | None = None,
-        timeout: float = 30.0,
+        timeout: float | None = None,
         context: ssl.SSLContext | None = None,
         batch_count_max: int = _BATCH_COUNT_MAX,
         batch_bytes_max: int = _BATCH_BYTES_MAX,
@@ -175,16 +189,17 @@ class _Caller:
     ) -> None:
         """`urls`: a list, or one text with commas between them.
 
-        `timeout`: seconds for a call with all its attempts.
+        `timeout`: seconds for a call with all its attempts. By default 30, and its wait behind calls that get answers.
         `context`: TLS settings; by default the system's CAs are trusted.
         `batch_count_max`, `batch_bytes_max`: the largest part of a batch that is sent in one request.
-        `connections_max`: for each node; by default 128, and 512 for all. Further calls wait, within their time-out.
+        `connections_max`: for each node; by default 128, and 512 for all. Further calls wait for their turn.
         """
         listed = re.split(r",\s*(?=https?://)", urls) if isinstance(urls, str) else list(urls)
         if not listed or not all(map(_is_node_url, listed)):
             raise ValueError("name nodes by their URLs, as http://127.0.0.1:7480")
+        self._has_default_timeout = timeout is None
         # What is left until a deadline may be negative. A call then makes one attempt.
-        timeout = max(timeout, 0)
+        timeout = 30.0 if timeout is None else max(timeout, 0)
         _require("timeout", timeout, 0, math.inf)
         _require("batch_count_max", batch_count_max, 1, _BATCH_COUNT_MAX)
         _require("batch_bytes_max", batch_bytes_max, 1, _BATCH_BYTES_MAX)
@@ -206,7 +221,8 @@ class _Caller:
         self._refusing_since: collections.OrderedDict[str, float] = collections.OrderedDict()
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        """Pickles of release 0.5.0 lack these two."""
+        """Pickles of release 0.5.0 lack these."""
+        self._has_default_timeout = False
         self._connections_max = _default_connections(len(state["_nodes"]))
         self._refusing_since = collections.OrderedDict()
         vars(self).update(state)
@@ -319,10 +335,13 @@ class _Caller:
             try:
                 document = await attempts.make(request, [command] if command else [])
             except _Failure as failure:
+                if not failure.is_temporary:
+                    attempts.note_final_answer()
                 error, may_repeat = self._note_failure(command, failure)
                 if not may_repeat or not await attempts.go_on(failure):
                     raise error from None
             else:
+                attempts.note_final_answer()
                 self._note_receipt(command)
                 return document
 
