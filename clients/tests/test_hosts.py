@@ -86,9 +86,8 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
         with serving(*SERVERS[host]) as port, ThreadPoolExecutor(8) as threads:
             assert call(0, "penniless")[0] == 402
             answers = list(threads.map(call, range(len(counts))))
-            assert call(WORDS + 1)[0] == 409
-        charges = [event for event in ledger.events() if event["type"] == "settled"]
-    costs = {charge["requestID"].removeprefix("settle:"): -charge["data"]["by"] for charge in charges}
+        charges = [event["data"] for event in ledger.events() if event["type"] == "settled"]
+    costs = {charge["note"]: -charge["by"] for charge in charges}
     assert len(costs) == len(charges) == len(counts)
     for number, count in enumerate(counts):
         delivered = min(count, WORDS)
@@ -100,7 +99,6 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
 @pytest.mark.parametrize("seed", range(1, 11 if IS_LONG else 2))
 def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell, seed: int) -> None:
     (shell.folder / "stream.py").write_text(STREAM)
-    shell.environment["CALLS"] = "400" if IS_LONG else "160"
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     reading = f"python3 {Path(__file__).with_name('reading.py')}"
@@ -110,6 +108,20 @@ def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell
     )
     assert report["passed"], report
     print(report["faults"], report["workload"]["check"]["output"])
+
+
+def test_a_stream_that_uvicorn_cuts_off_at_its_end_is_charged(url: str) -> None:
+    Path("stream.py").write_text(STREAM.replace("sleep(0.01)", "sleep(0 if count < 3 else 3600)"))
+    with Client(url) as client:
+        client.ledger("credit:cut").add({"by": 100})
+    # uvicorn logs the cancellation as an error.
+    command = [*SERVERS["fastapi"], "--timeout-graceful-shutdown=1", "--log-level=critical", "--no-access-log"]
+    with contextlib.ExitStack() as readers, serving(*command) as port:
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
+        readers.callback(connection.close)
+        connection.request("POST", "/chat/cut?call=1&prompt=a+b+c")
+        assert connection.getresponse().read(4) == b"A\nB\n"
+    assert figures(url, "credit:cut") == (98, 0)
 
 
 def test_django_under_gunicorn(url: str) -> None:

@@ -1,7 +1,7 @@
 """One table of a reservation's states and events, for which all clients must do the same."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
 from typing import Any
 
 import mocks
@@ -132,6 +132,38 @@ def test_a_key_that_cannot_be_looked_up(clients: Clients, lookup: Answer, result
         assert (found, [each.summary for each in seen]) == ([result], ["reserve a", "look up a", *more])
 
     clients.each(test)
+
+
+def test_a_cost_that_a_closed_generator_drops_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    def words(url: str) -> Generator[None, None, None]:
+        with Client(url).reserve({"a": {"by": -100}}) as held:
+            held.cost = 1
+            yield
+
+    with mocks.running(["mock"], mocks.Script([ok])) as [url]:
+        stream = words(url)
+        next(stream)
+        stream.close()
+    assert "dropped by GeneratorExit" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("answer", "logged"),
+    [
+        (error(409, "request-id-conflict"), "is not charged"),
+        (lambda exchange: exchange.send(202, mocks.RECEIPT | {"unfinished": "b has refused"}), "b has refused"),
+    ],
+)
+def test_work_that_is_not_charged_in_full_is_logged(
+    caplog: pytest.LogCaptureFixture, answer: Answer, logged: str
+) -> None:
+    script = mocks.Script([lambda exchange: (answer if "settle" in exchange.path else ok)(exchange)])
+    program = 'await client.reserve({ a: { by: -1 } }, (hold) => { hold.note = "😀".slice(0, 1); });'
+    with mocks.running(["mock"], script) as [url]:
+        assert logged in javascript(program, url)
+        Client(url).open_reservation({"a": {"by": -1}}).settle()
+    assert logged in caplog.text
+    assert script.seen[1].body["note"] == "\ufffd"
 
 
 def test_javascript_charges_whatever_members_are_set() -> None:

@@ -417,6 +417,7 @@ export class LedgerReservation {
     try {
       this.receipt = await this._ledger(id).settle(body, options);
       this._state = "settled";
+      if (this.receipt.unfinished) this._warn(this.receipt.unfinished);
     } catch (error) {
       if (!(error instanceof Refused) || this._estimates.size === 1) throw error;
       // An attempt with another first ledger may have paid, and so ended this one's holds.
@@ -424,7 +425,7 @@ export class LedgerReservation {
         Promise.reject(other instanceof NotCommitted ? other : error),
       );
       if (!isPaid) throw error;
-      this._state = "duplicate";
+      this._noteDuplicate();
     }
   }
 
@@ -445,10 +446,15 @@ export class LedgerReservation {
     return { id: first.id, body, options };
   }
 
+  private _noteDuplicate(): void {
+    this._state = "duplicate";
+    this._warn("another attempt has paid for its key, so this one's work is not charged");
+  }
+
   private _noteFailure(error: unknown): void {
     // Only another reservation's settlement can have used the key.
     if (error instanceof HoldfastError && ["request-id-conflict", "erased"].includes(error.code)) {
-      this._state = "duplicate";
+      this._noteDuplicate();
       return;
     }
     if (!(error instanceof OutcomeUnknown || error instanceof NotCommitted)) {

@@ -6,6 +6,8 @@ import asyncio
 import contextlib
 import socket
 import ssl
+import time
+import weakref
 from collections.abc import AsyncGenerator, Coroutine
 from types import SimpleNamespace
 from typing import Any, Self
@@ -15,9 +17,13 @@ import yarl
 
 from ._attempts import _Answer, _Attempt, _Failure, _Node
 from ._queue import _Place, _Queue
+from ._reservations import LedgerReservation
 from ._results import _Result
 from ._retries import _Caller
 from ._transport import _IDLE_SECONDS
+
+# A cancellation needs some turns of the event loop to pass through each of a framework's nested tasks.
+_CANCELLATION_TURNS = 100
 
 
 class _UncancellableTask(asyncio.Task[_Result]):
@@ -32,6 +38,9 @@ class Connections:
 
     def __init__(self, caller: _Caller) -> None:
         self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
+        # The task that has opened each reservation.
+        self.openers = weakref.WeakKeyDictionary[LedgerReservation, weakref.ref[asyncio.Task[Any]]]()
+        self._timeout = caller._timeout
         self._context = caller._context
         self._tasks: set[asyncio.Task[Any]] = set()
         self._session: aiohttp.ClientSession | None = None
@@ -48,7 +57,24 @@ class Connections:
         task.add_done_callback(self._tasks.discard)
         return task
 
+    def _working(self) -> list[asyncio.Task[Any]]:
+        """The other tasks that have an open reservation."""
+        tasks = [task() for hold, task in self.openers.items() if hold.state == "open"]
+        return [task for task in tasks if task and not task.done() and task is not asyncio.current_task()]
+
+    async def _await_cancelled_work(self) -> None:
+        """A server that stops may cancel its requests, and close the client before they have begun to settle."""
+        for _ in range(_CANCELLATION_TURNS if self._working() else 0):
+            await asyncio.sleep(0)
+        deadline = time.monotonic() + self._timeout
+        while (cancelled := [task for task in self._working() if task.cancelling()]) and time.monotonic() < deadline:
+            await asyncio.wait(cancelled, timeout=0.05)
+        for hold in list(self.openers):
+            if hold.state == "open":
+                hold._warn("its client is being closed")
+
     async def close(self) -> None:
+        await self._await_cancelled_work()
         await _end_tasks(self._tasks)
         lifetime = self._lifetime
         self._lifetime = self._session = None

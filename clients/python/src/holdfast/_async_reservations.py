@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+import weakref
 from typing import Any, Self
 
 from ._aiohttp import AsyncCluster
@@ -15,7 +16,7 @@ from ._reservations import LedgerReservation
 class AsyncLedgerReservation(LedgerReservation):
     """A reservation of `AsyncClient`. `async with` settles it at its end, or releases it after an exception."""
 
-    __slots__ = ()
+    __slots__ = ("__weakref__",)
     _caller: AsyncCluster
 
     async def settle(self) -> None:
@@ -32,9 +33,9 @@ class AsyncLedgerReservation(LedgerReservation):
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(self, error_type: object, *_: object) -> None:
+    async def __aexit__(self, error_type: object, error: object, _: object) -> None:
         if error_type and self._state == "open":
-            self._begin_releasing()
+            self._abandon(error)
             await asyncio.shield(self._caller._begin(self._release()))
         elif not error_type and self._state in ("open", "settling"):
             await self.settle()
@@ -50,6 +51,8 @@ class AsyncLedgerReservation(LedgerReservation):
             with contextlib.suppress(HoldfastError):
                 await self.release()
             raise
+        if task := asyncio.current_task():
+            self._caller._connect().openers[self] = weakref.ref(task)
         return self
 
     async def _release_after(self, reserving: asyncio.Task[Any], deadline: float) -> None:

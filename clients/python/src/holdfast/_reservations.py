@@ -163,7 +163,7 @@ class LedgerReservation:
             raise builtins.RuntimeError(_TOO_LATE)
         # An exception has ended the block. Another one, from the caller's `finally`, would hide it.
         if self._state in ("releasing", "released"):
-            self._warn(builtins.RuntimeError(_TOO_LATE))
+            self._warn(_TOO_LATE)
 
     def _amounts(self, cost: int | dict[str, int]) -> dict[str, int]:
         """What each ledger is charged, with the sign of its estimate."""
@@ -214,12 +214,18 @@ class LedgerReservation:
         if self._state == "open":
             self._state = "releasing"
 
+    def _abandon(self, cause: object) -> None:
+        """An exception has ended the block. Nobody sees one that only cancels a task or closes a generator."""
+        self._begin_releasing()
+        if self._cost and not isinstance(cause, Exception):
+            self._warn(f"its cost is dropped by {type(cause).__name__}. To charge it, call settle() in a `finally`")
+
     def _fail(self, error: Exception) -> None:
         self._failure = error
         self._state = "failed"
         self._warn(error)
 
-    def _warn(self, error: Exception) -> None:
+    def _warn(self, error: Exception | str) -> None:
         """Its caller may have been cancelled, or may be handling another error."""
         ledgers = ", ".join(self._estimates)
         _log.warning("the reservation %s on %s is left in the state %s: %s", self.name, ledgers, self._state, error)
@@ -314,6 +320,8 @@ class LedgerReservation:
         try:
             self.receipt = await first.send("settle", self._settlement, command, None, wait, is_ending=True)
             self._state = "settled"
+            if self.receipt.unfinished:
+                self._warn(self.receipt.unfinished)
         except Refused as refused:
             return self._note_failure(await self._unless_paid(refused))
         except HoldfastError as error:
@@ -340,6 +348,7 @@ class LedgerReservation:
             self._fail(error)
         else:
             self._state = "duplicate"
+            self._warn("another attempt has paid for its key, so this one's work is not charged")
         return None
 
     async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
@@ -384,9 +393,9 @@ class BlockingLedgerReservation(LedgerReservation):
     def __enter__(self) -> BlockingLedgerReservation:
         return self
 
-    def __exit__(self, error_type: object, *_: object) -> None:
+    def __exit__(self, error_type: object, error: object, _: object) -> None:
         if error_type and self._state == "open":
-            self._begin_releasing()
+            self._abandon(error)
             self._caller._complete(self._release)
         elif not error_type and self._state in ("open", "settling"):
             self.settle()
