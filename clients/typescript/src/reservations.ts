@@ -53,6 +53,7 @@ const releaseInDefault = 300;
 const releaseInMax = 366 * 86_400;
 // The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
 const deliverySeconds = 60;
+const halfCharacters = /[\ud800-\udfff]/gu;
 const tooLate =
   "the reservation has ended, so this change would not be charged. For work that outlives a function, as a stream " +
   "does, use openReservation() and settle()";
@@ -439,7 +440,8 @@ export class LedgerReservation {
     const body = {
       hold: this.name,
       by: first.by,
-      note: this.note,
+      // `slice` can cut a character in half. The node would refuse that, and leave the work uncharged.
+      note: typeof this.note === "string" ? this.note.replace(halfCharacters, "\ufffd") : this.note,
       also,
       strict: this._options.strict ? true : undefined,
     };
