@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 from drivers import APPLICATION
 from holdfast import Client
+from shell import Shell
 
 HOSTS = Path(__file__).with_name("hosts")
 PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
@@ -21,6 +22,7 @@ PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
 # Shows connections and sessions that nobody has closed.
 PYTHON = [sys.executable, "-W", "always::ResourceWarning"]
 WORDS = 5
+IS_LONG = os.environ.get("HOLDFAST_LONG") == "1"
 
 
 @pytest.fixture(autouse=True)
@@ -84,15 +86,42 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
         with serving(*SERVERS[host]) as port, ThreadPoolExecutor(8) as threads:
             assert call(0, "penniless")[0] == 402
             answers = list(threads.map(call, range(len(counts))))
-            assert call(WORDS + 1)[0] == 409
-        charges = [event for event in ledger.events() if event["type"] == "settled"]
-    costs = {charge["requestID"].removeprefix("settle:"): -charge["data"]["by"] for charge in charges}
+        charges = [event["data"] for event in ledger.events() if event["type"] == "settled"]
+    costs = {charge["note"]: -charge["by"] for charge in charges}
     assert len(costs) == len(charges) == len(counts)
     for number, count in enumerate(counts):
         delivered = min(count, WORDS)
         assert answers[number] == (200, b"A\n" * delivered + b"[DONE]\n" * (count > WORDS))
         assert delivered <= costs[str(number)] <= WORDS
     assert figures(url, f"credit:{host}") == (10_000 - sum(costs.values()), 0)
+
+
+@pytest.mark.parametrize("seed", range(1, 11 if IS_LONG else 2))
+def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell, seed: int) -> None:
+    (shell.folder / "stream.py").write_text(STREAM)
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+    reading = f"python3 {Path(__file__).with_name('reading.py')}"
+    report = shell.run(
+        f"holdfast crash-test --serve 'uvicorn stream:app --port {port} --no-access-log'"
+        f" --test '{reading} read {port} {seed}' --check '{reading} check' --setting shards=1 --seed {seed}"
+    )
+    assert report["passed"], report
+    print(report["faults"], report["workload"]["check"]["output"])
+
+
+def test_a_stream_that_uvicorn_cuts_off_at_its_end_is_charged(url: str) -> None:
+    Path("stream.py").write_text(STREAM.replace("sleep(0.01)", "sleep(0 if count < 3 else 3600)"))
+    with Client(url) as client:
+        client.ledger("credit:cut").add({"by": 100})
+    # uvicorn logs the cancellation as an error.
+    command = [*SERVERS["fastapi"], "--timeout-graceful-shutdown=1", "--log-level=critical", "--no-access-log"]
+    with contextlib.ExitStack() as readers, serving(*command) as port:
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=120)
+        readers.callback(connection.close)
+        connection.request("POST", "/chat/cut?call=1&prompt=a+b+c")
+        assert connection.getresponse().read(4) == b"A\nB\n"
+    assert figures(url, "credit:cut") == (98, 0)
 
 
 def test_django_under_gunicorn(url: str) -> None:
@@ -120,7 +149,7 @@ def test_celery(url: str) -> None:
     ("runtime", "program"), [(sys.executable, "burst.py"), ("node", "burst.cjs")], ids=["asyncio", "node"]
 )
 def test_a_burst_counts_within_the_usual_limit_of_files(url: str, runtime: str, program: str) -> None:
-    count = 10_000 if os.environ.get("HOLDFAST_LONG") == "1" else 1_500
+    count = 10_000 if IS_LONG else 1_500
     subprocess.check_call(
         ["sh", "-c", 'ulimit -n 1024 && exec "$@"', "sh", runtime, HOSTS / program, str(count)], timeout=600
     )

@@ -53,6 +53,7 @@ const releaseInDefault = 300;
 const releaseInMax = 366 * 86_400;
 // The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
 const deliverySeconds = 60;
+const halfCharacters = /[\ud800-\udfff]/gu;
 const tooLate =
   "the reservation has ended, so this change would not be charged. For work that outlives a function, as a stream " +
   "does, use openReservation() and settle()";
@@ -417,6 +418,7 @@ export class LedgerReservation {
     try {
       this.receipt = await this._ledger(id).settle(body, options);
       this._state = "settled";
+      if (this.receipt.unfinished) this._warn(this.receipt.unfinished);
     } catch (error) {
       if (!(error instanceof Refused) || this._estimates.size === 1) throw error;
       // An attempt with another first ledger may have paid, and so ended this one's holds.
@@ -424,7 +426,7 @@ export class LedgerReservation {
         Promise.reject(other instanceof NotCommitted ? other : error),
       );
       if (!isPaid) throw error;
-      this._state = "duplicate";
+      this._noteDuplicate();
     }
   }
 
@@ -438,17 +440,23 @@ export class LedgerReservation {
     const body = {
       hold: this.name,
       by: first.by,
-      note: this.note,
+      // `slice` can cut a character in half. The node would refuse that, and leave the work uncharged.
+      note: typeof this.note === "string" ? this.note.replace(halfCharacters, "\ufffd") : this.note,
       also,
       strict: this._options.strict ? true : undefined,
     };
     return { id: first.id, body, options };
   }
 
+  private _noteDuplicate(): void {
+    this._state = "duplicate";
+    this._warn("another attempt has paid for its key, so this one's work is not charged");
+  }
+
   private _noteFailure(error: unknown): void {
     // Only another reservation's settlement can have used the key.
     if (error instanceof HoldfastError && ["request-id-conflict", "erased"].includes(error.code)) {
-      this._state = "duplicate";
+      this._noteDuplicate();
       return;
     }
     if (!(error instanceof OutcomeUnknown || error instanceof NotCommitted)) {
