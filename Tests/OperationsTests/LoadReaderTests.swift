@@ -150,6 +150,8 @@ extension CheckedFile {
         ("id,by,key\na,1,1.23457E+17\n", "a spreadsheet has rounded"), ("id;by\n1,2E+11;1\n", "column 1 (id)"),
         ("id,by,key\na,100,k1\na,123", "line 3: the file ends after 2 of the header's 3 columns"),
         ("id,by\nTotal,301\na,100\nb,200\n", "add --skip-line 2"), ("id,by\na,$1\nb,1 €\n", "an earlier line in $"),
+        ("day,id,by\nMon,a,1\nTue,a,2\nTotal,a,3\n", "spreadsheet's total"), ("id,by\n=\"007\",1\n", "formula"),
+        ("id,x,by\na,1,2\nid,by,x\na,2,1\n", "line 3: it is a header with other columns"),
         ("by,id,note\n1,a,\n5,Smith, John,\n", "line 3: a “,” may be part of a value"),
     ])
     func `ambiguous input is refused, and its position is named`(text: String, expected: String) {
@@ -165,7 +167,7 @@ extension CheckedFile {
         ("id,by\na,1\nb,2\ntotal,3\n", "Line 4 may be a total"),
         ("id,by\n合計,-3\na,-1\nb,-2\n", "Line 2 may be a total"),
         ("id,by\na,100\nb,200\nGesamtergebnis,301\n", "Line 4 may be a total"),
-        ("id,by\na,1\nb,2\nNord,3\nc,9\n", "Line 4 may be a total"),
+        ("id,by\na,1\nb,2\nNorth Total,3\nc,9\n", "Line 4 may be a total"),
         ("id,by\na,12", "Line 2 has no line end"),
     ])
     func `what is skipped or assumed is noted`(text: String, expected: String) throws {
@@ -249,6 +251,8 @@ extension CheckedFile {
     @Test func `a program without the kind guesses the types, and computes the same load id`() throws {
         let text = "id,text,price\na,12,1.5\nb,x,"
         #expect(try read(text, "notebook write", kinds: []) == [#"a  {"price":1.5,"text":12}"#, #"b  {"text":"x"}"#])
+        #expect(try read("id;text\na;1,2,3", "notebook write", kinds: []) == [#"a  {"text":"1,2,3"}"#])
+        #expect(message { try read("id;price\na;1.250", "notebook write", kinds: []) }.contains("--decimal-mark"))
         let bytes = Array(text.utf8)
         #expect(
             try CheckedFile(bytes: bytes, "notebook write", kinds: []).id
@@ -285,7 +289,8 @@ extension CheckedFile {
             let hasFraction = Bool.random(using: &random)
             let fraction = hasFraction ? mark + String(100 + cents.magnitude % 100).dropFirst() : ""
             let digits = grouped(Int(cents.magnitude / 100)).replacing(",", with: group) + fraction
-            let form = (cents < 0 ? ["-#", "-$#", "(#)", "−# €"] : ["#", "+#", "£#"]).randomElement(using: &random)!
+            let form = (cents < 0 ? ["-#", "-$#", "(#)", "#-", "−# €"] : ["#", "+#", "£#"]).randomElement(
+                using: &random)!
             let text = "id,by\na,\"\(form.replacing("#", with: digits))\"\n"
             let expected = [#"a  {"by":\#(hasFraction ? cents : cents / 100 * 100)}"#]
             let marked = try read(text) {
@@ -321,18 +326,27 @@ extension CheckedFile {
         #expect(message { try read(Self.clean) { $0.ignoredColumns = ["kye"] } }.contains("no column “kye”"))
         #expect(message { try read(Self.clean) { $0.ignoredColumns = ["by"] } }.contains("is needed"))
         #expect(message { try read(Self.clean) { $0.skippedLines = [9] } }.contains("no row begins there"))
+        #expect(try read("id,by,x\na,1,y\nb,2,\"cu") { $0.skipsLastLine = true }.count == 1)
+        #expect(try read(#"{"id":"a","by":1}"#) { $0.ignoredColumns = ["error"] }.count == 1)
     }
 
     @Test func `a key that is made depends on values alone, and never changes`() throws {
         let texts = ["id,by,day\na,10,Mon\n", "Day;BY;id;x\n\"Mon\";10.0;a;\n", #"{"day":"Mon","id":"a","by":10}"#]
         for text in texts {
-            #expect(try read(text) { $0.makesKeyFromLine = true } == [#"a  {"by":10}"#])
-            #expect(try read(text) { $0.keyColumns = ["day"] } == [#"a  {"by":10}"#])
+            #expect(
+                try read(text) { $0.makesKeyFromLine = true } == [
+                    #"a line-ea26df97eb962f80f6ca63e6be4cdb64-1 {"by":10}"#
+                ])
+            #expect(
+                try read(text) { $0.keyColumns = ["day"] } == [#"a line-88f4b0033571324649f98abc079906b8-1 {"by":10}"#])
         }
         #expect(Set(try read(texts[0] + "a,10,Mon\n") { $0.makesKeyFromLine = true }).count == 2)
         #expect(Set(try read(texts[0] + texts[0]) { $0.makesKeyFromLine = true }).count == 1)
         #expect(message { try read(texts[0] + "a,3,Mon\n") { $0.keyColumns = ["day"] } }.contains("same values"))
         #expect(message { try read(texts[0] + "a,3,\n") { $0.keyColumns = ["day"] } }.contains("no value"))
+        #expect(message { try read(texts[0] + "a,3,NULL\n") { $0.keyColumns = ["day"] } }.contains("no value"))
+        #expect(message { try read(",id,by\n0,a,1\n") { $0.makesKeyFromLine = true } }.contains("--ignore ''"))
+        #expect(Set(try read("id,by,n\na,1,200\nid,by,n\na,1,200.0\n") { $0.makesKeyFromLine = true }).count == 1)
     }
 
     /// A table in a random form.

@@ -341,17 +341,55 @@ extension FileLoad.Options {
         }
     }
 
-    @Test func `the same file does not count again under other keys`() async throws {
+    @Test func `lines do not count again under other keys`() async throws {
         try await run { (it) async throws in
             try await it.rememberKeys(seconds: 86_400)
-            let all: [FileLoad.Options] = [
-                .init(), .with { $0.makesKeyFromLine = true }, .with { $0.keyColumns = ["by"] },
-            ]
-            for first in all.indices {
-                try await it.load(file([first]), with: all[first])
-                for other in all.indices where other != first {
-                    #expect(await it.failure(of: file([first]), with: all[other])?.code == "similar-load")
+            let whole = FileLoad.Options.with { $0.makesKeyFromLine = true }
+            var part = whole
+            part.ignoredColumns = ["tx"]
+            let others = [part, .with { $0.keyColumns = ["tx"] }, .with { $0.columns = ["key=tx"] }]
+            for (text, first, second) in [
+                ("id,by,tx\na,1,t\n", .init(), whole), ("id,by,tx\na,2,u\n", whole, FileLoad.Options()),
+            ] {
+                try await it.load(text, with: first)
+                for options in others + [second] {
+                    #expect(await it.failure(of: text, with: options)?.code == "similar-load")
                 }
+            }
+            let wider = "id,by,tx,new\na,2,u,x\na,4,v,x\n"
+            #expect(await it.failure(of: wider, with: whole)?.code == "similar-load")
+            part.ignoredColumns = ["new"]
+            #expect(try await it.load(wider, with: part) == [1, 1, 0])
+        }
+    }
+
+    @Test func `a refusal in exports that overlap is corrected once, and in its unit`() async throws {
+        try await run { (it) async throws in
+            try await it.rememberKeys(seconds: 86_400)
+            var cents = FileLoad.Options.with { $0.decimals = ["by": 2, "max": 2] }
+            var options = cents
+            options.makesKeyFromLine = true
+            options.refusedPath = it.refusedPath
+            try await it.load("day,id,by,max\nMon,a,7,5\n", "counter add", with: options)
+            let second = try await it.report("day,id,by,max\nTue,a,8,5\nMon,a,7,5\n", "counter add", with: options)
+            #expect(second.refused == 2)
+            let corrected = try it.refusedText.replacing(",5\n", with: ",50\n")
+            for (wrong, advice) in [
+                (options, "without --key-from"), (.init(), "--decimals by=2"), (cents, "--skip-line 3"),
+            ] {
+                #expect(await it.failure(of: corrected, "counter add", with: wrong)?.message.contains(advice) == true)
+            }
+            cents.skippedLines = [3]
+            try await it.load(corrected, "counter add", with: cents)
+            #expect(try await it.balance() == 800)
+        }
+    }
+
+    @Test func `a grown file with the first line of a load must continue it`() async throws {
+        try await run { (it) async throws in
+            try await it.load(file(1...5))
+            for amounts in [[1, 2, 3, 4], [1, 2, 3, 4, 50], [1, 9, 2, 3, 4, 5]] {
+                #expect(await it.failure(of: file(amounts), with: .init(hasGrown: true))?.code == "similar-load")
             }
         }
     }

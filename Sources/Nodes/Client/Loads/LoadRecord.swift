@@ -33,8 +33,7 @@ package struct LoadRecord: Entity, Hashable {
         package var lines: Int
         /// Of the first line.
         package var head: String
-        /// Of the first hundred lines; nil if there are fewer. If the loader made the keys: of the kind and command,
-        /// and of the lines without their keys.
+        /// Of the first lines, or of how the keys were made; the loader's `Opening` reads it.
         package var opening: String?
         /// Of all lines in their order.
         package var order: String

@@ -1,3 +1,5 @@
+import HoldfastEntities
+import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
 
@@ -9,8 +11,8 @@ struct CheckedFile: Sendable {
     let target: LoadTarget
     /// Of the kind, the command, the label, and the lines in any order.
     let id: String
-    /// The id that it would have if no keys were made.
-    let plainID: String
+    /// The hashes that it would have without keys.
+    let plain: LineHashes
     let content: LoadRecord.Content
     /// Whether every line has a key of its own.
     let isKeyed: Bool
@@ -66,12 +68,17 @@ struct CheckedFile: Sendable {
         guard reader.findings.flawCount == 0 else { throw reader.findings.failure(of: name) }
         self.name = name
         self.target = target
-        let makesKeys = target.options.makesKeys
         id = tally.hashes.id
-        plainID = makesKeys ? tally.plainHashes.id : tally.hashes.id
-        let opening = makesKeys ? target.series + plainID : tally.opening.map(hexadecimal)
+        plain = tally.plainHashes
+        let opening: Opening =
+            if target.options.makesKeys {
+                .keys(
+                    series: target.series, columns: target.keyColumns(in: reader.header), plainID: tally.plainHashes.id)
+            } else {
+                .lines(hundred: tally.opening.map(hexadecimal), firstUnused: hexadecimal(tally.firstUnused))
+            }
         content = LoadRecord.Content(
-            lines: tally.count, head: hexadecimal(tally.head), opening: opening,
+            lines: tally.count, head: hexadecimal(tally.head), opening: opening.text,
             order: hexadecimal(tally.hashes.order), unused: hexadecimal(tally.hashes.unused))
         isKeyed = tally.withoutKey == nil
         step = min(Self.stepLines, max(1, Self.stepBytes / tally.longest))
@@ -84,8 +91,21 @@ struct CheckedFile: Sendable {
 }
 
 extension LoadTarget {
-    /// What the `opening` of all loads begins with that make keys for this command, and so may share lines.
-    var series: String { "keys-\(hexadecimal(Checksum.xxh64(Array("\(kind) \(command)".utf8))))-" }
+    /// The same for all loads whose keys, if made, may meet.
+    var series: String { hexadecimal(Checksum.xxh64(Array("\(kind) \(command)".utf8))) }
+
+    /// A hash of what keys are made from.
+    /// - Parameter header: empty for JSON lines, whose members vary from line to line.
+    fileprivate func keyColumns(in header: [Column]) -> String {
+        var names = options.keyColumns.map { column(titled: $0).name }
+        if options.makesKeyFromLine {
+            names =
+                header.isEmpty
+                ? options.columns + options.ignoredColumns : header.filter { $0.keyName != nil }.map(\.name)
+        }
+        let parts = names.map(NearestName.folded).sorted() + [options.decimalsText]
+        return hexadecimal(Checksum.xxh64(Array(parts.joined(separator: "\n").utf8)))
+    }
 }
 
 /// The hashes of a run of lines.
@@ -120,9 +140,10 @@ private struct Tally {
     private(set) var withoutKey: (count: Int, first: Int)?
     private(set) var longest = 1
     private(set) var hashes = LineHashes()
-    /// Of the lines before their keys were made.
+    /// As if no keys were made, and a column of keys were unused.
     private(set) var plainHashes = LineHashes()
     private(set) var head: UInt64 = 0
+    private(set) var firstUnused: UInt64 = 0
     private(set) var opening: UInt64?
     private(set) var linesForEvidence: Int?
 
@@ -145,13 +166,21 @@ private struct Tally {
             keys?.endPart()
         }
         values.add(parsed, isCSV: isCSV, &findings)
-        if let key = keys?.key(of: parsed, &findings) {
-            plainHashes.add(parsed, seed: seed)
-            parsed.line.key = key
+        let own = exchange(&parsed.line.key, with: [])
+        plainHashes.add(parsed, seed: seed)
+        if !own.isEmpty { plainHashes.unused &+= Checksum.xxh64(own) }
+        parsed.line.key = keys?.key(of: parsed, &findings) ?? own
+        // For speed: up to the first key, both are equal.
+        if parsed.line.key.isEmpty, withoutKey?.count == count {
+            hashes = plainHashes
+        } else {
+            hashes.add(parsed, seed: seed)
         }
-        hashes.add(parsed, seed: seed)
         count += 1
-        if count == 1 { head = hashes.order }
+        if count == 1 {
+            head = hashes.order
+            firstUnused = hashes.unused
+        }
         if count == CheckedFile.openingLines { opening = hashes.order }
         if linesForEvidence == nil {
             firstCommands.insert(parsed.meaning)

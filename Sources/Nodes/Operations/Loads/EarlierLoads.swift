@@ -25,6 +25,7 @@ struct EarlierLoads {
         var shorter: LoadTable.Load?
         var changed: LoadRecord?
         var edited: LoadRecord?
+        var withSameFirstLine: LoadRecord?
         for load in loads.sorted(by: { $0.record.lines < $1.record.lines }) {
             guard let content = load.record.plan?.content else { continue }
             let isShorter = (1..<file.content.lines).contains(content.lines)
@@ -35,11 +36,15 @@ struct EarlierLoads {
                 } else {
                     changed = load.record
                 }
-            } else if content.opening != nil, content.opening == file.content.opening {
-                edited = load.record
+            } else if case .lines(let hundred, let first) = load.record.opening,
+                case .lines(let ownHundred, let ownFirst) = Opening(file.content.opening)
+            {
+                if hundred != nil, hundred == ownHundred { edited = load.record }
+                if first == ownFirst || options.ignoresUnused { withSameFirstLine = load.record }
             }
         }
         guard !file.isKeyed else { return shorter }
+        if options.hasGrown, shorter == nil { edited = edited ?? withSameFirstLine }
         if file.isCorrection { try await refuseSecondCorrection() }
         let successor = shorter.flatMap { shorter in loads.first { $0.record.plan?.previous == shorter.id } }
         // Equal unused values, such as times, show which file this is, whatever other files it resembles.
@@ -67,15 +72,24 @@ struct EarlierLoads {
         return shorter
     }
 
-    /// Other options for keys would make the same file another load.
+    /// A line is recognized only under the same key, so keys must be made as they were for the earlier files.
     private func refuseOtherKeys() async throws {
-        guard options.makesKeys || !file.isKeyed else { return }
-        for load in try await table.loads(ofPlainID: file.plainID, series: file.target.series)
-        where load.id != file.id && load.record.plan?.content.unused == file.content.unused {
-            throw file.similar(
-                "was loaded at \(load.record.time) with other keys or none, so its lines would count again. Use the "
-                    + "same options as then")
+        guard !file.isCorrection else { return }
+        let columns = Opening(file.content.opening).keyColumns
+        var other = try await table.loads(ofPlainID: file.plain.id).first { load in
+            let hasOwnKeys = columns == nil && file.id != file.plain.id
+            return hasOwnKeys
+                ? load.record.plan?.content.unused == hexadecimal(file.plain.unused)
+                : load.record.opening.keyColumns != columns
         }
+        if other == nil, columns != nil, options.label.isEmpty {
+            let series = try await table.loads(inSeries: file.target.series)
+            if !series.contains(where: { $0.record.opening.keyColumns == columns }) { other = series.last }
+        }
+        guard let other else { return }
+        throw file.similar(
+            "gets its keys in another way than a load at \(other.record.time), so lines that they share would count again. "
+                + "Use the same options as then, and --ignore new columns")
     }
 
     /// The marks of refused lines count as unused values, so they show a file that was corrected and loaded before.
@@ -102,7 +116,9 @@ struct EarlierLoads {
         for length in Set(loads.keys.flatMap { [$0, count - $0] }).sorted() {
             let start = try lines.line(at: length - 1).hashes
             for (part, size) in [(start, length), (whole.dropping(start), count - length)] {
+                // One in the same order has just begun, and the next plan continues it.
                 guard let load = loads[size]?.first(where: { $0.id == part.id }),
+                    load.record.plan?.content.order != hexadecimal(part.order),
                     load.record.plan?.content.unused == hexadecimal(part.unused)
                 else { continue }
                 throw file.similar(
@@ -148,6 +164,7 @@ extension CheckedFile {
 
 extension LoadRecord {
     var lines: Int { plan?.content.lines ?? 0 }
+    var opening: Opening { Opening(plan?.content.opening) }
     var isUnfinished: Bool { done < lines }
     var time: String { Timestamp.iso8601(milliseconds: begunAt?.milliseconds ?? 0) }
 }

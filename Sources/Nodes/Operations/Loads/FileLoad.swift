@@ -56,6 +56,7 @@ public struct FileLoad: Sendable {
         public init() {}
 
         var makesKeys: Bool { makesKeyFromLine || !keyColumns.isEmpty }
+        var decimalsText: String { decimals.map { " --decimals \($0.lowercased())=\($1)" }.sorted().joined() }
 
         func validate() throws(OperationFailure) {
             guard !skipsDoubtful || refusedPath != nil else {

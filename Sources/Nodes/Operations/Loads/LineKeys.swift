@@ -9,6 +9,7 @@ struct LineKeys {
     private let seed: UInt64
     private let numbersEqualLines: Bool
     private var counts: [UInt128: Int32] = [:]
+    private var hasUntitledColumn = false
 
     /// Nil unless the options ask for keys.
     init?(_ target: LoadTarget) {
@@ -27,7 +28,14 @@ struct LineKeys {
         for cell in cells { hash &+= Self.hash(Self.value(of: cell, in: parsed), seed: cell.column.keyName ?? 0) }
         counts[hash, default: 0] &+= 1
         let count = counts[hash, default: 0]
-        if cells.isEmpty {
+        if !hasUntitledColumn, let cell = cells.first(where: \.column.title.isEmpty) {
+            hasUntitledColumn = true
+            findings.doubt(
+                line: number,
+                "column \(cell.position ?? 1) has no header, and may number the rows differently in each file",
+                asWritten: "makes keys from it too", otherwise: "add --ignore ''")
+        }
+        if !numbersEqualLines, cells.allSatisfy({ ValueCheck.isPlaceholder($0.text) }) {
             findings.add(FileFlaw(line: number, reason: "it has no value for --key-from; name a further column"))
         } else if count > 1, numbersEqualLines {
             findings.note("Line \(number) equals an earlier line of this file, and both count.", on: .equalLines)
@@ -45,7 +53,13 @@ struct LineKeys {
             return ParsedLine.meaning(of: member.json)
         }
         let isNested = cell.isJSON && "[{".utf8.contains(cell.bytes[0])
-        return isNested ? ParsedLine.meaning(of: cell.bytes) : cell.text
+        if isNested { return ParsedLine.meaning(of: cell.bytes) }
+        // pandas writes 200 as 200.0 in a file where the column has a gap.
+        let text = cell.text
+        let whole = text.prefix { $0.isDigit || $0 == UInt8(ascii: "-") }
+        let rest = text[whole.endIndex...]
+        return rest.starts(with: ".0".utf8) && rest.dropFirst().allSatisfy { $0 == UInt8(ascii: "0") }
+            ? Array(whole) : text
     }
 
     private static func hash(_ bytes: [UInt8], seed: UInt64) -> UInt128 {

@@ -116,8 +116,7 @@ struct LineSender: Sendable {
                         outcome.repeatedKeys.append(item)
                     }
                 case .refused(let refusal):
-                    // An earlier file may have had this line, and it may have been corrected since.
-                    let start = response.isReplayed && !item.line.key.isEmpty ? "refused before under this key: " : ""
+                    let start = response.isReplayed && target.options.makesKeys ? RefusedLines.repeatedError : ""
                     outcome.refused.append((item.index, item.line, start + refusal.message))
                 case .failed(let failed) where failed.failure.code == .sessionExpired: outcome.doubtful.append(item)
                 case .failed(let failed) where failed.outcome != .invalid:

@@ -81,6 +81,10 @@ struct LoadReader {
         for number in unseenLines.sorted() {
             findings.add(FileFlaw(line: number, reason: "--skip-line names it, but no row begins there"))
         }
+        // A member of JSON lines may be optional.
+        let ignored = target.options.ignoredColumns
+        for title in unseenTitles where ignored.contains(title) { findings.note("No line has “\(title)” to ignore.") }
+        unseenTitles.removeAll(where: ignored.contains)
         if !jsonColumns.isEmpty, findings.flawCount == 0, let flaw = unseenTitle { findings.add(flaw) }
         if let (count, first) = emptyLines {
             findings.note("Skipped \(counted(count, "line")) with an empty value, first line \(first).")
@@ -237,10 +241,14 @@ struct LoadReader {
     private mutating func read(row line: [UInt8], of csv: CSV) throws -> ParsedLine? {
         let number = lines.number
         var texts = [line]
-        let row = try target.options.hasQuotes ? quotedRow(&texts, of: csv) : csv.plainCells(of: line)
+        // A line to skip may be cut off within quotes, but its quote must not hide further lines.
+        let result = Result { try target.options.hasQuotes ? quotedRow(&texts, of: csv) : csv.plainCells(of: line) }
+        if case .failure(let error) = result, texts.count > 1 || !(error is FileFlaw) { throw error }
         let hasLineEnd = lines.hasLineEnd
         let isLast = try isLast()
-        if skips(line, number: number, isLast: isLast) || row.allSatisfy(\.isEmpty) { return nil }
+        if skips(line, number: number, isLast: isLast) { return nil }
+        let row = try result.get()
+        if row.allSatisfy(\.isEmpty) { return nil }
         if isHeader(row) {
             narrowRow = nil
             wideRow = nil
@@ -257,7 +265,14 @@ struct LoadReader {
         if texts.count > 1 { checkQuotes(around: texts, of: csv, number: number) }
         let cells = cells(of: row)
         if skipsEmpty(cells, number: number) { return nil }
-        var parsed = try ParsedLine(cells, number: number, of: csv, as: target)
+        var parsed: ParsedLine
+        do throws(FileFlaw) { parsed = try ParsedLine(cells, number: number, of: csv, as: target) } catch {
+            let titles = row.map { String(decoding: $0, as: UTF8.self) }
+            guard header.filter(\.isRequired).map(\.title).allSatisfy(titles.hasTitle) else { throw error }
+            throw FileFlaw(
+                line: number, reason: "it is a header with other columns than the first; load each part as a file",
+                isFinal: true)
+        }
         if !hasLineEnd { checkEnd(after: row.count, number: number) }
         checkWidth(of: row, parsed, csv)
         if keepsSource { parsed.line.source = csv.row(cells.filter { $0.column.role != .note }.map(\.bytes)) }

@@ -44,14 +44,19 @@ struct LoadTable: Sendable {
     }
 
     /// The loads of the same lines, without keys or with keys that were made.
-    func loads(ofPlainID id: String, series: String) async throws -> [Load] {
-        try await loads(where: "id = '\(id)' OR state->>'$.plan.content.opening' = '\(series)\(id)'")
+    func loads(ofPlainID id: String) async throws -> [Load] {
+        try await loads(where: "id = '\(id)' OR state->>'$.plan.content.opening' GLOB '*/\(id)'")
+    }
+
+    /// The loads that have made keys for one command.
+    func loads(inSeries series: String) async throws -> [Load] {
+        try await loads(where: "state->>'$.plan.content.opening' GLOB '\(series)/*'")
     }
 
     /// The oldest of a load and those that may share lines with it; nil if there are no others.
     /// - Parameter overlap: how much older they can be; nil for any time.
     func oldest(sharingWith load: Load, series: String, overlap: Duration?) async throws -> LoadRecord? {
-        let others = try await loads(where: "state->>'$.plan.content.opening' GLOB '\(series)*'").filter { other in
+        let others = try await loads(inSeries: series).filter { other in
             other.id != load.id && overlap.map { load.record.begun - other.record.begun <= $0 } ?? true
         }
         return others.isEmpty ? nil : (others + [load]).map(\.record).min { $0.begun < $1.begun }

@@ -32,6 +32,8 @@ struct LoadTarget: Sendable {
         var needsValue = false
         /// Whether an entity's lines with the same value count once.
         var isUnique = false
+        /// Whether `--key-from` names it.
+        var isNamedKey = false
         var decimals: Int?
         /// If keys are made from it: a hash that tells it from other columns.
         var keyName: UInt64?
@@ -166,8 +168,9 @@ struct LoadTarget: Sendable {
         } else if !knowsMembers, !isNested, !title.isEmpty, !columns.map(\.name).hasTitle(title) {
             column.role = .member(.any)
         }
+        column.isNamedKey = options.keyColumns.hasTitle(title)
         let isPartOfLine = column.role != .ignored && column.role != .note
-        if options.makesKeyFromLine ? isPartOfLine : options.keyColumns.hasTitle(title) {
+        if options.makesKeyFromLine ? isPartOfLine : column.isNamedKey {
             column.keyName = Checksum.xxh64(Array(NearestName.folded(column.name).utf8))
         }
         return column
@@ -179,6 +182,10 @@ struct LoadTarget: Sendable {
             return "increment would ignore it. Use `holdfast entity load counter add FILE`, or add --ignore "
                 + "'\(column.title)'"
         }
+        if options.makesKeys, column.role == .note {
+            return
+                "these lines stay refused under their keys; load them without --key-from, --key-from-line and --overlap"
+        }
         // An amount in cents must not meet a limit in dollars.
         guard knowsMembers, column.role.mayHaveAmount, column.decimals == nil,
             let places = options.decimals.values.max()
@@ -189,7 +196,7 @@ struct LoadTarget: Sendable {
 }
 
 extension Sequence<String> {
-    fileprivate func hasTitle(_ title: String) -> Bool {
+    func hasTitle(_ title: String) -> Bool {
         contains { NearestName.folded($0) == NearestName.folded(title) }
     }
 }

@@ -57,7 +57,7 @@ struct ParsedLine {
         line = LoadLine(number: number)
         self.cells = cells
         for cell in cells {
-            do throws(Unreadable) { try read(cell, of: csv, target.options.decimalMark) } catch {
+            do throws(Unreadable) { try read(cell, of: csv, target.options) } catch {
                 throw FileFlaw(line: number, place: cell.place, reason: error.reason)
             }
         }
@@ -74,7 +74,7 @@ struct ParsedLine {
         }
     }
 
-    private mutating func read(_ cell: LoadCell, of csv: CSV?, _ mark: Character?) throws(Unreadable) {
+    private mutating func read(_ cell: LoadCell, of csv: CSV?, _ options: FileLoad.Options) throws(Unreadable) {
         guard !cell.column.role.isUsed || isUTF8(cell.bytes) else {
             throw Unreadable(reason: "\(cell.bytes.shown) is not UTF-8; save the file as UTF-8")
         }
@@ -90,10 +90,18 @@ struct ParsedLine {
                 throw Unreadable(reason: error.message)
             }
         case .member(let type):
-            if let json = try json(in: cell, type, of: csv, mark) { members.append((cell.column.name, json)) }
+            if let json = try json(in: cell, type, of: csv, options.decimalMark) {
+                members.append((cell.column.name, json))
+            }
         case .unused, .note:
             let text = cell.text
             if !text.isEmpty { unused &+= Checksum.xxh64(text) }
+            guard cell.column.title == RefusedLines.markTitle else { return }
+            let decimals = String(decoding: text.drop { $0 != UInt8(ascii: " ") }, as: UTF8.self)
+            guard decimals == options.decimalsText || text.isEmpty else {
+                let then = decimals.isEmpty ? "without --decimals" : "with\(Printable.text(decimals))"
+                throw Unreadable(reason: "it was refused in a load \(then); load it in the same way")
+            }
         case .ignored: break
         }
     }
@@ -131,11 +139,11 @@ struct ParsedLine {
             let hasPoint = csv?.delimiter != UInt8(ascii: ";") && !text.contains(UInt8(ascii: ","))
             return try number(in: cell, mark ?? (hasPoint ? "." : nil)).json
         case .any:
-            let digits = text.dropFirst("+-".utf8.contains(text[0]) ? 1 : 0)
-            if digits.first?.isDigit == true, digits.allSatisfy({ $0.isDigit || ".,".utf8.contains($0) }),
-                text.contains(UInt8(ascii: ",")) || WrittenNumber.readings(of: text, marks: ".,").count > 1
+            let isNumeric = text.last?.isDigit == true && text.allSatisfy { $0.isDigit || "+-.,".utf8.contains($0) }
+            if isNumeric,
+                WrittenNumber.readings(of: text, marks: ".,").count > 1
+                    || (mark != nil && text.contains(UInt8(ascii: ",")))
             {
-                guard let mark else { throw Self.ambiguous(text) }
                 return try number(in: cell, mark).json
             }
             if (try? JSON.validate(text)) != nil { return text }
@@ -162,7 +170,12 @@ struct ParsedLine {
 
     private mutating func number(in cell: LoadCell, _ mark: Character?) throws(Unreadable) -> WrittenNumber {
         let readings = WrittenNumber.readings(of: cell.text, marks: mark.map { "\($0)" } ?? ".,")
-        guard readings.count <= 1 else { throw Self.ambiguous(cell.text) }
+        guard readings.count <= 1 else {
+            throw Unreadable(
+                reason:
+                    "\(cell.text.shown) is ambiguous; add --decimal-mark point if the file writes numbers like 1,234.5, "
+                    + "or --decimal-mark comma for 1.234,5")
+        }
         guard let number = readings.first else {
             throw Unreadable(
                 reason: "\(cell.text.shown) is not a number, such as 1500 or -27\(mark ?? ".")50; correct it, or add "
@@ -170,12 +183,6 @@ struct ParsedLine {
         }
         if !cell.isTyped { numbers.append((cell, number)) }
         return number
-    }
-
-    private static func ambiguous(_ text: [UInt8]) -> Unreadable {
-        Unreadable(
-            reason: "\(text.shown) is ambiguous; add --decimal-mark point if the file writes numbers like 1,234.5, or "
-                + "--decimal-mark comma for 1.234,5")
     }
 
     static func object(_ members: [(name: String, json: [UInt8])]) -> [UInt8] {

@@ -9,6 +9,8 @@ import HoldfastProcesses
 final class RefusedLines {
     static let markTitle = "load_mark"
     static let errorTitle = "load_error"
+    /// Each export that has a refused line lists it again, but only one of these lists may be corrected and loaded.
+    static let repeatedError = "refused before under this key: "
 
     let path: String
     /// The lines in the file.
@@ -20,6 +22,8 @@ final class RefusedLines {
     private let csv: CSV?
     /// A mark is this and the line's index in the load.
     private let markPrefix: String
+    /// The source's `--decimals`, without which its amounts would be read in another unit.
+    private let markSuffix: String
     private var size: off_t = 0
 
     /// Opens the file and keeps what earlier runs wrote about the source's first `done` lines, also while it was shorter.
@@ -27,6 +31,7 @@ final class RefusedLines {
         self.path = path
         csv = source.table?.csv
         markPrefix = source.content.head + "-"
+        markSuffix = source.target.options.decimalsText
         file = open(path, O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC, 0o666)
         guard file >= 0 else { throw failure() }
         let header = source.table.map {
@@ -52,7 +57,7 @@ final class RefusedLines {
         guard !lines.isEmpty else { return }
         var bytes: [UInt8] = []
         for (index, line, reason) in lines {
-            let mark = markPrefix + "\(index + 1)"
+            let mark = markPrefix + "\(index + 1)" + markSuffix
             let error = "line \(line.number): \(reason)"
             if let csv {
                 bytes += csv.row([Array(mark.utf8), Array(error.utf8)]) + [csv.delimiter] + line.source

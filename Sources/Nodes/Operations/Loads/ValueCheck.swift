@@ -10,10 +10,21 @@ struct ValueCheck {
 
     mutating func add(_ parsed: ParsedLine, isCSV: Bool, _ findings: inout Findings) {
         let line = parsed.line
-        for cell in parsed.cells where cell.column.role == .id || cell.column.isUnique {
+        for cell in parsed.cells where cell.column.role == .id || cell.column.isUnique || cell.column.isNamedKey {
             let name = cell.text
             if Self.isRounded(name) { Self.doubtRounded(cell, in: line, &findings) }
+            if isCSV, name.starts(with: #"=""#.utf8) {
+                findings.doubt(
+                    line: line.number, place: cell.place, "\(name.shown) is a spreadsheet's formula for a text",
+                    asWritten: "keeps its = and quotes", otherwise: "remove them")
+            }
             if Self.isPlaceholder(name) { add(placeholder: cell, in: line, &findings) }
+        }
+        for cell in parsed.cells where cell.column.role == .note && cell.text.contains(RefusedLines.repeatedError.utf8)
+        {
+            findings.doubt(
+                line: line.number, "it was refused before, so an earlier file of refused lines may have it too",
+                asWritten: "counts it", otherwise: "add --skip-line \(line.number)")
         }
         for (cell, number) in parsed.numbers {
             if cell.column.role == .member(.integer), number.lacksDigits {
@@ -26,7 +37,7 @@ struct ValueCheck {
                 line: line.number, place: cell.place, "it is in \(currency), and an earlier line in \(earlier)",
                 asWritten: "ignores the currencies", otherwise: "load a file for each")
         }
-        if isCSV { totals.add(parsed, &findings) }
+        if isCSV { totals.add(parsed) }
     }
 
     /// Files that were joined are parts, each of which may have a total.
@@ -72,62 +83,59 @@ struct ValueCheck {
         "#ref!", "#value!", "#name?",
     ].map { Array($0.utf8) }
 
-    private static func isPlaceholder(_ name: [UInt8]) -> Bool {
+    static func isPlaceholder(_ name: [UInt8]) -> Bool {
         placeholders.contains { $0.count == name.count && $0.elementsEqual(name) { $0 == $1.lowercased } }
     }
 }
 
-/// Finds rows whose amount is the sum of others.
+/// Finds totals: a first or last row with the sum of the others, and rows that say so.
 ///
-/// Such a row may be an entity's all the same, so it gets a note. It is a doubt only if its id says that it is a total.
+/// Such a row may be an entity's all the same, so it gets a note. Only a spreadsheet's own label makes it a doubt.
 private struct Totals {
-    private typealias Row = (line: LoadLine, amount: Int128)
+    private typealias Row = (line: LoadLine, amount: Int128, firstCell: [UInt8])
 
     private var first: Row?
     private var last: Row?
     private var count = 0
-    /// Of the rows above the last.
     private var sum: Int128 = 0
-    private var largest: UInt128 = 0
+    private var firstNamed: LoadLine?
 
-    private static let names = Set(
+    private static let word = Array("total".utf8)
+    private static let labels = Set(
         ["Total", "Totals", "Grand Total", "Sum"].flatMap { [Array($0.utf8), Array($0.uppercased().utf8)] })
 
-    mutating func add(_ parsed: ParsedLine, _ findings: inout Findings) {
-        if let last {
-            // A subtotal. Among amounts of both signs, smaller ones would often match by chance.
-            if last.amount == sum, last.amount.magnitude > largest { note(last, "above", &findings) }
-            sum += last.amount
-            largest = max(largest, last.amount.magnitude)
-        }
+    mutating func add(_ parsed: ParsedLine) {
         let amount = parsed.members.lazy.compactMap { JSONReader.int64(in: $0.json, after: "", before: "") }.first
-        last = (parsed.line, Int128(amount ?? 0))
-        first = first ?? last
+        let row = (line: parsed.line, amount: Int128(amount ?? 0), firstCell: parsed.cells[0].bytes)
+        first = first ?? row
+        last = row
+        sum += row.amount
         count += 1
+        if firstNamed == nil, row.line.id.suffix(Self.word.count).elementsEqual(Self.word, by: { $0.lowercased == $1 })
+        {
+            firstNamed = row.line
+        }
     }
 
     func end(_ findings: inout Findings) {
         guard let first, let last, count > 1 else { return }
+        var suspect = firstNamed.map { (line: $0, reason: "by its name") }
         for (row, isLast) in [(first, false), (last, true)] {
             // Reports round their rows, or leave out the smallest.
-            let others = sum + last.amount - row.amount
-            let isSum = row.amount != 0 && (row.amount - others).magnitude <= row.amount.magnitude / 100
-            if Self.names.contains(row.line.id), isSum || isLast {
+            let isSum = row.amount != 0 && (sum - 2 * row.amount).magnitude <= row.amount.magnitude / 100
+            let label = isSum && Self.labels.contains(row.firstCell) ? row.firstCell : row.line.id
+            if Self.labels.contains(label), isSum || isLast {
                 findings.doubt(
-                    line: row.line.number, "\(row.line.id.shown) looks like a spreadsheet's total",
-                    asWritten: "takes it as an id",
+                    line: row.line.number, "\(label.shown) looks like a spreadsheet's total",
+                    asWritten: "counts it",
                     otherwise: "add --skip-line \(isLast ? "last, or --skip-line " : "")\(row.line.number)")
-            } else if isSum {
-                note(row, isLast ? "above" : "below", &findings)
+            } else if isSum, count > 2 {
+                suspect = (row.line, "as its amount is about the sum of the others")
             }
         }
-    }
-
-    private func note(_ row: Row, _ direction: String, _ findings: inout Findings) {
-        guard count > 2, first?.line.id != last?.line.id else { return }
+        guard let (line, reason) = suspect else { return }
         findings.note(
-            "Line \(row.line.number) may be a total, as its amount is about the sum of the lines \(direction) it. It is "
-                + "taken as the entity \(row.line.id.shown). Before a file is loaded, --skip-line \(row.line.number) "
-                + "leaves it out; afterwards, correct that entity.", on: .total)
+            "Line \(line.number) may be a total, \(reason). It counts for the entity \(line.id.shown). Before a file is "
+                + "loaded, --skip-line \(line.number) leaves it out; afterwards, correct that entity.", on: .total)
     }
 }

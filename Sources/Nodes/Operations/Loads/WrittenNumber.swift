@@ -47,7 +47,7 @@ struct WrittenNumber: Hashable {
             currency = frame.remove(at: symbol)
         }
         let sign = Self.string(frame[...])
-        isNegative = ["-0", "−0", "(0)"].contains(sign)
+        isNegative = ["-0", "−0", "0-", "(0)"].contains(sign)
         return isNegative || ["0", "+0"].contains(sign)
     }
 

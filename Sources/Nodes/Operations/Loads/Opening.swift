@@ -1,0 +1,25 @@
+/// The hashes in the `opening` of a load's record. They share one text, as nodes of 0.5 refuse further members.
+enum Opening: Equatable {
+    /// Of the first hundred commands, and of the unused values in the first line. Releases up to 0.5 wrote only the first.
+    case lines(hundred: String?, firstUnused: String?)
+    /// For keys that were made: of the kind and command, of what the keys are made from, and the load's id without keys.
+    case keys(series: String, columns: String, plainID: String)
+
+    init(_ text: String?) {
+        let parts = (text ?? "").split(separator: "/", omittingEmptySubsequences: false).map(String.init)
+        if parts.count == 3 {
+            self = .keys(series: parts[0], columns: parts[1], plainID: parts[2])
+        } else {
+            self = .lines(hundred: parts[0].isEmpty ? nil : parts[0], firstUnused: parts.dropFirst().first)
+        }
+    }
+
+    var text: String {
+        switch self {
+        case .lines(let hundred, let firstUnused): "\(hundred ?? "")/\(firstUnused ?? "")"
+        case .keys(let series, let columns, let plainID): "\(series)/\(columns)/\(plainID)"
+        }
+    }
+
+    var keyColumns: String? { if case .keys(_, let columns, _) = self { columns } else { nil } }
+}
