@@ -11,6 +11,7 @@ extension EndToEnd {
         /// Replaces what differs between runs: folders, ports, ids, times, sizes.
         private static func fixed(_ text: String, _ stage: Stage) -> String {
             var text = text.replacingOccurrences(of: stage.folder, with: "FOLDER")
+            text.unicodeScalars.removeAll { $0 == "\u{FEFF}" }
             for (pattern, word) in [
                 (#"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}"#, "UUID"),
                 (#"\d{4}-\d{2}-\d{2}[T ]\d{2}:\d{2}:\d{2}(\.\d+)?Z?"#, "TIME"), (#"127\.0\.0\.1:\d+"#, "ADDRESS"),

@@ -202,6 +202,27 @@ import Testing
         }
     }
 
+    @Test func `a bulk erasure includes ids that were only refused, unless they get events meanwhile`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 2) { cluster in
+            let counters = try await cluster.entities(Counter.self)
+            func refuse(_ ids: String..., key: String) async throws {
+                for id in ids { _ = try? await counters[EntityID(id)].send(Counter.Add(by: 2, max: 1), requestID: key) }
+            }
+            try await refuse("a:refused", "a:used", "a:later", "b", key: "first")
+            try await fill(counters, [("a:used", 1)])
+            #expect(try await counters.prepareErasure(where: "revision < 9").countWithoutEvents == 0)
+            let erasure = try await counters.prepareErasure(prefix: "a:")
+            try await fill(counters, [("a:later", 1)])
+            let report = await erasure.erase()
+            #expect(report.erased == 1 && report.erasedWithoutEvents == 1 && report.unfinished == nil)
+            #expect(try await counters.list(orderBy: "id", limit: 9).map(\.id) == ["a:later"])
+            #expect(try await counters.prepareErasure(prefix: "a:").countWithoutEvents == 0)
+
+            try await refuse("a:refused", "a:used", key: "second")
+            #expect(try await counters.prepareErasure(where: "id != 'a:later'").erase().erasedWithoutEvents == 3)
+        }
+    }
+
     @Test func `erasures without an answer are unknown, and end the run if none has one`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
             let real = try await cluster.entities(Counter.self)
@@ -235,26 +256,5 @@ private struct Intercepted: ClusterAccess {
 
     func entities<E: Entity>(_ kind: E.Type, shards: Int) -> EntityCollection<E> {
         EntityCollection(channel: self, timeout: .seconds(10))
-    }
-
-    @Test func `a bulk erasure includes ids that were only refused, unless they get events meanwhile`() async throws {
-        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 2) { cluster in
-            let counters = try await cluster.entities(Counter.self)
-            func refuse(_ ids: String..., key: String) async throws {
-                for id in ids { _ = try? await counters[EntityID(id)].send(Counter.Add(by: 2, max: 1), requestID: key) }
-            }
-            try await refuse("a:refused", "a:used", "a:later", "b", key: "first")
-            try await fill(counters, [("a:used", 1)])
-            #expect(try await counters.prepareErasure(where: "revision < 9").countWithoutEvents == 0)
-            let erasure = try await counters.prepareErasure(prefix: "a:")
-            try await fill(counters, [("a:later", 1)])
-            let report = await erasure.erase()
-            #expect(report.erased == 1 && report.erasedWithoutEvents == 1 && report.unfinished == nil)
-            #expect(try await counters.list(orderBy: "id", limit: 9).map(\.id) == ["a:later"])
-            #expect(try await counters.prepareErasure(prefix: "a:").countWithoutEvents == 0)
-
-            try await refuse("a:refused", "a:used", key: "second")
-            #expect(try await counters.prepareErasure(where: "id != 'a:later'").erase().erasedWithoutEvents == 3)
-        }
     }
 }

@@ -60,7 +60,8 @@ package struct ExpressionText: Sendable {
         }
         let labels = nodes.flatMap(\.labels).compactMap(\.token)
         var names = nodes.flatMap(\.numbers).compactMap(\.token).filter(isWord)
-        let compared = terms.filter(\.readsEntity).flatMap(\.tokens).filter { !labels.contains($0) }
+        let tests = (terms + nodes.filter { $0.level == .comparison }).filter { !$0.all.contains(where: \.isLogic) }
+        let compared = tests.filter(\.readsEntity).flatMap(\.tokens).filter { !labels.contains($0) }
         /// A script's variable, as in `"bob" = "" OR id = "bob"`, shows in another term that it is a text.
         func isVariable(_ text: ExpressionToken) -> Bool {
             compared.contains { $0.form == text.form && $0.text.filter { !"*%".contains($0) } == text.text }
@@ -76,7 +77,7 @@ package struct ExpressionText: Sendable {
             if isStandard || !isVariable(word) || members.contains(word.text) { names.append(word) }
         }
         // Any other word could be a name too: beside one in quotes, in an order, or where nothing reads the entity.
-        for node in terms + nodes.filter({ $0.level == .comparison }) where !node.all.contains(where: \.isLogic) {
+        for node in tests {
             let hasQuotedName = node.tokens.contains {
                 names.contains($0) || bytes[$0.range.lowerBound] == Self.backtick
             }

@@ -21,8 +21,8 @@ struct ExpressionTree {
     private(set) var operators: [String] = []
     private(set) var parts: [ExpressionTree] = []
 
-    /// Bounds the stack and the time. Deeper parts are not split; SQLite 3.40 refuses them.
-    private static let depthMax = 128
+    /// Bounds the stack and the time. Deeper parts are not split.
+    private static let depthMax = 250
 
     init(_ bytes: [UInt8]) {
         let tokens = ExpressionToken.all(in: bytes)
