@@ -10,7 +10,9 @@ import Testing
         #expect(row == #""acme:2026-12","-5",2.5,,true,"a,""b""","[1,2]","a\u000a\u001b""#)
     }
 
-    @Test(arguments: ["007", "7.0", "+4930", "=1+1", "@a", "-", "2026-12", "Dec-1", "TRUE", " a", "a ", "'a", ""])
+    @Test(arguments: [
+        "007", "7.0", "+4930", "=1+1", "@a", "-", "2026-12", "Dec-1", "Mon Jan 5 2026", "TRUE", " a", "a ", "'a", "",
+    ])
     func `a text that a spreadsheet would change is a formula of that text`(text: String) {
         #expect(Spreadsheet.row([.string(text)]) == "\"=\"\"\(text)\"\"\"")
     }

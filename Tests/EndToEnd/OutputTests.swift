@@ -37,7 +37,8 @@ extension EndToEnd {
             #"entity send counter bob increment {"by":1,"maximum":1}"#, "counter sum --group-by id --csv",
             "entity list counter --order-by id --limit 9 --csv", "counter sum --csv --json",
             "counter sum --group-by iif(id='bob','null',NULL)", "counter get a\u{9B}\u{202E} --json",
-            "counter set bob \u{1B}[2J",
+            "counter set bob \u{1B}[2J", "counter sum --prefix a --prefix b --json",
+            "counter sum --where (balance=0)OR(1)",
         ]
 
         private static func say(_ words: String, _ stage: Stage, _ node: ChildNode) async throws -> String {

@@ -181,6 +181,7 @@ import Testing
             let counters = try await cluster.entities(Counter.self)
             try await fill(counters, (1...264).map { ("acme:\($0)", 1) } + [("other", 1)])
             #expect(await code { try await counters.prepareErasure() } == .malformed)
+            #expect(await code { try await counters.prepareErasure(where: "balance = 0 OR 1") } == .badExpression)
 
             let erasure = try await counters.prepareErasure(prefix: "acme:")
             try await fill(counters, [("acme:new", 1), ("acme:7", 1)])

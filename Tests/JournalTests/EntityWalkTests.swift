@@ -158,7 +158,8 @@ import Testing
         (#""n" BETWEEN 2 AND 9 AND "n" >= revision"#, "b"), (#""tip" IS NULL OR id = "tip""#, "ab"),
         ("'' != '' AND n > ''", ""), ("n > '' OR '' = ''", "ab"), ("'all' = 'all' OR n > 'all'", "ab"),
         (#"date("now", "-1 day") > "2020" AND n = 2"#, "b"), (#""1" = "0" OR n = 2"#, "b"),
-        ("state->>'m' IS NULL OR state->>'m' > 1", "ab"),
+        ("state->>'m' IS NULL OR state->>'m' > 1", "ab"), ("id = id", "ab"),
+        ("n IN (SELECT value FROM json_each('[1,2]') WHERE id > 0 AND value > 1)", "b"),
     ])
     func `a part that is always true or false is no mistake`(condition: String, expected: String) throws {
         #expect(try ids(where: condition) == expected)
@@ -171,6 +172,7 @@ import Testing
         "n > ''", "NOT '' = '' OR n > ''", "n = 1 AND '' = '' OR n > ''", "'true' AND n > 1", "n > 1 = '1'",
         #"n != "revison""#, "n != '5 EUR'", "abs(n) != '$keep'",
         #"iif("tip" = 'x', n, 0)"#, #"id LIKE "m%" AND "m" != 'x'"#, "'' != '' OR n > ''", "id = 'a' = '1'",
+        "n < '9' AND id NOT IN (SELECT 'a')", #"id IN ("DE", "ID")"#, #"id = "state""#, "state->>'m' IS NOT 9",
     ])
     func `a comparison that cannot be right is refused`(condition: String) {
         #expect(throws: ConditionError.self) { try ids(where: condition) }
@@ -221,5 +223,9 @@ import Testing
 
     @Test func `the type of a member is checked although the first state lacks it`() {
         #expect(throws: ConditionError.otherType("n", isNumber: true)) { try ids(where: "n < '1'", ["null", "5"]) }
+    }
+
+    @Test(arguments: ["[]", "{}"]) func `a collection is not compared with a number`(value: String) {
+        #expect(throws: ConditionError.collection("n")) { try ids(where: "n > 0", [value]) }
     }
 }

@@ -22,10 +22,17 @@ package struct ExpressionText: Sendable {
     /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
     package private(set) var isJSONPath = false
     package private(set) var readsOnlyID = false
+    /// As `balance = 0 OR 1`, which holds for all. It runs, as scripts for release 0.4 write a switch like that.
+    package private(set) var mayMeanList = false
 
     package static let columns = ["id", "revision", "state"]
 
-    package enum Mistake: Sendable { case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons }
+    package static let listAdvice =
+        "`= … OR 1` holds for every entity. For two values write `IN (0, 1)`, and for all entities `OR true`"
+
+    package enum Mistake: Sendable {
+        case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn
+    }
 
     /// - Parameter members: those that the kind's states declare, if they are known.
     package init(_ text: String, members: [String]? = nil) {
@@ -40,8 +47,8 @@ package struct ExpressionText: Sendable {
         hasLoneConstant = tree.hasLoneConstant
         let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)
         requiredMembers = nodes.compactMap(\.path).filter { Self.isName($0) && !optional.contains($0) }
-        // A subquery has columns of its own.
-        if !tree.tokens.contains(where: { $0.syntax == "select" }) { checkTypes(in: tree) }
+        mayMeanList = nodes.contains(where: \.mayMeanList)
+        checkTypes(in: tree)
         if nodes.contains(where: \.isChain) { mistake = .chainedComparisons }
     }
 
@@ -73,7 +80,8 @@ package struct ExpressionText: Sendable {
                 continue
             }
             // `"paid" IS NULL` and `"status" = 'open'` are standard SQL for a name.
-            let isStandard = !term.mayBeNull.isEmpty || texts.contains { $0.form == .text && !$0.text.isEmpty }
+            let isStandard =
+                term.has("is", "isnull", "notnull") || texts.contains { $0.form == .text && !$0.text.isEmpty }
             if isStandard || !isVariable(word) || members.contains(word.text) { names.append(word) }
         }
         // Any other word could be a name too: beside one in quotes, in an order, or where nothing reads the entity.
@@ -112,6 +120,9 @@ package struct ExpressionText: Sendable {
                 switch (side.type, other.type) {
                 case (.json, .number): mistake = .jsonWithNumber
                 case (.text, .number): mistake = .textWithNumber
+                case (.id, _) where other.token?.form == .name && [.id, .text].contains(other.type):
+                    // Without quotes, `id = id` is a way to write true.
+                    if other.token?.range.count != other.spelling.utf8.count { mistake = .idWithColumn }
                 case (.id, .number):
                     // SQLite turns the number into a text, but `007` into “7”.
                     let isKept = other.readsEntity || Int64(other.spelling).map(String.init) == other.spelling
@@ -140,6 +151,10 @@ extension ExpressionTree {
     /// As a script writes one. In quotes, `true` is none: SQLite reads every such word as false.
     fileprivate var isSwitch: Bool {
         ["", "0", "1", "false"].contains(spelling.lowercased()) || token?.syntax == "true"
+    }
+
+    fileprivate var mayMeanList: Bool {
+        level == .or && parts.drop { !$0.all.contains { $0.has("=", "==") } }.contains { $0.spelling == "1" }
     }
 
     /// A number may come first, as the whole may be a value.
@@ -179,11 +194,14 @@ extension ExpressionTree {
 
     /// What it tests for null, or gives a default.
     fileprivate var mayBeNull: [ExpressionTree] {
-        let isTest = has("is", "isnull", "notnull") || (level == .comparison && operators == ["not"])
+        let isTest =
+            has("isnull", "notnull")
+            || (level == .comparison && parts.contains { $0.token?.syntax == "null" } && has("is", "not"))
         return has("ifnull", "coalesce", "typeof") ? all : isTest ? parts.prefix(1).flatMap(\.all) : []
     }
 
-    /// As `all`, without what a comparison of two texts switches off, as in `'' = '' OR balance > ''`.
+    /// As `all`, without what a comparison of two texts switches off, as in `'' = '' OR balance > ''`, and without
+    /// subqueries, which have columns of their own.
     fileprivate var deciding: [ExpressionTree] {
         let isOff = parts.contains { test in
             let texts = test.parts.compactMap(\.token).filter(\.isText).map { Array($0.text.utf8) }
@@ -191,6 +209,6 @@ extension ExpressionTree {
             let holds = (texts[0] == texts[1]) == test.has("=", "==")
             return level == (holds ? .or : .and)
         }
-        return isOff ? [] : [self] + parts.flatMap(\.deciding)
+        return isOff || has("select") ? [] : [self] + parts.flatMap(\.deciding)
     }
 }

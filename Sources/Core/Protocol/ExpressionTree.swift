@@ -77,7 +77,7 @@ struct ExpressionTree {
 
     /// Itself and all below it.
     var all: [ExpressionTree] { [self] + parts.flatMap(\.all) }
-    var items: [ExpressionTree] { level == .list ? parts : [self] }
+    var items: [ExpressionTree] { level == .list && !has("select") ? parts : [self] }
     var token: ExpressionToken? { tokens.count == 1 ? tokens.first : nil }
     /// Without quotes and spaces.
     var spelling: String { tokens.map(\.text).joined() }

@@ -136,6 +136,10 @@ extension KindQuestions {
         guard !prefix.isEmpty || !condition.isEmpty else {
             throw Failure(.malformed, "erasing many entities needs a prefix or a condition; nothing was erased")
         }
+        let text = ExpressionText(condition)
+        guard !text.mayMeanList else {
+            throw Failure(.badExpression, "\(ExpressionText.listAdvice); nothing was erased")
+        }
         // An owner of release 0.3 cannot check an entity's revision before it erases it.
         try await requireFinalized(for: "erasing many entities")
         var erasure = BulkErasure(questions: self)
@@ -150,7 +154,7 @@ extension KindQuestions {
                 .countMismatch,
                 "\(counted(count, "entity matches", "entities match")), not \(expected); nothing was erased")
         }
-        if ExpressionText(condition).readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
+        if text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
         for entity in erasure.entities + erasure.withoutEvents where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
         }

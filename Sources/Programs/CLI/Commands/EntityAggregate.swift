@@ -45,6 +45,7 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
             try await cluster.aggregate(values, by: grouping, of: kind, filter)
         }
         output.show(result, withCount: count || values.isEmpty, asCSV: format.csv)
+        filter.noteDoubt(output)
     }
 }
 
@@ -72,6 +73,7 @@ struct CounterSum: AsyncParsableCommand, ShowingCommand {
             try await cluster.aggregate([.sum: "balance"], by: grouping, of: Counter.kind, filter)
         }
         output.show(result, withCount: false, asCSV: format.csv)
+        filter.noteDoubt(output)
     }
 }
 

@@ -181,6 +181,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             }
         }
         if format.csv { try showCSV(table) }
+        filter.noteDoubt(output)
         guard limit != nil, orderBy == nil else { return }
         if output.json {
             StandardOutput.json(["next": next])
@@ -330,6 +331,11 @@ struct FilterOptions: ParsableArguments {
         help: ArgumentHelp(
             "Only if this SQLite expression over id, revision, state and its members holds.", valueName: "expression"))
     var condition: String?
+
+    func noteDoubt(_ output: OutputOptions) {
+        guard let condition, ExpressionText(condition).mayMeanList else { return }
+        StandardError.note(ExpressionText.listAdvice, asJSON: output.json)
+    }
 
     /// The options that are given.
     var query: ListQuery { [.prefix: prefix, .condition: condition].compactMapValues { $0 } }

@@ -197,7 +197,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             let note =
                 "in a pipe, an event is acknowledged once the next is read, so a program that reads ahead loses "
                 + "events if it crashes. With --exec it loses none."
-            StandardError.line(output.json ? JSONValue.object(["note": .string(note)]).description : "Note: \(note)")
+            StandardError.note(note, asJSON: output.json)
         }
         var pause = Self.pauses.lowerBound
         try await poll(every: .milliseconds(50)) {

@@ -20,7 +20,8 @@ struct Invocation {
         do {
             try RawText.validate()
             var command = try HoldfastCommand.parseAsRoot(arguments)
-            try checkRepeatedOptions(of: type(of: command))
+            let notes = try checkRepeatedOptions(of: type(of: command))
+            if !wantsJSON { notes.forEach(StandardError.line) }
             StandardOutput.prepare(for: command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
@@ -28,6 +29,8 @@ struct Invocation {
                 try command.run()
             }
             StandardOutput.flush()
+            // Only after a success, so that an error stays the only JSON on standard error.
+            for note in notes where wantsJSON { StandardError.note(note, asJSON: true) }
             return .done
         } catch {
             Drafts.yieldToSignal()
@@ -38,7 +41,9 @@ struct Invocation {
 
     /// The parser keeps the last value of an option, which lets a script override a default. Only `--where` is refused:
     /// two conditions read as if both must hold, so dropping one would select, or erase, too much.
-    func checkRepeatedOptions(of command: any ParsableCommand.Type) throws {
+    /// - Returns: a note for each of the others.
+    @discardableResult
+    func checkRepeatedOptions(of command: any ParsableCommand.Type) throws -> [String] {
         let words = Array(arguments.prefix { $0 != "--" })
         var values: [String: Set<Substring>] = [:]
         for (word, next) in zip(words, words.dropFirst() + [""]) where word.hasPrefix("--") {
@@ -46,15 +51,17 @@ struct Invocation {
             values[String(parts[0]), default: []].insert(parts.count == 2 ? parts[1] : next[...])
         }
         let repeated = values.filter { $0.value.count > 1 }.keys
-        guard !repeated.isEmpty else { return }
+        guard !repeated.isEmpty else { return [] }
+        var notes: [String] = []
         for option in try CommandHelp.of(command).arguments ?? [] where option.kind == "option" && !option.isRepeating {
             guard let name = option.names?.map(\.name).first(where: repeated.contains) else { continue }
             guard name != "where" else {
                 throw CommandFailure.usage(
                     "--where is given twice, but takes one value; join the conditions with AND. Nothing was done.")
             }
-            if !wantsJSON { StandardError.line("--\(name) is given twice; the last one counts.") }
+            notes.append("--\(name) is given twice; the last one counts.")
         }
+        return notes
     }
 
     private func report(_ error: any Error) -> CommandExit {

@@ -42,13 +42,13 @@ enum Spreadsheet {
     private static func staysText(_ text: String) -> Bool {
         let word = text.prefix(while: \.isLetter).lowercased()
         guard !word.isEmpty else { return text.hasPrefix("{") || text.hasPrefix("[") }
-        let isDate = word.count >= 3 && months.contains { $0.hasPrefix(word) } && text.contains(where: \.isNumber)
+        let isDate = word.count >= 3 && dateWords.contains { $0.hasPrefix(word) } && text.contains(where: \.isNumber)
         return !isDate && !["true", "false"].contains(word) && text.last?.isWhitespace == false
     }
 
-    private static let months = [
+    private static let dateWords = [
         "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
-        "december",
+        "december", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
     ]
 
     /// Spreadsheets differ in how a literal escapes `"` and `\`, and Excel allows it 255 units of UTF-16.

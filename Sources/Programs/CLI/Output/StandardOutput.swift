@@ -123,6 +123,11 @@ package enum StandardError {
         LogOutput.standardError.line(text)
     }
 
+    /// Says something that is no error.
+    static func note(_ text: String, asJSON: Bool) {
+        line(asJSON ? JSONValue.object(["note": .string(text)]).description : "Note: \(text)")
+    }
+
     /// Waits a moment until everything is written, before the process exits.
     static func finish() {
         if isInBackground.withLock({ $0 }) { LogOutput.standardError.flush() }

@@ -158,6 +158,7 @@ final class RowCondition {
                 if names.contains(member.name) { isSettled = false }
                 continue
             }
+            if member.isWithNumber, "[{".utf8.contains(first) { throw .collection(member.name) }
             if member.isWithNumber, first == UInt8(ascii: "\"") {
                 let content = String(decoding: value.dropFirst().dropLast(), as: UTF8.self)
                 if member.isOrder || Self.spellsNumber(content) {
@@ -333,6 +334,8 @@ public struct ConditionError: Error, Hashable, Sendable {
             case .textWithNumber:
                 "it compares a text with a number, and every text is greater. Make both sides texts, or both numbers: "
                     + "CAST(… AS INTEGER) turns a text into one. Write a member's name without quotes"
+            case .idWithColumn:
+                "in double quotes, id and state are columns, also in capitals. Write a text in single quotes, as in id = 'ID'"
             case .chainedComparisons:
                 "it has two comparisons in a row. Join them with AND or OR, as in balance > 0 AND balance < 10"
             }
@@ -350,6 +353,12 @@ public struct ConditionError: Error, Hashable, Sendable {
                 + "less than every text. Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST. "
                 + "If “\(name)” is meant as a text, put it in single quotes"
         )
+    }
+
+    static func collection(_ name: String) -> ConditionError {
+        ConditionError(
+            message: "the expression cannot be used: “\(name)” is an array or an object, and so greater than every "
+                + "number. For its size, write (SELECT count(*) FROM json_each(state, '$.\(name)'))")
     }
 
     static func noMember(_ name: String, among names: [String]) -> ConditionError {
