@@ -21,8 +21,8 @@ struct ExpressionTree {
     private(set) var operators: [String] = []
     private(set) var parts: [ExpressionTree] = []
 
-    /// Bounds the stack and the time. Deeper parts are not split; SQLite 3.40 refuses them.
-    private static let depthMax = 128
+    /// Bounds the stack and the time. Deeper parts are not split.
+    private static let depthMax = 250
 
     init(_ bytes: [UInt8]) {
         let tokens = ExpressionToken.all(in: bytes)
@@ -77,7 +77,7 @@ struct ExpressionTree {
 
     /// Itself and all below it.
     var all: [ExpressionTree] { [self] + parts.flatMap(\.all) }
-    var items: [ExpressionTree] { level == .list ? parts : [self] }
+    var items: [ExpressionTree] { level == .list && !has("select") ? parts : [self] }
     var token: ExpressionToken? { tokens.count == 1 ? tokens.first : nil }
     /// Without quotes and spaces.
     var spelling: String { tokens.map(\.text).joined() }
