@@ -72,13 +72,14 @@ WHERE j.type = 2 AND j.log_index > g.commit_index AND g.kind != ''
     SELECT min(coalesce(b.first_position, 0)) FROM groups AS g LEFT JOIN view_bounds AS b ON b.replica = g.replica
     WHERE g.replica NOT NULL);
 
--- One row: whether the other views have all that the cluster had at `newest_entry_at`, as far as this file can tell.
+-- One row: whether the other views have all that the node knew of, and if not, what they lack.
 CREATE VIEW journal_status AS
 WITH replicas AS MATERIALIZED (
   SELECT
     g.replica, g.group_id, c.log_index AS checkpoint_index, coalesce(b.first_position, 0) AS first_position,
     max(c.log_index, coalesce(b.erased_through, 0)) AS erased_through,
-    g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AS is_whole,
+    g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AND b.is_behind IS NOT 1 AS is_whole,
+    g.first_index > 1 AND g.group_id != 0 AND b.has_gaps IS NOT 1 AS is_trimmed,
     CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.now') END AS checkpoint_time
   FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica),
 since_checkpoints AS MATERIALIZED (
@@ -120,6 +121,7 @@ facts AS MATERIALIZED (
        WHERE r.is_whole IS NOT 1 OR (f.node != 4294967295 AND f.node NOT IN (SELECT value FROM json_each(s.voters))))
      FROM replicas WHERE group_id = 0 AND is_whole AND (checkpoint_index > 0 OR EXISTS (SELECT 1 FROM directory_events))
     ) AS missing,
+    (SELECT count(*) FROM replicas WHERE is_trimmed) AS trimmed,
     nullif(max(coalesce(newest, 0), (SELECT coalesce(max(checkpoint_time), 0) FROM replicas)), 0) AS newest
   FROM since_checkpoints)
 SELECT
@@ -127,7 +129,8 @@ SELECT
   (SELECT CAST(unconfirmed AS INTEGER) UNION ALL SELECT id FROM file) AS unconfirmed_events,
   (SELECT CAST(erasures AS INTEGER) UNION ALL SELECT id FROM file) AS erasures_under_way,
   (SELECT CAST(missing AS INTEGER) UNION ALL SELECT id FROM file) AS shards_missing,
-  CAST(strftime('%Y-%m-%dT%H:%M:%S', newest / 1000, 'unixepoch') || printf('.%03dZ', newest % 1000) AS TEXT) AS newest_entry_at
+  CAST(strftime('%Y-%m-%dT%H:%M:%S', newest / 1000, 'unixepoch') || printf('.%03dZ', newest % 1000) AS TEXT) AS newest_entry_at,
+  (SELECT CAST(trimmed AS INTEGER) UNION ALL SELECT id FROM file) AS shards_trimmed
 FROM facts;
 
 -- The rows of `events`, found through the index for `WHERE entity = …`. Rows after the last complete run are scanned.

@@ -84,6 +84,30 @@ import Testing
         }
     }
 
+    @Test func `a node that was cut off tells its journal which shards are behind, until they have caught up`() throws {
+        let cluster = try cluster(shards: 3)
+        let (late, slow) = (cluster.engines[2], GroupID(1))
+        var behind: Set<GroupID> = []
+        cluster.performs = { engine, outputs in
+            for (group, isBehind) in outputs.batch?.isBehind ?? [:] where engine === late {
+                if isBehind { behind.insert(group) } else { behind.remove(group) }
+            }
+            return false
+        }
+        try #require(late.raft(of: slow)?.role == .follower)
+        cluster.deaf = [late.node]
+        cluster.loses = { sender, _ in sender == late.node }
+        try cluster.pass(.seconds(2))
+        try send("ring", to: cluster)
+        cluster.deaf = []
+        cluster.loses = { _, message in if case .raft(slow, .append) = message { true } else { false } }
+        try cluster.pass(.milliseconds(500))
+        #expect(behind == [slow])
+        cluster.loses = { _, _ in false }
+        try cluster.pass(.seconds(1))
+        #expect(behind == [])
+    }
+
     @Test func `groups at rest send nothing, write nothing and are not visited`() throws {
         let cluster = try cluster()
         try send("ring", to: cluster)

@@ -52,9 +52,9 @@ import Testing
     @Test mutating func `events that are not known to be committed count, and a new leader's entry does not`() throws {
         let entries = [log.entry(1, .empty, [])] + log.increments(2)
         try file.write(batch { $0.append(group1, [entries[0]]) })
-        #expect(try folder.rows("SELECT * FROM journal_status") == ["1|0|0|0|NULL"])
+        #expect(try folder.rows("SELECT * FROM journal_status") == ["1|0|0|0|NULL|0"])
         try file.write(batch { $0.append(group1, Array(entries[1...])) })
-        #expect(try folder.rows("SELECT * FROM journal_status") == ["0|2|0|0|2023-11-14T22:13:20.123Z"])
+        #expect(try folder.rows("SELECT * FROM journal_status") == ["0|2|0|0|2023-11-14T22:13:20.123Z|0"])
         try file.write(batch { $0.commit(group1, LogIndex(3)) })
         try file.close()
         #expect(try status() == "1|0|0|0")
@@ -67,6 +67,25 @@ import Testing
         #expect(try status() == "1|0|0|0")
         try record(#"{"kindRegistered":{"firstGroup":2,"voters":[[1],[2]]}}"#)
         #expect(try status() == "0|0|0|2")
+        try file.close()
+    }
+
+    @Test mutating func `a shard that catches up is missing until the engine says otherwise`() throws {
+        try file.write(batch { $0.isBehind[group1] = true })
+        let (point, state) = checkpoint(log.increments(2)[1])
+        try file.write(batch { $0.installSnapshot(group1, at: point, state) })
+        try file.close()
+        let (again, _) = try JournalFile.opened(folder)
+        try again.finishErasures()
+        #expect(try status() == "0|0|0|1")
+        try again.write(batch { $0.isBehind[group1] = false })
+        #expect(try status() == "1|0|0|0")
+        try again.close()
+    }
+
+    @Test func `a fetch lacks a shard of which it has no entry`() throws {
+        try file.endExcerpt(of: [group1: LogIndex(9), .directory: LogIndex(1)])
+        #expect(try status() == "0|0|0|1")
         try file.close()
     }
 
@@ -106,6 +125,7 @@ import Testing
         let again = log.increments(1, of: "e1", from: 4)
         try commit(again)
         #expect(try status() == "0|0|2|0")
+        #expect(try JournalStatus(ofFile: folder.file).shardsTrimmed == (isTrimmed ? 1 : 0))
 
         let copy = Folder()
         try copy.make()

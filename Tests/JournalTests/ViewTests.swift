@@ -279,7 +279,8 @@ import Testing
             "shard_status":
                 "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
             "open_work": "shard,kind,item", "unconfirmed_events": events,
-            "journal_status": "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at",
+            "journal_status":
+                "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed",
             "ledger_balances": "entity,balance,held,available,revision",
             "ledger_holds": "entity,hold,estimate,expires_at",
             "messages": "shard,id,kind,entity,to_kind,to_entity,command,payload,sent_at,parked",
@@ -295,7 +296,7 @@ import Testing
         let numbers = """
             position index term revision balance held available estimate as_of_index entries_behind group_id vote id \
             first_index last_index commit_index checkpoint_index every_milliseconds complete unconfirmed_events \
-            erasures_under_way shards_missing
+            erasures_under_way shards_missing shards_trimmed
             """.split(separator: " ").map(String.init)
         for view in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
             // Such a table declares the affinities of the view's columns.

@@ -5,6 +5,8 @@ internal import HoldfastRaft
 struct CommitPace {
     /// Whether a commit index has advanced since the disk was last quiet.
     var hasNews = false
+    /// For the simulator: wait as long as after this many, at least.
+    var countMin: Int64 = 0
     fileprivate var storedAt: Instant
     fileprivate var storedCount: Int64 = 0
 
@@ -13,7 +15,7 @@ struct CommitPace {
 
     init(now: Instant) { storedAt = now }
 
-    fileprivate var pause: Span { Self.pauseForEach * storedCount }
+    fileprivate var pause: Span { Self.pauseForEach * max(storedCount, countMin) }
 }
 
 /// Passes commit indexes to the journal, whose views show the entries up to them.
@@ -42,6 +44,17 @@ extension Engine {
                 storeCommit(of: replica)
             }
         }
+    }
+
+    /// Tells the journal whether the replica may lack committed entries. Shards catch up separately, so without this a
+    /// file with one new entry would look current.
+    func noteLag(of replica: Replica) {
+        guard replica.isShard else { return }
+        if replica.raft.role == .leader || replica.raft.isQuiescent { replica.leaderCommit = .zero }
+        let isBehind = replica.leaderCommit.map { replica.raft.commit < $0 } ?? !replica.raft.isSoleVoter
+        guard isBehind != replica.isJournaledAsBehind else { return }
+        replica.isJournaledAsBehind = isBehind
+        disk.batch.isBehind[replica.group] = isBehind
     }
 
     private func storeCommits() {

@@ -175,8 +175,11 @@ public final class Engine {
     var activeReplicas: [Replica] { isStopping ? groups.all : groups.active }
     /// Makes the next tick visit the replica.
     func keepActive(_ replica: Replica) { groups.keepActive(replica) }
-    /// For the simulator: replicas at rest are visited as rarely as on a node with a thousand.
-    package func sweepSlowly() { groups.sweepsSlowly = true }
+    /// For the simulator: visits replicas at rest, and stores commit indexes, as rarely as a node with a thousand shards.
+    package func actAsLargeNode() {
+        groups.sweepsSlowly = true
+        commitPace.countMin = 1_000
+    }
     var directoryReplica: Replica? { groups.directory }
     func replica(_ group: GroupID) -> Replica? { groups[group] }
 

@@ -26,16 +26,18 @@ public struct WriteBatch: Sendable {
     public private(set) var operations: [Operation] = []
     /// Payload bytes of the appended entries, for limits.
     public private(set) var payloadBytes = 0
+    /// The replicas that have begun or ceased to lack committed entries, as of the batch's end. For `journal_status`.
+    package var isBehind: [GroupID: Bool] = [:]
 
     public init() {}
 
     init(reserving count: Int) { operations.reserveCapacity(count) }
 
-    public var isEmpty: Bool { operations.isEmpty }
+    public var isEmpty: Bool { operations.isEmpty && isBehind.isEmpty }
 
     /// Whether it contains more than commit indexes: those alone wait for the next flush.
     public var needsFlush: Bool {
-        operations.contains { if case .commit = $0 { false } else { true } }
+        !isBehind.isEmpty || operations.contains { if case .commit = $0 { false } else { true } }
     }
 
     /// Binds the file to this node and cluster. Once only: a file never changes its cluster.
@@ -99,6 +101,7 @@ public struct WriteBatch: Sendable {
     public mutating func removeAll() {
         operations.removeAll(keepingCapacity: true)
         payloadBytes = 0
+        isBehind = [:]
     }
 }
 

@@ -42,6 +42,11 @@ final class Replica {
     var journaledCommit: LogIndex
     /// The newest one that this node has sent ahead of a heartbeat, if it led.
     var announcedCommit = LogIndex.zero
+    /// The commit index that the leader has sent with entries or a checkpoint; nil after a start or a lost connection.
+    /// A heartbeat does not tell it, as it has only what this node has acknowledged.
+    var leaderCommit: LogIndex?
+    /// What the journal has been told; see `Engine.noteLag`.
+    var isJournaledAsBehind: Bool?
     // Unchecked: as in `Engine`.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)

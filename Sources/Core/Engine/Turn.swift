@@ -170,6 +170,7 @@ extension Engine {
                 drain(replica)
             }
             replica.callers.closeRound()
+            noteLag(of: replica)
         }
         if next > 0 { due.steps.removeAll(keepingCapacity: true) }
         gatherLoads()

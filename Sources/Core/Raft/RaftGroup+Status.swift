@@ -30,7 +30,7 @@ extension RaftGroup {
     /// is committed, and may answer.
     public var isServing: Bool { role == .leader && (commit >= termStart || isBroken(.serveBeforeOwnTerm)) }
 
-    var isSoleVoter: Bool { isVoter && configuration.voters.count == 1 }
+    package var isSoleVoter: Bool { isVoter && configuration.voters.count == 1 }
 
     /// Whether a test has broken this rule.
     func isBroken(_ rule: BrokenRules) -> Bool { settings.broken.contains(rule) }

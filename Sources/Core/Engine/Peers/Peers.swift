@@ -243,7 +243,7 @@ extension Engine {
             if isRestarted, replica.raft.leader == peer {
                 step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
             }
-            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
+            regainContact(with: peer, in: replica)
             announceCheckpoint(of: replica)
         }
         for crashNotice in crashGuard.introduction(now: now) { post(.crashNotice(crashNotice), to: peer) }
@@ -295,8 +295,13 @@ extension Engine {
         guard link.heard(now: now) else { return }
         crashGuard.reached(peer, start: link.startCounter)
         for replica in replicas {
-            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
+            regainContact(with: peer, in: replica)
         }
+    }
+
+    private func regainContact(with peer: NodeID, in replica: Replica) {
+        if replica.lastLeader == peer { replica.leaderCommit = nil }
+        step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
     }
 
     // MARK: Receiving
@@ -322,6 +327,9 @@ extension Engine {
         guard let replica = replica(group) else { return }
         if case .snapshot(let offer) = message, !isStaged(offer, in: replica) { return }
         step(replica) { raft, outputs in raft.receive(message, from: peer, now: now, into: &outputs) }
+        if case .append(let request) = message, request.term == replica.raft.term {
+            replica.leaderCommit = request.commit
+        }
     }
 
     private func take(_ message: PeerMessage, from peer: NodeID) {

@@ -405,6 +405,8 @@ extension Engine {
 
     func received(_ piece: CheckpointPiece, of group: GroupID, from peer: NodeID) {
         guard let replica = replica(group) else { return }
+        replica.leaderCommit = max(replica.leaderCommit ?? .zero, piece.index)
+        noteLag(of: replica)
         perform(replica.receiver.receive(piece, from: peer, commit: replica.raft.commit), in: group)
     }
 

@@ -96,6 +96,7 @@ extension Archive {
         }
         let missing = gaps.missing(from: selection, end: newest.through)
         if !selection.isPartial { try refuse(missing, selection) }
+        try file.endExcerpt(of: excerpt.ends)
         try file.close()
         try JournalReader.makeSingleFile(folder + "/journal.db")
         return Fetched(
@@ -149,7 +150,7 @@ extension Archive {
 private struct Excerpt {
     private let file: JournalFile
     private let selection: FetchSelection
-    private var groups: Set<GroupID> = []
+    private(set) var ends: [GroupID: LogIndex] = [:]
     private(set) var kinds: Set<String> = []
     private(set) var hasLaterRecords = false
     private(set) var entries = 0
@@ -175,7 +176,7 @@ private struct Excerpt {
                 guard run.start.index < limit else { continue }
                 run.removeEntries(after: limit)
             }
-            if groups.insert(run.group).inserted { batch.createGroup(run.descriptor) }
+            if ends.updateValue(run.end.index, forKey: run.group) == nil { batch.createGroup(run.descriptor) }
             if run.group != .directory { kinds.insert(run.descriptor.kind) }
             limited.append(run)
         }

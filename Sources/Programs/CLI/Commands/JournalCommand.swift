@@ -415,7 +415,10 @@ extension OutputOptions {
 
 extension JournalStatus {
     fileprivate var text: String {
-        if complete { return "complete" + (newestEntryAt.map { " up to the newest entry, of \($0)" } ?? "") }
+        if complete {
+            let trimmed = shardsTrimmed > 0 ? "; older events of \(counted(shardsTrimmed, "shard")) are trimmed" : ""
+            return "complete" + (newestEntryAt.map { " up to the newest entry, of \($0)" } ?? "") + trimmed
+        }
         var reasons: [String] = []
         if unconfirmedEvents > 0 {
             reasons.append(
@@ -423,7 +426,7 @@ extension JournalStatus {
         }
         if erasuresUnderWay > 0 { reasons.append("\(counted(erasuresUnderWay, "erasure")) under way") }
         if shardsMissing != 0 {
-            reasons.append("\(shardsMissing.map { counted($0, "shard") } ?? "the directory") missing")
+            reasons.append("\(shardsMissing.map { counted($0, "shard") } ?? "the directory") missing or behind")
         }
         return "incomplete: " + reasons.joined(separator: ", ")
     }

@@ -27,4 +27,14 @@ extension JournalFile {
             }
         }
     }
+
+    /// Marks the logs whose last entries, or all, were left out.
+    /// - Parameter ends: where the whole logs end.
+    package func endExcerpt(of ends: [GroupID: LogIndex]) throws(JournalError) {
+        try transaction { () throws(JournalError) in
+            for (id, end) in ends where active(id).commit < end {
+                if let replica = active(id).replica { try noteGap(in: replica) }
+            }
+        }
+    }
 }

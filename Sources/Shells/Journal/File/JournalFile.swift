@@ -172,7 +172,13 @@ public final class JournalFile {
         try watchFolder(every: Self.commitWatchMilliseconds)
         try transaction { () throws(JournalError) in
             let start = nextPosition
-            for batch in batches { try perform(batch.operations) }
+            for batch in batches {
+                try perform(batch.operations)
+                for (group, isBehind) in batch.isBehind {
+                    replicas[group]?.isBehind = isBehind
+                    outdatedBounds.insert(group)
+                }
+            }
             let pages = batches.reduce(0) { $0 + $1.payloadBytes } / Self.pageBytes
             try maintainInBatch(appended: Int(nextPosition - start) + pages)
         }
@@ -344,6 +350,8 @@ final class StoredGroup {
     var isCommitNoted = false
     /// Whether `view_bounds.first_position` is that of a record, and so stays until the next checkpoint.
     var isBoundAtRecord = false
+    /// As `view_bounds.is_behind`; nil until the engine has said it.
+    var isBehind: Bool?
 
     init(_ descriptor: GroupDescriptor) { self.descriptor = descriptor }
 

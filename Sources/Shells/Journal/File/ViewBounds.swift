@@ -2,7 +2,7 @@ import HoldfastPrimitives
 
 /// The table `view_bounds`, which tells the views what SQL cannot work out, or only by reading a whole log.
 ///
-/// No node depends on it, and a row that is out of date is still true. So it needs no schema version: a release that does
+/// No node depends on it, and a row that is out of date hides no event. So it needs no schema version: a release that does
 /// not know it can write the file.
 enum ViewBounds {
     static let table = """
@@ -13,7 +13,9 @@ enum ViewBounds {
           -- Erasures up to this entry are finished, even if the checkpoint is older.
           erased_through INTEGER NOT NULL DEFAULT 0,
           -- 1 if a fetch from an archive has left out entries.
-          has_gaps INTEGER NOT NULL DEFAULT 0
+          has_gaps INTEGER NOT NULL DEFAULT 0,
+          -- 1 while the replica catches up, or has yet to hear how far its shard is.
+          is_behind INTEGER NOT NULL DEFAULT 0
         ) STRICT
         """
 
@@ -34,14 +36,15 @@ extension JournalFile {
         let isRecord = try connection.prepare("SELECT 1 FROM journal WHERE position = ?1 AND type = 2")
         let update = try connection.prepare(
             """
-            INSERT INTO view_bounds (replica, first_position) VALUES (?1, ?2)
-            ON CONFLICT (replica) DO UPDATE SET first_position = ?2
+            INSERT INTO view_bounds (replica, first_position, is_behind) VALUES (?1, ?2, coalesce(?3, 0))
+            ON CONFLICT (replica) DO UPDATE SET first_position = ?2, is_behind = coalesce(?3, is_behind)
             """)
         for id in exchange(&outdatedBounds, with: []).sorted() {
             guard let group = replicas[id], let replica = group.replica else { continue }
             let position = try firstRecord(after: group.base.index, through: group.last.index, of: replica, isRecord)
             group.isBoundAtRecord = position != nil
-            try update.run([.integer(replica), .integer(position ?? nextPosition)])
+            let isBehind: Int64? = group.isBehind.map { $0 ? 1 : 0 }
+            try update.run([.integer(replica), .integer(position ?? nextPosition), .optionalInteger(isBehind)])
         }
     }
 

@@ -10,6 +10,8 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
     package let shardsMissing: Int64?
     /// ISO 8601, UTC; nil if no shard has decided anything.
     package let newestEntryAt: String?
+    /// Their older events are gone, which changes no balance.
+    package let shardsTrimmed: Int64
 
     /// Uses this program's views, as temporary ones, so it also reads the files of earlier releases.
     /// - Complexity: reads the rows after the oldest checkpoint; in those files, all rows.
@@ -31,6 +33,7 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
         erasuresUnderWay = row.integer(2)
         shardsMissing = row.isNull(3) ? nil : row.integer(3)
         newestEntryAt = row.isNull(4) ? nil : row.text(4)
+        shardsTrimmed = row.integer(5)
     }
 
     /// What the view reads and an older file may lack.

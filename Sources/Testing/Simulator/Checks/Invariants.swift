@@ -238,7 +238,13 @@ extension Simulation {
         }
         // Members may have changed in the same turn: the majority is one of those before or after.
         func hasEntry(_ disk: SimulatedDisk) -> Bool { disk.contains(group, index, view.checksum) }
-        guard isMajority(of: voters, where: hasEntry) || isMajority(of: before, where: hasEntry) else {
+        // A start finds what the node has committed alone, and perhaps the promotion of a second voter after it.
+        func wasCommittedAlone() -> Bool {
+            guard let disk = host.disk.groups[group], disk.commit == index, hasEntry(host.disk) else { return false }
+            return disk.voters(at: index) == [host.node].compactMap { $0 }
+        }
+        guard isMajority(of: voters, where: hasEntry) || isMajority(of: before, where: hasEntry) || wasCommittedAlone()
+        else {
             return fail(
                 "node \(host.name) commits entry \(index) of group \(group) in term \(view.term), which no majority of \(voters) has on its disks"
             )

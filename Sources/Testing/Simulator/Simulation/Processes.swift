@@ -139,7 +139,7 @@ extension Simulation {
             settings: settings, seed: generator.next(), now: now, wall: wall(host),
             recorder: poisons.isEmpty ? nil : PoisonRecorder(host), lastExecution: host.lastExecution)
         var sweeping = RandomGenerator(seed: ~seed)
-        if sweeping.next() % 3 == 0 { engine.sweepSlowly() }
+        if sweeping.next() % 3 == 0 { engine.actAsLargeNode() }
         host.fatalExecution = nil
         host.engine = engine
         host.isProceeding = false
