@@ -130,8 +130,9 @@ def test_django_under_gunicorn(url: str) -> None:
     gunicorn = [*PYTHON, "-W", "ignore::ResourceWarning:gunicorn.arbiter", "-m", "gunicorn"]
     with serving(*gunicorn, *options.split(), "views") as port, ThreadPoolExecutor(8) as threads:
         answers = list(threads.map(lambda path: read(port, path, 1), ["/blocking", "/asynchronous"] * 20))
+        assert read(port, "/streamed", 1) == (200, b"word\n")
     assert answers == [(200, b"settled")] * 40
-    assert figures(url, "django") == (-40, 0)
+    assert figures(url, "django") == (-41, 0)
 
 
 def test_celery(url: str) -> None:

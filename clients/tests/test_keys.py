@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from conftest import Clients
 from drivers import Driver, client, hold, reserve
-from holdfast import Client, Refused
+from holdfast import BlockingLedgerReservation, Client, LedgerEstimate, Refused
 
 SETTLE = hold("settle")
 STATUS = hold("status")
@@ -87,6 +87,23 @@ def test_keys_that_release_050_has_used_stay_used(clients: Clients, url: str) ->
         assert figures(url, [id]) == {(100, 0)}
 
     clients.each(test)
+
+
+def test_an_edited_cart_with_a_ledger_of_its_own_is_charged_once(url: str) -> None:
+    ids = stocked(url, "cart", 3)
+
+    def check_out(cart: list[str]) -> BlockingLedgerReservation:
+        lines: dict[str, LedgerEstimate] = {id: {"by": -1, "min": 0} for id in cart}
+        return own.open_reservation({"order:1": {"by": 1, "max": 1}, **lines}, key="1", strict=True, wait=60)
+
+    with Client(url) as own:
+        attempts = [check_out(ids), check_out(ids[::-1])]
+        with pytest.raises(Refused):
+            check_out(ids[1:])
+        for each in attempts:
+            each.settle()
+        assert [each.state for each in (*attempts, check_out(ids[1:]))] == ["settled", "duplicate", "duplicate"]
+    assert figures(url, ids) == {(99, 0)}
 
 
 def test_two_users_of_one_quota_may_have_the_same_key(url: str) -> None:

@@ -27,16 +27,6 @@ export class _Place {
     return this.priority !== "slow" && this.isAdmitted && ending.waiting.size + normal.waiting.size > 0;
   }
 
-  /** When a call ahead of it has last got its final answer. */
-  get progressAt(): number {
-    const { ending, slow, normal } = this.queue;
-    return this.priority === "slow" ? slow.answeredAt : Math.max(ending.answeredAt, slow.answeredAt, normal.answeredAt);
-  }
-
-  noteProgress(): void {
-    this.queue[this.priority].answeredAt = now();
-  }
-
   /** Waits until it is admitted, the time is up or the signal is aborted. It keeps its position for a further wait. */
   async enter(milliseconds: number, signal: _CallOptions["signal"]): Promise<void> {
     if (signal?.aborted) return;
@@ -67,7 +57,6 @@ export class _Place {
 const noPlaces = () => ({
   admitted: new globalThis.Set<_Place>(),
   waiting: new globalThis.Map<_Place, () => void>(),
-  answeredAt: -Infinity,
 });
 
 /** Slow calls get at most half of the places, so that those to a failed shard leave room for others. */
@@ -93,5 +82,25 @@ export class _Queue {
         onAdmission();
       }
     }
+  }
+}
+
+/** How a client's calls get their final answers. It tells a busy cluster from a failed shard. */
+export class _Progress {
+  /** An answer is not slow before this time: four times the moving average. */
+  slowMilliseconds = 0;
+  private anyAnsweredAt = -Infinity;
+  private slowAnsweredAt = -Infinity;
+
+  /** Answers to other calls do not bring a slow one's turn nearer. */
+  answeredAt(isSlow: boolean): number {
+    return isSlow ? this.slowAnsweredAt : this.anyAnsweredAt;
+  }
+
+  /** `began` is undefined for a request whose time says nothing about others. */
+  noteAnswer(isSlow: boolean, began: number | undefined): void {
+    this.anyAnsweredAt = now();
+    if (isSlow) this.slowAnsweredAt = now();
+    if (began !== undefined) this.slowMilliseconds += (4 * (now() - began) - this.slowMilliseconds) / 16;
   }
 }

@@ -3,7 +3,7 @@
 import { tokenField, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
-import { _Place, _Queue } from "./queue.js";
+import { _Place, _Progress, _Queue } from "./queue.js";
 import {
   _Attempt,
   type _Command,
@@ -58,12 +58,13 @@ export class _Attempts {
     const { patience } = this.caller;
     const isRepeatable = commands.every((command) => !command || command.key !== undefined);
     this.last = undefined;
+    const millisecondsLeft = this.deadline - now();
     for (;;) {
       const node = this.caller.choose(this.untried, request.isLocal);
       const wasDown = node.isDown(patience);
       const place = new _Place(node.queue, this.isSlow ? "slow" : request.isEnding ? "ending" : "normal");
       try {
-        await this.awaitTurn(place);
+        await this.awaitTurn(place, millisecondsLeft);
         if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
         if (!place.isAdmitted) {
           const reason = `${node.url}: all ${node.queue.size} connections were in use until the time-out`;
@@ -78,17 +79,17 @@ export class _Attempts {
     }
   }
 
-  private async awaitTurn(place: _Place): Promise<void> {
-    while (!place.isAdmitted) {
-      const began = now();
-      await place.enter(this.deadline - began, this.signal);
-      if (!this.caller.hasDefaultTimeout || place.progressAt <= began) return;
-      this.deadline += place.progressAt - began;
-    }
+  private async awaitTurn(place: _Place, millisecondsLeft: number): Promise<void> {
+    do {
+      await place.enter(this.deadline - now(), this.signal);
+      const renewed = this.caller.progress.answeredAt(this.isSlow) + millisecondsLeft;
+      if (!this.caller.hasDefaultTimeout || renewed <= this.deadline) return;
+      this.deadline = renewed;
+    } while (!place.isAdmitted && now() < this.deadline);
   }
 
   noteFinalAnswer(): void {
-    this.last?.place?.noteProgress();
+    this.caller.progress.noteAnswer(this.isSlow, this.last?.mayGiveWay ? this.last.began : undefined);
   }
 
   /** The attempt begins only now, so that the wait for a connection is not taken for the node's silence. */
@@ -120,7 +121,9 @@ export class _Attempts {
     let milliseconds = (request.answerMilliseconds ?? answerMilliseconds) * growth + (request.waitMilliseconds ?? 0);
     // A connection can be dead although its node is ready.
     const hasChoice = this.untried.some((other) => other !== node && other.isWell);
-    if (request.isQuick && isRepeatable && hasChoice && this.givenUp === 0) milliseconds = 4 * caller.patience;
+    if (request.isQuick && isRepeatable && hasChoice && this.givenUp === 0) {
+      milliseconds = Math.min(milliseconds, Math.max(4 * caller.patience, caller.progress.slowMilliseconds));
+    }
     // A command without a key has no second chance.
     const patience = caller.nodes.length > 1 ? caller.patience * growth * (isRepeatable ? 1 : 2) : Infinity;
     milliseconds = Math.max(100, Math.min(milliseconds, this.deadline - now()));
@@ -171,6 +174,7 @@ export class _Caller {
   readonly countMax: number;
   readonly bytesMax: number;
   readonly isExact: boolean;
+  readonly progress = new _Progress();
   /** The settlements and releases that are under way. */
   readonly endings = new globalThis.Set<Promise<void>>();
   /** Since when each of these ledgers has refused all reservations. */

@@ -250,7 +250,8 @@ export class _Attempt {
 
   private makeRoomIfSlow(): void {
     // Time in which this process was stalled has no ticks.
-    const isSlow = ++this.ticks >= slowTicks && now() >= this.began + slowTicks * this.tick;
+    const milliseconds = Math.max(slowTicks * this.tick, this.caller.progress.slowMilliseconds);
+    const isSlow = ++this.ticks >= slowTicks && now() >= this.began + milliseconds;
     if (!isSlow || !this.place?.isWanted) return;
     this.place.leave();
     if (!this.mayGiveWay) return;

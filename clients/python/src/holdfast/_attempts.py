@@ -163,7 +163,8 @@ class _Attempt:
     def _make_room_if_slow(self) -> None:
         # Time in which this process was stalled has no ticks.
         self._ticks += 1
-        is_slow = self._ticks >= _SLOW_TICKS and time.monotonic() >= self.began + _SLOW_TICKS * self.tick
+        seconds = max(_SLOW_TICKS * self.tick, self._caller._progress.slow_seconds)
+        is_slow = self._ticks >= _SLOW_TICKS and time.monotonic() >= self.began + seconds
         if not (is_slow and self.place and self.place.is_wanted):
             return
         if self.may_give_way:

@@ -30,15 +30,6 @@ class _Place:
         waiting = self.queue.waiting
         return self.priority != "slow" and self.is_admitted and bool(waiting["ending"] or waiting["normal"])
 
-    @property
-    def progress_at(self) -> float:
-        """When a call ahead of it has last got its final answer."""
-        answered_at = self.queue.answered_at
-        return answered_at["slow"] if self.priority == "slow" else max(answered_at.values())
-
-    def note_progress(self) -> None:
-        self.queue.answered_at[self.priority] = time.monotonic()
-
     def enter(self, on_admission: Callable[[], object]) -> None:
         """Can be repeated, and keeps its position."""
         with self.queue.lock:
@@ -62,7 +53,6 @@ class _Queue:
     def __init__(self, size: int) -> None:
         self._size = size
         self._shares: dict[_Priority, int] = {"ending": size, "slow": max(1, size // 2), "normal": size}
-        self.answered_at = dict.fromkeys(self._shares, -math.inf)
         # A signal handler may make a call, too.
         self.lock = threading.RLock()
         self.admitted: dict[_Priority, set[_Place]] = {priority: set() for priority in self._shares}
@@ -77,3 +67,25 @@ class _Queue:
                 place, on_admission = waiting.popitem(last=False)
                 admitted.add(place)
                 on_admission()
+
+
+class _Progress:
+    """How a client's calls get their final answers. It tells a busy cluster from a failed shard."""
+
+    def __init__(self) -> None:
+        # An answer is not slow before this time: four times the moving average.
+        self.slow_seconds = 0.0
+        self._answered_at = -math.inf
+        self._slow_answered_at = -math.inf
+
+    def answered_at(self, is_slow: bool) -> float:
+        """Answers to other calls do not bring a slow one's turn nearer."""
+        return self._slow_answered_at if is_slow else self._answered_at
+
+    def note_answer(self, is_slow: bool, began: float | None) -> None:
+        """`began` is None for a request whose time says nothing about others."""
+        self._answered_at = time.monotonic()
+        if is_slow:
+            self._slow_answered_at = self._answered_at
+        if began is not None:
+            self.slow_seconds += (4 * (self._answered_at - began) - self.slow_seconds) / 16

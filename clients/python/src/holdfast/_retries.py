@@ -27,7 +27,7 @@ from ._attempts import (
     _Request,
 )
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
-from ._queue import _Place, _Priority, _Queue
+from ._queue import _Place, _Priority, _Progress, _Queue
 
 # When a check of readiness is given up, so that the next can begin.
 _CHECK_SECONDS = 2.0
@@ -67,13 +67,14 @@ class _Attempts:
         caller = self._caller
         priority: _Priority = "slow" if self._is_slow else "ending" if request.is_ending else "normal"
         self._last = None
+        seconds_left = self._deadline - time.monotonic()
         while True:
             node = caller._choose(self._untried, request.is_local)
             was_down = node.is_down(caller._patience)
             place = _Place(caller._queue(node), priority)
             try:
                 node.places.add(place)
-                await self._await_turn(place)
+                await self._await_turn(place, seconds_left)
                 if not place.is_admitted:
                     reason = f"{node.url}: all {caller._connections_max} connections were in use until the time-out"
                     advice = "Use a batch, or raise timeout or connections_max"
@@ -85,19 +86,20 @@ class _Attempts:
                 place.leave()
                 node.places.discard(place)
 
-    async def _await_turn(self, place: _Place) -> None:
+    async def _await_turn(self, place: _Place, seconds_left: float) -> None:
+        caller = self._caller
         while True:
-            began = time.monotonic()
-            await self._caller._enter(place, max(0.0, self._deadline - began))
-            if not self._caller._has_default_timeout or place.progress_at <= began:
+            await caller._enter(place, max(0.0, self._deadline - time.monotonic()))
+            renewed = caller._progress.answered_at(self._is_slow) + seconds_left
+            if not caller._has_default_timeout or renewed <= self._deadline:
                 return
-            self._deadline += place.progress_at - began
-            if place.is_admitted:
+            self._deadline = renewed
+            if place.is_admitted or time.monotonic() >= renewed:
                 return
 
     def note_final_answer(self) -> None:
-        if self._last and self._last.place:
-            self._last.place.note_progress()
+        if self._last:
+            self._caller._progress.note_answer(self._is_slow, self._last.began if self._last.may_give_way else None)
 
     async def _send(self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command]) -> Any:
         """The attempt begins only now, so that the wait for a connection is not taken for the node's silence."""
@@ -138,7 +140,7 @@ class _Attempts:
         # A connection can be dead although its node is ready.
         has_choice = any(other.is_well for other in self._untried if other is not node)
         if request.is_quick and is_repeatable and has_choice and not self._given_up:
-            seconds = 4 * caller._patience
+            seconds = min(seconds, max(4 * caller._patience, caller._progress.slow_seconds))
         # A command without a key has no second chance.
         patience = caller._patience * growth * (1 if is_repeatable else 2) if len(caller._nodes) > 1 else math.inf
         return _Attempt(caller, node, request, max(0.1, min(seconds, self._deadline - time.monotonic())), patience)
@@ -209,6 +211,7 @@ class _Caller:
         self._fields = {"Content-Type": "application/json"} | _token_field(token)
         self._timeout = timeout
         self._patience = min(_PATIENCE_SECONDS, timeout / 8)
+        self._progress = _Progress()
         self._context = context
         self._batch_count_max = batch_count_max
         self._batch_bytes_max = batch_bytes_max
@@ -226,6 +229,8 @@ class _Caller:
         self._connections_max = _default_connections(len(state["_nodes"]))
         self._refusing_since = collections.OrderedDict()
         vars(self).update(state)
+        # Its times were those of another machine's clock.
+        self._progress = _Progress()
 
     def _queue(self, node: _Node) -> _Queue:
         raise builtins.NotImplementedError
