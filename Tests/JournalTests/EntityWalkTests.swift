@@ -159,6 +159,7 @@ import Testing
         ("'' != '' AND n > ''", ""), ("n > '' OR '' = ''", "ab"), ("'all' = 'all' OR n > 'all'", "ab"),
         (#"date("now", "-1 day") > "2020" AND n = 2"#, "b"), (#""1" = "0" OR n = 2"#, "b"),
         ("state->>'m' IS NULL OR state->>'m' > 1", "ab"), ("id = id", "ab"),
+        ("CAST(n AS INTEGER) < '2'", "a"), (#"CASE id WHEN "tip" THEN 0 ELSE 1 END * n = 2"#, "b"),
         ("n IN (SELECT value FROM json_each('[1,2]') WHERE id > 0 AND value > 1)", "b"),
     ])
     func `a part that is always true or false is no mistake`(condition: String, expected: String) throws {
@@ -173,6 +174,8 @@ import Testing
         #"n != "revison""#, "n != '5 EUR'", "abs(n) != '$keep'",
         #"iif("tip" = 'x', n, 0)"#, #"id LIKE "m%" AND "m" != 'x'"#, "'' != '' OR n > ''", "id = 'a' = '1'",
         "n < '9' AND id NOT IN (SELECT 'a')", #"id IN ("DE", "ID")"#, #"id = "state""#, "state->>'m' IS NOT 9",
+        #"CAST("n" AS REAL) / revision < 1"#, #"max("n", 0) < revision"#, "CAST(n AS INTEGER) < '2026-12-01'",
+        #"CAST(CASE WHEN id > '' THEN "n" ELSE 0 END AS INTEGER)"#, "CAST(substr(id, -10) AS DATE) < date('now')",
     ])
     func `a comparison that cannot be right is refused`(condition: String) {
         #expect(throws: ConditionError.self) { try ids(where: condition) }

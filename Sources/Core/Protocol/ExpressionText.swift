@@ -31,7 +31,7 @@ package struct ExpressionText: Sendable {
         "`= … OR 1` holds for every entity. For two values write `IN (0, 1)`, and for all entities `OR true`"
 
     package enum Mistake: Sendable {
-        case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn
+        case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn, castToDate
     }
 
     /// - Parameter members: those that the kind's states declare, if they are known.
@@ -49,6 +49,7 @@ package struct ExpressionText: Sendable {
         requiredMembers = nodes.compactMap(\.path).filter { Self.isName($0) && !optional.contains($0) }
         mayMeanList = nodes.contains(where: \.mayMeanList)
         checkTypes(in: tree)
+        if nodes.contains(where: \.isCastOfTextToDate) { mistake = .castToDate }
         if nodes.contains(where: \.isChain) { mistake = .chainedComparisons }
     }
 
@@ -93,6 +94,8 @@ package struct ExpressionText: Sendable {
             let others = hasQuotedName || !node.readsEntity ? Array(node.tokens) : ordered
             doubtfulTexts += others.filter { isWord($0) && !(names + labels).contains($0) }.map(\.text)
         }
+        let numbers = (nodes.flatMap(\.numbers) + nodes.filter(\.isCastToNumber)).flatMap(\.results)
+        doubtfulTexts += numbers.compactMap(\.token).filter { isWord($0) && !names.contains($0) }.map(\.text)
         for name in names { requote(name, with: "`") }
         for label in labels.filter(isWord) { requote(label, with: "'") }
         quotedMembers = names.map(\.text)
@@ -119,6 +122,9 @@ package struct ExpressionText: Sendable {
             where node.isOrder || !(fitsAnyType(side, other) || fitsAnyType(other, side)) {
                 switch (side.type, other.type) {
                 case (.json, .number): mistake = .jsonWithNumber
+                // SQLite converts the text, if it can.
+                case (.text, _) where other.isCastToNumber && side.token?.form == .text:
+                    if Double(side.spelling.filter { $0 != " " }) == nil { mistake = .textWithNumber }
                 case (.text, .number): mistake = .textWithNumber
                 case (.id, _) where other.token?.form == .name && [.id, .text].contains(other.type):
                     // Without quotes, `id = id` is a way to write true.
@@ -181,6 +187,20 @@ extension ExpressionTree {
     /// Its parts that must be numbers.
     fileprivate var numbers: [ExpressionTree] {
         level == .arithmetic || has("abs", "round") ? parts : sides.filter { $0.other.type == .number }.map(\.side)
+    }
+
+    /// The parts whose value it may pass on.
+    fileprivate var results: [ExpressionTree] {
+        guard has("cast", "case", "iif", "ifnull", "coalesce", "max", "min") else { return [self] }
+        return parts.filter { tokens[$0.tokens.startIndex - 1].syntax != "when" }.flatMap(\.results)
+    }
+
+    /// - SeeAlso: https://www.sqlite.org/datatype3.html#determination_of_column_affinity
+    fileprivate var isCastToNumber: Bool { has("cast") && !isCast(to: "char", "clob", "text", "blob") }
+    fileprivate var isCastOfTextToDate: Bool { isCast(to: "date", "time") && [.text, .id].contains(parts.first?.type) }
+
+    private func isCast(to types: String...) -> Bool {
+        has("cast") && types.contains { parts.last?.spelling.lowercased().utf8.firstRange(of: $0.utf8) != nil }
     }
 
     /// Its parts that must be texts: steps of a path, keys of an object, and `now` with its modifiers.

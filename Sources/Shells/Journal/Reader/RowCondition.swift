@@ -334,6 +334,7 @@ public struct ConditionError: Error, Hashable, Sendable {
             case .textWithNumber:
                 "it compares a text with a number, and every text is greater. Make both sides texts, or both numbers: "
                     + "CAST(… AS INTEGER) turns a text into one. Write a member's name without quotes"
+            case .castToDate: "SQLite has no type for dates, so this CAST gives only the year. Write date(…) instead"
             case .idWithColumn:
                 "in double quotes, id and state are columns, also in capitals. Write a text in single quotes, as in id = 'ID'"
             case .chainedComparisons:
