@@ -162,7 +162,8 @@ extension CheckedFile {
     @Test(arguments: [
         ("", "no lines to load"), ("May\nid,by\na,1\n", "Skipped 1 line above"), ("id,by,day\na,1,x\n", "columns: day"),
         ("id,by,key\na,1,k\na,12\n", "1 line has no key, first line 3"), ("id,by\nNULL,1\n", "taken as written"),
-        ("id,by\na,1\n", "it counts again"), ("id,by,key\na,1,NA\nb,1,NA\n", "taken as written"),
+        ("id,by\na,1\n", "it counts again"), ("id,by\n17.0,1\n", "not the same as “17”"),
+        ("id,by,key\na,1,NA\nb,1,NA\n", "taken as written"),
         ("id,by,note\na,10,x\nb,5", "Line 3 has no line end"), ("Budget,$500\nid,by\na,1\n", "Skipped 1 line"),
         ("id,by\na,1\nb,2\ntotal,3\n", "Line 4 may be a total"),
         ("id,by\n合計,-3\na,-1\nb,-2\n", "Line 2 may be a total"),

@@ -208,6 +208,9 @@ extension FileLoad.Options {
             try await it.load(corrected(1))
             #expect(await it.failure(of: corrected(2))?.message.contains("2 would count again") == true)
             #expect(try await it.balance() == 11)
+            try await it.load(corrected(3), with: .init(label: "May"))
+            #expect(
+                await it.failure(of: corrected(4) + "m-3,e,a,5\n", with: .init(label: "May"))?.code == "similar-load")
         }
     }
 
@@ -360,6 +363,12 @@ extension FileLoad.Options {
             #expect(await it.failure(of: wider, with: whole)?.code == "similar-load")
             part.ignoredColumns = ["new"]
             #expect(try await it.load(wider, with: part) == [1, 1, 0])
+            var labelled = whole
+            labelled.label = "Tuesday"
+            let object = #"{"id":"a","by":9,"tx":"w","tier":1}"#
+            #expect(await it.failure(of: object, with: labelled)?.message.contains("--new-columns") == true)
+            labelled.hasNewColumns = true
+            #expect(try await it.load(object, with: labelled) == [1, 0, 0])
         }
     }
 
@@ -382,6 +391,21 @@ extension FileLoad.Options {
             cents.skippedLines = [3]
             try await it.load(corrected, "counter add", with: cents)
             #expect(try await it.balance() == 800)
+        }
+    }
+
+    @Test func `a revised or erased line is not simply loaded again`() async throws {
+        try await run { (it) async throws in
+            try await it.rememberKeys(seconds: 86_400)
+            var options = FileLoad.Options(refusedPath: it.refusedPath)
+            options.keyColumns = ["day"]
+            try await it.load("day,id,by,key\nMon,a,10,api\nMon,b,7,api\n", with: options)
+            try await it.cluster.entities(Counter.self)["b"].erase()
+            #expect(try await it.load("day,id,by,key\nMon,a,15,api\nMon,b,7,api\n", with: options) == [0, 0, 2])
+            let refused = try it.refusedText
+            let message = try #require(await it.failure(of: refused)).message
+            #expect(message.contains("--skip-line 2") && message.contains("--skip-line 3"))
+            #expect(refused.contains(",unused_key\n"))
         }
     }
 

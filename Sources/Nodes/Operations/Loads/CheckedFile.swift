@@ -20,7 +20,7 @@ struct CheckedFile: Sendable {
     var step: Int
     /// The form of CSV; nil for JSON lines.
     let table: (csv: CSV, titles: [String], hasByteOrderMark: Bool)?
-    /// Whether it is a file of refused lines, loaded without a label.
+    /// Whether it is a file of refused lines.
     let isCorrection: Bool
     /// How many lines it takes to have `evidenceMin` different commands; nil if the file has fewer.
     let linesForEvidence: Int?
@@ -73,7 +73,8 @@ struct CheckedFile: Sendable {
         let opening: Opening =
             if target.options.makesKeys {
                 .keys(
-                    series: target.series, columns: target.keyColumns(in: reader.header), plainID: tally.plainHashes.id)
+                    series: target.series, columns: target.keyColumns(in: reader.allColumns),
+                    plainID: tally.plainHashes.id)
             } else {
                 .lines(hundred: tally.opening.map(hexadecimal), firstUnused: hexadecimal(tally.firstUnused))
             }
@@ -82,9 +83,9 @@ struct CheckedFile: Sendable {
             order: hexadecimal(tally.hashes.order), unused: hexadecimal(tally.hashes.unused))
         isKeyed = tally.withoutKey == nil
         step = min(Self.stepLines, max(1, Self.stepBytes / tally.longest))
-        let titles = reader.header.filter { $0.role != .note }.map(\.title)
+        let titles = reader.header.filter { $0.role != .note }.map { target.refusedTitle(for: $0.title) }
         table = reader.csv.map { ($0, titles, reader.lines.hasByteOrderMark) }
-        isCorrection = reader.hasMarks && target.options.label.isEmpty
+        isCorrection = reader.hasMarks
         linesForEvidence = tally.linesForEvidence
         notes = reader.findings.notes
     }
@@ -95,14 +96,8 @@ extension LoadTarget {
     var series: String { hexadecimal(Checksum.xxh64(Array("\(kind) \(command)".utf8))) }
 
     /// A hash of what keys are made from.
-    /// - Parameter header: empty for JSON lines, whose members vary from line to line.
-    fileprivate func keyColumns(in header: [Column]) -> String {
-        var names = options.keyColumns.map { column(titled: $0).name }
-        if options.makesKeyFromLine {
-            names =
-                header.isEmpty
-                ? options.columns + options.ignoredColumns : header.filter { $0.keyName != nil }.map(\.name)
-        }
+    fileprivate func keyColumns(in columns: [Column]) -> String {
+        let names = columns.filter { $0.keyName != nil }.map(\.name)
         let parts = names.map(NearestName.folded).sorted() + [options.decimalsText]
         return hexadecimal(Checksum.xxh64(Array(parts.joined(separator: "\n").utf8)))
     }
@@ -179,7 +174,8 @@ private struct Tally {
         count += 1
         if count == 1 {
             head = hashes.order
-            firstUnused = hashes.unused
+            let marks = parsed.cells.filter { $0.column.role == .note }.flatMap(\.text)
+            firstUnused = marks.isEmpty ? hashes.unused : Checksum.xxh64(marks, seed: seed)
         }
         if count == CheckedFile.openingLines { opening = hashes.order }
         if linesForEvidence == nil {

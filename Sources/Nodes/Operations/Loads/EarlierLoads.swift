@@ -45,7 +45,7 @@ struct EarlierLoads {
         }
         guard !file.isKeyed else { return shorter }
         if options.hasGrown, shorter == nil { edited = edited ?? withSameFirstLine }
-        if file.isCorrection { try await refuseSecondCorrection() }
+        if file.isCorrection, shorter == nil { try await refuseSecondCorrection() }
         let successor = shorter.flatMap { shorter in loads.first { $0.record.plan?.previous == shorter.id } }
         // Equal unused values, such as times, show which file this is, whatever other files it resembles.
         let unused = [shorter?.record.plan?.content.unused ?? noValues, file.content.unused]
@@ -76,28 +76,33 @@ struct EarlierLoads {
     private func refuseOtherKeys() async throws {
         guard !file.isCorrection else { return }
         let columns = Opening(file.content.opening).keyColumns
-        var other = try await table.loads(ofPlainID: file.plain.id).first { load in
+        let other = try await table.loads(ofPlainID: file.plain.id).first { load in
             let hasOwnKeys = columns == nil && file.id != file.plain.id
             return hasOwnKeys
                 ? load.record.plan?.content.unused == hexadecimal(file.plain.unused)
                 : load.record.opening.keyColumns != columns
         }
-        if other == nil, columns != nil, options.label.isEmpty {
-            let series = try await table.loads(inSeries: file.target.series)
-            if !series.contains(where: { $0.record.opening.keyColumns == columns }) { other = series.last }
+        if let other {
+            throw file.similar(
+                "has the commands of a load at \(other.record.time), but other keys. Use the same options as then")
         }
-        guard let other else { return }
-        throw file.similar(
-            "gets its keys in another way than a load at \(other.record.time), so lines that they share would count again. "
-                + "Use the same options as then, and --ignore new columns")
+        guard columns != nil, !options.hasNewColumns else { return }
+        let series = try await table.loads(inSeries: file.target.series)
+        guard !series.isEmpty, !series.contains(where: { $0.record.opening.keyColumns == columns }) else { return }
+        throw OperationFailure(
+            .refused, "similar-load",
+            "\(file.name) gets its keys from other columns or --decimals than all earlier loads, so lines that they share may "
+                + "count again. Use the same options as then, and --ignore new columns. If the file is from a new source, or "
+                + "no earlier line has changed, add --new-columns this once. Nothing was sent.")
     }
 
-    /// The marks of refused lines count as unused values, so they show a file that was corrected and loaded before.
+    /// Finds a load of this file of refused lines, which has been corrected again or has grown since.
     private func refuseSecondCorrection() async throws {
-        let count = file.content.lines
-        for load in try await table.loads(ofLines: count..<count + 1)
-        where load.id != file.id && load.record.plan?.content.unused == file.content.unused {
-            let counting = try await count - table.refusals(through: load.id)
+        let first = Opening(file.content.opening).firstUnused
+        for load in try await table.loads(ofLines: 1..<file.content.lines + 1) where load.id != file.id {
+            let hasSameMarks = load.record.plan?.content.unused == file.content.unused && options.label.isEmpty
+            guard hasSameMarks || load.record.opening.firstUnused == first else { continue }
+            let counting = try await load.record.lines - table.refusals(through: load.id)
             guard counting > 0 else { continue }
             throw file.similar(
                 "has the refused lines that were loaded with other values at \(load.record.time), of which "

@@ -36,6 +36,8 @@ public struct FileLoad: Sendable {
         public var keyColumns: [String] = []
         /// Makes the key from all columns that are not ignored. Equal lines within one file all count.
         public var makesKeyFromLine = false
+        /// Whether keys may be made from other columns than in all earlier loads, as for a new source.
+        public var hasNewColumns = false
         /// With keys that are made: the file shares no line with loads that are older than this. If nil, it may with all.
         public var overlap: Duration?
         /// Tells this load from others with the same lines, which then count again: a date, say.
@@ -65,6 +67,14 @@ public struct FileLoad: Sendable {
             guard refusedPath != "" else { throw .usage("--refused is empty; name a file. Nothing was sent.") }
             guard [makesKeyFromLine, !keyColumns.isEmpty, hasGrown].count(where: { $0 }) <= 1 else {
                 throw .usage("--key-from-line, --key-from and --grown each say which lines are new; use only one.")
+            }
+            guard !skipsDoubtful || !makesKeys else {
+                throw .usage(
+                    "--skip-doubtful cannot be used when keys are made, as the next export would send those lines again."
+                )
+            }
+            guard !hasNewColumns || makesKeys else {
+                throw .usage("--new-columns needs --key-from-line or --key-from.")
             }
             if let overlap, !makesKeys || overlap <= .zero || overlap >= .seconds(3_650 * 86_400) {
                 throw .usage("--overlap needs --key-from-line or --key-from, and a time above 0 and below 3650d.")

@@ -116,14 +116,16 @@ struct LineSender: Sendable {
                         outcome.repeatedKeys.append(item)
                     }
                 case .refused(let refusal):
-                    let start = response.isReplayed && target.options.makesKeys ? RefusedLines.repeatedError : ""
+                    let isOld = response.isReplayed && !item.line.key.isEmpty
+                    let start = isOld ? warning + "refused before under this key, and perhaps corrected since: " : ""
                     outcome.refused.append((item.index, item.line, start + refusal.message))
                 case .failed(let failed) where failed.failure.code == .sessionExpired: outcome.doubtful.append(item)
                 case .failed(let failed) where failed.outcome != .invalid:
                     again.append(item)
                     trouble = failed.failure
                 case .failed(let failed) where Self.faultsOfLines.contains(failed.failure.code):
-                    outcome.refused.append((item.index, item.line, failed.failure.message))
+                    let start = [.conflict, .erased].contains(failed.failure.code) ? warning : ""
+                    outcome.refused.append((item.index, item.line, start + failed.failure.message))
                 case .failed(let failed): outcome.failure = failed.failure
                 case .document: outcome.failure = .unexpectedAnswer
                 }
@@ -159,6 +161,9 @@ struct LineSender: Sendable {
             outcome.unconfirmed.append((line, error.message))
         }
     }
+
+    /// Unlike a line's own key, one that was made does not protect it in the file of refused lines.
+    private var warning: String { target.options.makesKeys ? RefusedLines.warning : "" }
 
     /// Failures that concern one line, so that the load goes on.
     private static let faultsOfLines: Set<Failure.Code> = [

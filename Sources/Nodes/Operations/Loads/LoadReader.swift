@@ -33,6 +33,9 @@ struct LoadReader {
     private var wideRow: (number: Int, width: Int)?
     private var jsonColumns: [String: LoadTarget.Column] = [:]
 
+    /// Those that the file has had so far.
+    var allColumns: [LoadTarget.Column] { header + jsonColumns.values }
+
     /// How far down the header may be.
     private static let titleLinesMax = 50
     /// Bounds what is remembered about the names in JSON lines.
@@ -382,7 +385,8 @@ struct LoadReader {
         var parsed = try ParsedLine(cells, number: number, of: nil, as: target)
         if keepsSource {
             let own = members.filter { $0.key != RefusedLines.markTitle && $0.key != RefusedLines.errorTitle }
-            parsed.line.source = ParsedLine.object(own.sorted { $0.key < $1.key }.map { ($0.key, $0.value.bytes) })
+            parsed.line.source = ParsedLine.object(
+                own.sorted { $0.key < $1.key }.map { (target.refusedTitle(for: $0.key), $0.value.bytes) })
         }
         return parsed
     }

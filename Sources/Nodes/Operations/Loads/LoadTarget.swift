@@ -176,6 +176,13 @@ struct LoadTarget: Sendable {
         return column
     }
 
+    /// A column that holds no keys here must not be read as keys from the file of refused lines.
+    func refusedTitle(for title: String) -> String {
+        guard options.makesKeys || !options.ignoredColumns.isEmpty else { return title }
+        let isKey = columns.filter { $0.role == .key }.map(\.title).hasTitle(title)
+        return isKey && !column(titled: title).role.isUsed ? "unused_" + title : title
+    }
+
     /// Why a file must not have this column with these options; nil if it may.
     func objection(to column: Column) -> String? {
         if isIncrement, column.role == .unused, ["min", "max", "expiresIn"].hasTitle(column.title) {

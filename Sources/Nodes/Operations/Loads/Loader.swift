@@ -191,16 +191,16 @@ struct Loader {
         guard outcome.doubtful.isEmpty || options.skipsDoubtful else {
             let first = outcome.doubtful.map(\.line.number).min() ?? 0
             let last = items.last?.line.number ?? 0
-            let sharing = oldest.map {
-                "If the file shares no line with a load as old as \($0.time), say how far back it reaches, as in "
-                    + "--overlap 7d. Otherwise add "
-            }
+            let advice =
+                options.makesKeys
+                ? "If the file shares no line with a load as old as \((oldest ?? record).time), say how far back it "
+                    + "reaches, as in --overlap 7d. Otherwise remove such lines first. "
+                : "Add --skip-doubtful --refused FILE to load the rest and get the lines in doubt with their keys. "
             throw OperationFailure(
                 .refused, "in-doubt",
                 "lines \(first) to \(last) of \(file.name) may have been sent before, and the cluster has forgotten "
                     + "keys since. It cannot tell which of them have counted, so the load stops there. "
-                    + (sharing ?? "Add ")
-                    + "--skip-doubtful --refused FILE to load the rest and get the lines in doubt with their keys. "
+                    + advice
                     + "`holdfast kinds set \(file.target.kind) --remember-keys` gives later loads more time.")
         }
         for item in outcome.doubtful {

@@ -1,6 +1,7 @@
 /// The hashes in the `opening` of a load's record. They share one text, as nodes of 0.5 refuse further members.
 enum Opening: Equatable {
-    /// Of the first hundred commands, and of the unused values in the first line. Releases up to 0.5 wrote only the first.
+    /// Of the first hundred commands, and of the unused values in the first line (for refused lines: of its mark
+    /// and error, and the label). Releases up to 0.5 wrote only the first.
     case lines(hundred: String?, firstUnused: String?)
     /// For keys that were made: of the kind and command, of what the keys are made from, and the load's id without keys.
     case keys(series: String, columns: String, plainID: String)
@@ -21,5 +22,6 @@ enum Opening: Equatable {
         }
     }
 
+    var firstUnused: String? { if case .lines(_, let first) = self { first } else { nil } }
     var keyColumns: String? { if case .keys(_, let columns, _) = self { columns } else { nil } }
 }

@@ -9,8 +9,8 @@ import HoldfastProcesses
 final class RefusedLines {
     static let markTitle = "load_mark"
     static let errorTitle = "load_error"
-    /// Each export that has a refused line lists it again, but only one of these lists may be corrected and loaded.
-    static let repeatedError = "refused before under this key: "
+    /// Marks a line that must not simply be loaded again: it, or a correction of it, may have counted or been erased.
+    static let warning = "check first: "
 
     let path: String
     /// The lines in the file.

@@ -18,12 +18,18 @@ struct ValueCheck {
                     line: line.number, place: cell.place, "\(name.shown) is a spreadsheet's formula for a text",
                     asWritten: "keeps its = and quotes", otherwise: "remove them")
             }
+            if cell.column.role.isUsed, name.suffix(2).elementsEqual(".0".utf8), name.dropLast(2).allSatisfy(\.isDigit)
+            {
+                findings.note(
+                    "line \(line.number), \(cell.place): \(name.shown) is not the same as \(Array(name.dropLast(2)).shown). "
+                        + "If a program has added the .0, export the column as text.", on: .fraction)
+            }
             if Self.isPlaceholder(name) { add(placeholder: cell, in: line, &findings) }
         }
-        for cell in parsed.cells where cell.column.role == .note && cell.text.contains(RefusedLines.repeatedError.utf8)
-        {
+        for cell in parsed.cells where cell.column.role == .note && cell.text.contains(RefusedLines.warning.utf8) {
             findings.doubt(
-                line: line.number, "it was refused before, so an earlier file of refused lines may have it too",
+                line: line.number,
+                "it was sent before, and may have counted, been corrected or been erased: see its load_error",
                 asWritten: "counts it", otherwise: "add --skip-line \(line.number)")
         }
         for (cell, number) in parsed.numbers {

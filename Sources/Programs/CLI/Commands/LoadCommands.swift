@@ -92,6 +92,9 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Flag(help: "Make the key from all columns. Equal lines within one file all count.")
     var keyFromLine = false
 
+    @Flag(help: "Allow keys from other columns than in earlier loads, as for a new source.")
+    var newColumns = false
+
     @Option(
         help: ArgumentHelp("With such keys: the file shares no line with older loads, as in 7d.", valueName: "time"),
         transform: { text in
@@ -147,6 +150,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         options.isAsWritten = asWritten
         options.keyColumns = keyFrom
         options.makesKeyFromLine = keyFromLine
+        options.hasNewColumns = newColumns
         options.overlap = overlap
         options.ignoresUnused = ignoreUnused
         options.label = label ?? ""
@@ -229,7 +233,8 @@ struct LoadOptions: ParsableArguments, Sendable {
         throw CommandFailure(
             .refused, "refused",
             "\(grouped(report.refused)) of \(total) lines \(report.refused == 1 ? "was" : "were") refused. "
-                + "Loading the file again does not retry them; load them as a file of their own\(label).")
+                + "Loading the file again does not retry them. Read the reasons, and load those that should still count "
+                + "as a file of their own\(label).")
     }
 
     private func show(_ report: FileLoad.Report, text: String) {
