@@ -52,21 +52,21 @@ public struct Mutation: Sendable {
             "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 4_267, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 2_292, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 443, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 3_648, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 32,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
-        Mutation("vote-twice", .voteTwice, 866, "one vote a term", faults: [.crash, .delay]),
+        Mutation("vote-twice", .voteTwice, 891, "one vote a term", faults: [.crash, .delay]),
         Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
         Mutation(
-            "keep-divergent-tail", .keepDivergentTail, 2, "entries that conflict with the leader's log are truncated"),
+            "keep-divergent-tail", .keepDivergentTail, 74, "entries that conflict with the leader's log are truncated"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
-        Mutation("change-two-members", .changeTwoMembers, 611, "one member at a time"),
+        Mutation("change-two-members", .changeTwoMembers, 198, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
@@ -90,12 +90,12 @@ public struct Mutation: Sendable {
             "execute-expired-session", .executeExpiredSession, 5, "a forgotten session is never treated as a new one"),
         Mutation("tell-uncommitted", .showUncommitted, 3, "nothing uncommitted is shown to anyone"),
         Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
-        Mutation("accept-other-payload", .acceptOtherPayload, 1, "a request id with another payload is refused"),
-        Mutation("keep-lost-proposals", .keepLostProposals, 75, "what was proposed in a lost term is dropped"),
+        Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
+        Mutation("keep-lost-proposals", .keepLostProposals, 231, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("accept-any-epoch", .acceptAnyEpoch, 14, "a session's epoch comes from its shard"),
+        Mutation("accept-any-epoch", .acceptAnyEpoch, 5, "a session's epoch comes from its shard"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 15, "an installed checkpoint brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "an installed checkpoint brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
@@ -103,20 +103,20 @@ public struct Mutation: Sendable {
             "call-it-not-committed", .calledNotCommitted, 1_134, "a lost proposal's outcome is unknown",
             faults: [.cutOneWay]),
         Mutation(
-            "answer-by-index", .answerByIndexAlone, 75, "a caller is answered from its own entry, by index and term"),
+            "answer-by-index", .answerByIndexAlone, 281, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 628,
+            "reuse-forward-numbers", .reuseForwardNumbers, 2_934,
             "the number of a forwarded request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
         Mutation(
-            "compare-start-counts", .compareStartCounts, 508,
+            "compare-start-counts", .compareStartCounts, 138,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
         Mutation(
-            "forget-peers", .forgetPeers, 306, "a node that restarts still knows which processes it has met",
+            "forget-peers", .forgetPeers, 3_307, "a node that restarts still knows which processes it has met",
             faults: [.oldImage, .oldImage]),
         Mutation(
-            "follow-old-directory", .followOldDirectory, 89, "a node acts on no older directory than it had",
+            "follow-old-directory", .followOldDirectory, 331, "a node acts on no older directory than it had",
             faults: [.move, .crash]),
         Mutation(
             "give-up-while-member", .giveUpWhileMember, 8,
@@ -139,11 +139,11 @@ public struct Mutation: Sendable {
             "keep-forwarded", .keepForwarded, 1,
             "a request forwarded to a silent node is sent to the next owner"),
         Mutation(
-            "trust-after-reroute", .trustAfterReroute, 8_429,
+            "trust-after-reroute", .trustAfterReroute, 4_534,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
-        Mutation("drop-truncation", .dropTruncation, 2, "a truncation is written to disk"),
+        Mutation("drop-truncation", .dropTruncation, 74, "a truncation is written to disk"),
     ]
 
     private static let zones: [Mutation] = [
@@ -157,7 +157,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 6, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 94, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
@@ -166,15 +166,15 @@ public struct Mutation: Sendable {
             faults: [.recovery]),
         Mutation("keep-any-log", .keepAnyLog, 12, "a recovery keeps the best remaining log", faults: [.recovery]),
         Mutation(
-            "take-over-before-durable", .takeOverBeforeDurable, 253,
+            "take-over-before-durable", .takeOverBeforeDurable, 44,
             "a takeover waits until all replicas are frozen on disk", faults: [.recovery, .slowDisk]),
         Mutation(
             "campaign-while-frozen", .campaignWhileFrozen, 44, "a frozen replica does not campaign",
             faults: [.recovery]),
         Mutation(
-            "accept-other-lineage", .acceptOtherLineage, 6, "nodes of different lineage refuse each other",
+            "accept-other-lineage", .acceptOtherLineage, 1, "nodes of different lineage refuse each other",
             faults: [.recovery]),
-        Mutation("forget-lineage", .forgetLineage, 22, "the lineage is on disk", faults: [.recovery]),
+        Mutation("forget-lineage", .forgetLineage, 42, "the lineage is on disk", faults: [.recovery]),
     ]
 
     private static let executions: [Mutation] = [
@@ -183,7 +183,7 @@ public struct Mutation: Sendable {
             "a request that may have crashed a process is first tried in a fork",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 8, "a fork that was killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 69, "a fork that was killed proves nothing",
             faults: [.poison]),
     ]
 
@@ -192,7 +192,7 @@ public struct Mutation: Sendable {
             "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "forget-channels", .forgetChannels, 127, "a checkpoint has the numbers of messages from other shards",
+            "forget-channels", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation(
             "erase-despite-proposals", .eraseDespiteProposals, 1,
@@ -204,13 +204,13 @@ public struct Mutation: Sendable {
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 22,
+            "acknowledge-early", .acknowledgeEarly, 5,
             "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
             "send-all-at-once", .sendAllAtOnce, 3, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
-            "use-foreign-state", .useForeignState, 8, "a state that other code has made is not used", load: .purses),
+            "use-foreign-state", .useForeignState, 5, "a state that other code has made is not used", load: .purses),
         Mutation(
             "serve-any-version", .serveAnyVersion, 3, "one version of a kind's code serves a shard at a time",
             load: .purses),
@@ -221,7 +221,7 @@ public struct Mutation: Sendable {
             "forget-rebuilt-states", .forgetRebuiltStates, 24, "a rebuilt state gets into the next checkpoint",
             faults: [.wrongState], load: .purses),
         Mutation(
-            "decide-behind-activation", .decideBehindActivation, 19,
+            "decide-behind-activation", .decideBehindActivation, 1,
             "older code decides nothing after newer code is activated", faults: [.earlyActivation],
             load: .purses),
     ]
@@ -229,12 +229,12 @@ public struct Mutation: Sendable {
     private static let journal: [Mutation] = [
         Mutation("report-before-flush", .reportBeforeFlush, 3, "a batch is reported when it is flushed"),
         Mutation(
-            "keep-torn-batch", .keepTornBatch, 2_994, "a batch is atomic",
+            "keep-torn-batch", .keepTornBatch, 32, "a batch is atomic",
             faults: [.crashAll, .slowDisk]),
         Mutation(
             "go-on-after-write-error", .goOnAfterWriteError, 82, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
-        Mutation("skip-checksums", .skipChecksums, 456, "what is read is verified", faults: [.flippedBit]),
+        Mutation("skip-checksums", .skipChecksums, 206, "what is read is verified", faults: [.flippedBit]),
         Mutation(
             "accept-old-image", .acceptOldImage, 138, "an old copy of a journal is refused", faults: [.oldImage]),
     ]
