@@ -72,6 +72,21 @@ import Testing
         #expect(proof.entriesCompared == (findings == 0 ? 2 : 0))
     }
 
+    @Test(arguments: [Fault.errors, .withhold, .workload])
+    func `a fault is met only once commands have got each of its answers`(fault: Fault) {
+        let promised = Coverage().lacking(fault)
+        func missed(given: [AnswerFault], struck: Set<Fault>) -> [String]? {
+            Coverage(given: [fault: Set(given)]).missed(of: [fault], struck: struck, areRequired: true) { _ in nil }?
+                .faults
+        }
+        #expect(!promised.isEmpty && missed(given: promised, struck: [fault]) == nil)
+        #expect(missed(given: promised, struck: []) == [fault.rawValue])
+        for answer in promised {
+            #expect(
+                missed(given: promised.filter { $0 != answer }, struck: [fault]) == ["\(fault) (\(answer.rawValue))"])
+        }
+    }
+
     @Test func `a long run has no more intervals, and silence at its end is a gap`() {
         var report = CrashTestReport(seed: 1, nodes: 3)
         let second: Int64 = 1_000_000_000

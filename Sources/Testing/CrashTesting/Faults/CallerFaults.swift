@@ -8,8 +8,6 @@ extension Nemesis {
     /// Causes faults until the test is over. One that has begun has its whole time, as long as any caller is left.
     func followTest(_ workload: ShellWorkload) async throws {
         var plan = NemesisPlan(settings)
-        // Those that had their whole turn.
-        var tried: Set<Fault> = []
         try await workload.start()
         while await !workload.isOver {
             let step = plan.next()
@@ -20,38 +18,31 @@ extension Nemesis {
             // Each of these two can stop a caller for the rest of a short test, so they overlap.
             if step.fault != .away || record.fault != .withhold {
                 try await waitForLongFaults()
-                let activity = tried.isEmpty ? nil : await workload.activity()
+                let activity = coverage.tried.isEmpty ? nil : await workload.activity()
                 await workload.waitUntilActive(since: activity, within: settings.duration)
                 try await wait(.milliseconds(step.calm))
             }
             try await fleet.checkAlive()
             if await workload.isOver { break }
+            let before = fleet.proxy?.injected ?? [:]
             try await strike(step)
-            if await !workload.isOver { tried.insert(step.fault) }
+            coverage.given[step.fault, default: []].formUnion(injected(since: before))
+            if await !workload.isOver { coverage.tried.insert(step.fault) }
+        }
+        if record.fault.isLong, await workload.hasCallers {
+            test.progress("the test has passed; the server gets the rest of the fault")
         }
         try await waitForLongFaults()
         try await fleet.checkAlive()
         if let failure = fleet.proxy?.record.failure { throw ChildError(failure) }
-        report.missed = missedFaults(met: await workload.faultsMet(), tried: tried)
+        coverage.usesHTTP = fleet.proxy?.callCount != 0
+        report.missed = coverage.missed(
+            of: settings.faults, struck: await workload.faultsMet(), areRequired: workload.settings.requiresAllFaults,
+            skipNote: skipNote)
     }
 
-    private func missedFaults(met: Set<Fault>, tried: Set<Fault>) -> MissedFaults? {
-        let missed = NemesisPlan.firstRound(of: settings.faults).filter { !met.contains($0) }
-        guard !missed.isEmpty else { return nil }
-        let possible = missed.filter { skipNote($0) == nil }
-        let starved = possible.filter { $0.needsHTTPCommands && tried.contains($0) }
-        let late = possible.filter { !starved.contains($0) }
-        var reasons = missed.compactMap(skipNote)
-        if !starved.isEmpty {
-            reasons.append("\(starved.names): too few commands came over HTTP. Send several a second, to HOLDFAST_URLS")
-        }
-        if !late.isEmpty {
-            let seconds = late.map(NemesisPlan.secondsNeeded).reduce(0, +)
-            reasons.append("\(late.names): the test must send for about \(seconds) s longer")
-        }
-        return MissedFaults(
-            faults: missed, reason: reasons.joined(separator: "; "),
-            areRequired: settings.workload?.requiresAllFaults ?? false)
+    private func injected(since before: [AnswerFault: Int]) -> [AnswerFault] {
+        (fleet.proxy?.injected ?? [:]).filter { $0.value != before[$0.key] }.map(\.key)
     }
 
     /// Waits for so long, but only until no caller is left, or the condition holds.
@@ -70,7 +61,12 @@ extension Nemesis {
         guard let proxy = fleet.proxy else { return false }
         let before = proxy.injected
         proxy.changeFaults { $0.mode = mode }
-        try await wait(Self.patience) { proxy.injected != before }
+        // Each command that the mode lets pass may take as long to come.
+        for _ in 0...AnswerFaults.passedMax {
+            let calls = proxy.callCount
+            try await wait(Self.patience) { proxy.injected != before }
+            if proxy.callCount == calls { break }
+        }
         if proxy.injected != before { try await wait(time) }
         return proxy.injected != before
     }
@@ -88,11 +84,9 @@ extension Nemesis {
         guard let proxy = fleet.proxy else { return }
         defer { proxy.changeFaults { $0.heal() } }
         let before = proxy.injected
-        var given: [AnswerFault] { proxy.injected.filter { $0.value != before[$0.key] }.map(\.key) }
         record.hasHappened = try await inject(.errors, for: .milliseconds(step.down))
-        if record.hasHappened { try await wait(Self.patience) { errorsToGive.isSubset(of: given) } }
-        errorsToGive.subtract(given)
-        record.isWhole = errorsToGive.isEmpty
+        guard record.hasHappened else { return }
+        try await wait(Self.patience) { coverage.lacking(.errors).allSatisfy(injected(since: before).contains) }
     }
 
     /// Returns once the commands are chosen; see `waitForLongFaults`.

@@ -14,8 +14,7 @@ final class Nemesis {
     /// The fault that is under way.
     var record = FaultRecord(fault: .kill, victims: [], at: 0)
     var report: CrashTestReport
-    /// A test has met the fault `errors` once none is left.
-    var errorsToGive = Set(AnswerFaults.errors.compactMap { $0 })
+    var coverage = Coverage()
     private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }

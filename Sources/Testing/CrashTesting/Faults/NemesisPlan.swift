@@ -72,10 +72,6 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     package var needsBrokenKind: Bool { self == .trap || self == .loop }
 }
 
-extension [Fault] {
-    var names: String { map(\.rawValue).joined(separator: ", ") }
-}
-
 /// One step of a `NemesisPlan`.
 struct PlannedFault: Hashable, Sendable {
     /// Milliseconds of undisturbed load before the fault.
@@ -153,6 +149,13 @@ struct NemesisPlan {
         case .workload: 7
         default: (down(fault).upperBound + 999) / 1_000 + 2
         }
+    }
+
+    /// The same for a whole round that has `withhold`.
+    static func secondsOfRound(of faults: [Fault]) -> Int64 {
+        let wait =
+            faults.contains(.away) ? down(.away).upperBound / 1_000 : AnswerFaults.withholdTime.components.seconds
+        return firstRound(of: faults).map(secondsNeeded).reduce(wait, +)
     }
 
     /// Ranges that include times shorter and longer than the election time-out of 600 to 1,200 ms, and than the two

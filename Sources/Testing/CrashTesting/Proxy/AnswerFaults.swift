@@ -1,7 +1,7 @@
 import HoldfastPrimitives
 
 /// What the proxy does to one attempt of a command. The raw value is for the report.
-enum AnswerFault: String, Sendable {
+enum AnswerFault: String, CaseIterable, Sendable {
     case unavailable = "503"
     case unknownBeforeCommit = "504 without a commit"
     case unknownAfterCommit = "504 after a commit"
@@ -45,15 +45,15 @@ struct AnswerFaults: Sendable {
     /// Longer than the 30 seconds for which clients retry by default.
     static let withholdTime = Duration.seconds(35)
     /// Most retries pass, so that callers get on to their next commands.
-    static let errors: [AnswerFault?] = [
+    private static let errors: [AnswerFault?] = [
         .unknownAfterCommit, nil, .unavailable, nil, .unknownBeforeCommit, nil, .brokenBeforeCommit, nil,
         .brokenAfterCommit, .unavailable, nil,
     ]
     private static let errorStarts = [0, 2, 4, 6, 8]
-    private static let withholdings: [AnswerFault] = [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
+    static let withholdings: [AnswerFault] = [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
     /// For how many entities one fault withholds commands, or fails a read.
     private static let entitiesMax = 32
-    private static let passedMax = 3
+    static let passedMax = 3
 
     var mode = Mode.none {
         didSet {

@@ -191,7 +191,7 @@ struct FaultRecord: Sendable {
     var endedAt: Int64 = 0
     /// False if it found nothing to strike, such as an answer to drop.
     var hasHappened = true
-    /// False if only a part of it has happened, so that a test has not met it.
+    /// False if the test ended between the two kills of its server.
     var isWhole = true
     /// How long each started node took from its start to `ready`.
     var startTimes: [Duration] = []

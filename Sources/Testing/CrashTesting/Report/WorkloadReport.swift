@@ -24,15 +24,6 @@ struct WorkloadReport: Encodable, Sendable {
     var name: String { isTest ? "test" : "workload" }
 }
 
-/// The faults that the command of `--test` has not met.
-struct MissedFaults: Encodable, Sendable {
-    var faults: [Fault]
-    /// Why, and what to do.
-    var reason: String
-    /// Whether the user has named them, so that the run fails.
-    var areRequired: Bool
-}
-
 extension CrashTestReport {
     /// The parts of a run with a workload that have failed, each with the reason.
     var workloadFailures: [(part: String, reason: String)] {
@@ -86,7 +77,7 @@ extension CrashTestReport {
         if workload?.run.isJudged == false {
             texts.append("not judged: the workload, which was cut off. Use --test to judge it")
         }
-        if let missed { texts.append("not tested: \(missed.faults.names)") }
+        if let missed { texts.append("not tested: \(missed.names)") }
         // No fault but `withhold` and `away` explains so long a silence; a server that hangs does.
         if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
             texts.append("no HTTP request was answered in the last \(seconds) s")
@@ -123,7 +114,7 @@ extension CrashTestReport {
                 "check", ["none. Without --check, a command that the workload has doubled goes unnoticed"])
         }
         if !passed { lines += labelled("unanswered", workload.unanswered?.lines ?? []) }
-        if let missed { lines += labelled("not tested", [run.passed ? missed.reason : missed.faults.names]) }
+        if let missed { lines += labelled("not tested", [run.passed ? missed.reason : missed.names]) }
         return lines
     }
 

@@ -1,0 +1,67 @@
+/// The faults that the command of `--test` has not met.
+struct MissedFaults: Encodable, Sendable {
+    /// Their names. A fault that came in part is followed by the answers that it has not given.
+    var faults: [String]
+    /// Why, and what to do.
+    var reason: String
+    /// Whether the user has named them, so that the run fails.
+    var areRequired: Bool
+
+    var names: String { faults.joined(separator: ", ") }
+}
+
+/// A test has met a fault if it has sent something since, and commands have got each answer that the fault promises.
+struct Coverage {
+    /// What commands have got during each fault.
+    var given: [Fault: Set<AnswerFault>] = [:]
+    /// The faults whose turn ended before the test did.
+    var tried: Set<Fault> = []
+    /// Without HTTP, `workload` is only its kills.
+    var usesHTTP = true
+
+    func lacking(_ fault: Fault) -> [AnswerFault] {
+        let promised: [AnswerFault] =
+            switch fault {
+            case .errors: AnswerFault.allCases
+            case .withhold: AnswerFaults.withholdings
+            case .workload where usesHTTP: [.brokenAfterCommit]
+            default: []
+            }
+        return promised.filter { given[fault]?.contains($0) != true }
+    }
+
+    /// - Parameters:
+    ///   - struck: the faults during or after which the test has sent something.
+    ///   - skipNote: why a fault is not possible.
+    func missed(of faults: [Fault], struck: Set<Fault>, areRequired: Bool, skipNote: (Fault) -> String?)
+        -> MissedFaults?
+    {
+        var names: [String] = []
+        var reasons: [String] = []
+        var late: [Fault] = []
+        for fault in NemesisPlan.firstRound(of: faults) {
+            let lacking = lacking(fault)
+            let hasStruck = struck.contains(fault)
+            if hasStruck, lacking.isEmpty { continue }
+            let name = fault.rawValue + (hasStruck ? " (\(lacking.map(\.rawValue).joined(separator: ", ")))" : "")
+            names.append(name)
+            if let note = skipNote(fault) {
+                reasons.append(note)
+            } else if fault == .withhold, hasStruck {
+                let seconds = NemesisPlan.secondsOfRound(of: faults) * Int64(lacking.count)
+                reasons.append("\(name): use three callers on one entity at once, or run about \(seconds) s longer")
+            } else if tried.contains(fault), hasStruck || fault.needsHTTPCommands {
+                reasons.append("\(name): too few commands came over HTTP. Send several a second, to HOLDFAST_URLS")
+            } else {
+                late.append(fault)
+            }
+        }
+        if !late.isEmpty {
+            let seconds = late.map(NemesisPlan.secondsNeeded).reduce(0, +)
+            let list = late.map(\.rawValue).joined(separator: ", ")
+            reasons.append("\(list): the test must send for about \(seconds) s longer")
+        }
+        guard !names.isEmpty else { return nil }
+        return MissedFaults(faults: names, reason: reasons.joined(separator: "; "), areRequired: areRequired)
+    }
+}
