@@ -18,9 +18,12 @@ class Shell:
         path = os.pathsep.join([str(folder), str(Path(sys.executable).parent), os.environ["PATH"]])
         self.environment = os.environ | {"PATH": path, "TMPDIR": str(folder)}
 
-    def require_faults(self, count: int) -> None:
-        """Makes crash tests go on for so many faults, even if their time is over."""
-        self.environment["HOLDFAST_CRASH_TEST_MINIMUM"] = f"{count}:0"
+    def require_faults(self, count: int, *, keeps_sending: bool = False) -> None:
+        """Makes `crash-test --run` wait for the first request, and go on for so many faults even if its time is over.
+
+        `keeps_sending`: it also extends `--grace` until the next request.
+        """
+        self.environment["HOLDFAST_CRASH_TEST_MINIMUM"] = f"{count}:{int(keeps_sending)}"
 
     def start(self, line: str) -> subprocess.Popen[str]:
         words = ["sh", "-c", f"exec {line.strip()} --json"]

@@ -6,7 +6,7 @@ import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 
-from shell import Shell
+from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "python-service.md").read_text()
 
@@ -24,10 +24,10 @@ def test_the_commands_print_what_the_page_says(shell: Shell) -> None:
     for name, code in re.findall(r"Save this as `(\S+)`:\n\n```python\n(.*?)```", PAGE, re.DOTALL):
         (shell.folder / name).write_text(code)
     _, *steps = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
-    script = on_free_ports("".join(steps))
+    script = on_free_ports("export UVICORN_PORT=8000\n" + "".join(steps))
     # `timeout` ends the whole process group.
     output = subprocess.check_output(
-        ["timeout", "120", "bash", "-ec", "trap 'jobs -p | xargs -r kill' EXIT\n" + script],
+        ["timeout", str(UNTIL_IT_ENDS), "bash", "-ec", "trap 'jobs -p | xargs -r kill' EXIT\n" + script],
         cwd=shell.folder,
         env=shell.environment | {"PYTEST_ADDOPTS": "--rootdir . -p no:cacheprovider"},
         text=True,

@@ -1,30 +1,29 @@
-"""The page "Test recovery" holds, and `crash-test --run` ends with the right verdict and leaves nothing running."""
+"""The page "Test recovery" holds, and `crash-test` ends with the right verdict and leaves nothing running."""
 
+import json
 import os
 import re
 import signal
+import socket
 import subprocess
 import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "test-recovery.md").read_text()
 SERVICE, CORRECTION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-CHECK, FIND_THE_BUG, PROVE_THE_FIX = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
-WINDOWS = "for n in $(seq 400); do echo c$n,1,$((n / 10 + 1)); done | sed 1iid,by,expiresIn"
-WINDOWS += " | holdfast entity load counter add -"
+CALLS, CHECK, CRASH_TEST = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 ENDLESS = "while :; do holdfast counter increment a; sleep 0.2; done"
-SEEDS = range(1, 11 if os.environ.get("HOLDFAST_LONG") == "1" else 3)
-
-
-def until_it_ends(line: str, *options: str) -> str:
-    """Lets the workload's 600 calls end the run, instead of these options' seconds."""
-    return re.sub(rf"({'|'.join(options)}) \d+", rf"\1 {UNTIL_IT_ENDS}", line.strip())
+ONE_NODE = "holdfast crash-test --nodes 1 --setting shards=1 --pace 10 --seed 1"
+POST = "curl -sf -m 2 -H content-type:application/json"
+FIRST_URL, LAST_URL = "${HOLDFAST_URLS%%,*}", "${HOLDFAST_URLS##*,}"
+ADD = f"{POST} {LAST_URL}/v1/entities/counter/a/add -d @one.json"
 
 
 def eventually(condition: Callable[[], object]) -> bool:
@@ -35,31 +34,98 @@ def eventually(condition: Callable[[], object]) -> bool:
 
 
 @pytest.fixture(autouse=True)
-def check_script(shell: Shell) -> None:
-    (shell.folder / "check.sh").write_text(CHECK)
+def payload(shell: Shell) -> None:
+    (shell.folder / "one.json").write_text('{"by": 1}')
 
 
-def test_each_seed_finds_the_bug(shell: Shell) -> None:
-    (shell.folder / "billing.py").write_text(SERVICE)
-    line = until_it_ends(FIND_THE_BUG, "--seconds", "--grace")
-    with ThreadPoolExecutor(2) as threads:
-        reports = list(threads.map(lambda seed: shell.run(f"{line} --seed {seed}"), SEEDS))
-    for report in reports:
-        assert report["failed"] == ["check"], report
-        assert int(report["workload"]["check"]["output"][-1].split()[1]) > 600, report
+def until_after(fault: str) -> str:
+    """A test that sends until the fault has struck, and once more. Run it with `2>progress.log`."""
+    return f'until grep -q "Z {fault}" progress.log && {ADD}; do {ADD}; sleep 0.1; done'
 
 
-def test_the_corrected_service_passes(shell: Shell) -> None:
-    corrected, count = re.subn(r" +client\.counter.*\n", CORRECTION, SERVICE)
+def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -> None:
+    corrected, count = re.subn(r" +return client\.counter.*\n", CORRECTION, SERVICE)
     assert count == 1
-    (shell.folder / "billing.py").write_text(corrected)
-    shell.require_faults(2)
-    report = shell.run(f"{until_it_ends(PROVE_THE_FIX, '--grace')} --seed 1")
-    assert report["passed"], report
-    assert report["workload"]["receipts"] == 600
-    page = (shell.folder / "recovery.html").read_text()
-    assert page.count('<rect class="fault') >= sum(report["faults"].values()) > 1
+
+    def run(name: str, service: str) -> Any:
+        (shell.folder / name).mkdir()
+        own = Shell(shell.folder / name, str(shell.folder / "holdfast"))
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            port = str(free.getsockname()[1])
+        for file, text in {"billing.py": service, "calls.sh": CALLS, "check.sh": CHECK}.items():
+            (own.folder / file).write_text(text.replace("8000", port))
+        own.environment["UVICORN_PORT"] = port
+        return own.run(CRASH_TEST.strip() + " --seed 1 --setting shards=1")
+
+    with ThreadPoolExecutor(2) as threads:
+        wrong, right = threads.map(run, ["wrong", "right"], [SERVICE, corrected])
+    assert wrong["failed"] == ["check"], wrong
+    assert int(wrong["workload"]["check"]["output"][-1].split()[1]) > 100, wrong
+    assert "committed without an answer" in (shell.folder / "wrong/recovery.html").read_text()
+    assert right["passed"] and right["workload"]["receipts"] == 100, right
+    page = (shell.folder / "right/recovery.html").read_text()
+    assert page.count('<rect class="fault') >= sum(right["faults"].values()) > 1
     assert not re.search(r"https?:|<script|src=|href=", page)
+
+
+@pytest.mark.parametrize(
+    ("options", "failed", "words"),
+    [
+        ("--test true", ["coverage"], "no command took effect"),
+        (f"--test '{until_after('kill')}; exit 3' --faults kill", ["test"], "exit code 3"),
+        (f"--test 'trap \"exit 0\" TERM; {ENDLESS}' --seconds 2 --check false", ["test"], "did not end within 2 s"),
+        (f"--test '{ENDLESS}' --serve 'sleep 600 &' --check false", ["server"], "must stay in the foreground"),
+        ("--test 'holdfast counter increment a' --faults withhold,answers", ["coverage"], "s longer"),
+        (f"--test '{until_after('kill')}' --faults kill,lag", ["coverage"], "takes three nodes"),
+        (f"--test '{until_after('killall')}'", [], "passed: test and journals; not tested: "),
+        (f"--test '{until_after('trap')}' --faults trap --check 'holdfast ledger balance a'", [], "and check</h1>"),
+    ],
+)
+def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list[str], words: str) -> None:
+    nodes = ONE_NODE.replace("--nodes 1", "--nodes 3") if "--faults trap" in options else ONE_NODE
+    report = shell.run(f"{nodes} {options} --report page.html 2>progress.log")
+    assert report["failed"] == failed, report
+    assert words in (shell.folder / "page.html").read_text()
+    assert eventually(lambda: not shell.leftovers())
+
+
+def test_a_fault_outlasts_a_test_whose_server_has_work_left(shell: Shell) -> None:
+    server = f"for n in $(seq 9999); do until {ADD} -H Idempotency-Key:$n; do sleep 1; done; sleep 0.2; done"
+    test = 'until grep -q "Z withhold" progress.log; do sleep 0.2; done'
+    report = shell.run(f"{ONE_NODE} --faults withhold --serve '{server}' --test '{test}' 2>progress.log")
+    assert report["seconds"] >= 35, report
+    # Its one caller got only the first of three answers.
+    assert report["failed"] == ["coverage"] and report["missed"]["faults"] == ["withhold (504 without a commit, 503)"]
+
+
+def test_the_server_is_also_killed_after_an_answer(shell: Shell) -> None:
+    server = f"mv working hit; while :; do {ADD} -m 600 && touch working && sleep 0.5 && rm working; done"
+    test = f"until [ -e hit ]; do sleep 0.2; done; {until_after('workload')}"
+    report = shell.run(f"{ONE_NODE} --faults workload --serve '{server}' --test '{test}' 2>progress.log")
+    assert report["passed"], report
+
+
+def test_the_relay_really_cuts_a_node_off(shell: Shell) -> None:
+    test = f"until {ADD}; do :; done; while curl -sf {FIRST_URL}/readyz; do {ADD}; sleep 0.2; done"
+    report = shell.run(f"holdfast crash-test --setting shards=1 --faults lag --test '{test}; {ADD}; true'")
+    assert report["passed"], report
+
+
+def test_the_check_sees_all_that_follows_an_answered_command(shell: Shell) -> None:
+    add = {"kind": "ledger", "id": "from", "command": "add", "payload": {"by": -1, "also": [{"id": "to", "by": 1}]}}
+    (shell.folder / "batch.json").write_text(json.dumps({"requests": [add | {"key": f"k{n}"} for n in range(300)]}))
+    test = f"{until_after('reader')}; until {POST} -o /dev/null $HOLDFAST_URLS/v1/batch -d @batch.json; do :; done"
+    check = 'holdfast ledger balance to | grep "balance 300,"'
+    report = shell.run(f"{ONE_NODE} --faults reader --test '{test}' --check '{check}' 2>progress.log")
+    assert report["passed"], report
+
+
+def test_a_failure_of_the_tool_does_not_blame_the_journals(shell: Shell) -> None:
+    # A node cannot start while a folder has the name of its log.
+    test = f"rm run/node1.log; mkdir run/node1.log; {ENDLESS}"
+    process = shell.start(f"{ONE_NODE} --folder run --faults kill --test '{test}' --check false")
+    report = json.loads(process.communicate(timeout=UNTIL_IT_ENDS)[0])
+    assert (process.returncode, report["failed"], report["findings"]) == (69, ["tool"], []), report
 
 
 @pytest.mark.parametrize(
@@ -72,28 +138,34 @@ def test_the_corrected_service_passes(shell: Shell) -> None:
             ["workload", "coverage"],
         ),
         (f"--run 'holdfast counter increment a; sleep 5' --faults pause,gone --grace {UNTIL_IT_ENDS}", ["coverage"]),
-        (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 12", []),
-        (f"--run '{ENDLESS}' --faults answers --grace 6", ["coverage"]),
+        (f"--run 'sleep 4; {ENDLESS}' --faults pause --grace 1", []),
+        (f"--run '{ENDLESS}' --faults answers --grace 1", ["coverage"]),
         (
             "--run 'holdfast counter increment a --max 0; sleep 2; holdfast counter increment a --max 0; true'"
             f" --grace {UNTIL_IT_ENDS}",
             ["coverage"],
         ),
-        (f'--run "sh -c \'trap \\"exit 3\\" TERM; {ENDLESS}\'" --faults pause --grace 6', ["workload"]),
-        (f"--run '{ENDLESS}' --faults workload --grace 6 --setting retain=2 --setting checkpoint-entries=4", []),
+        (f'--run "sh -c \'trap \\"exit 3\\" TERM; {ENDLESS}\'" --faults pause --grace 1', ["workload"]),
+        (f"--run '{ENDLESS}' --faults workload --grace 1 --setting retain=2 --setting checkpoint-entries=4", []),
     ],
 )
-def test_the_verdict_names_what_has_failed(shell: Shell, options: str, failed: list[str]) -> None:
-    shell.require_faults(1)
+def test_the_verdict_of_a_load_names_what_has_failed(shell: Shell, options: str, failed: list[str]) -> None:
+    shell.require_faults(1, keeps_sending=ENDLESS in options)
     report = shell.run(f"holdfast crash-test --nodes 1 --seconds 4 --pace 10 --seed 1 {options}")
     assert report["failed"] == failed, report
+    assert report["workload"]["run"]["isJudged"] == (ENDLESS not in options or "workload" in failed)
     assert eventually(lambda: not shell.leftovers())
 
 
 def test_expiries_are_neither_a_sign_of_life_nor_a_fault_of_the_journals(shell: Shell) -> None:
-    report = shell.run(f"holdfast crash-test --seconds 8 --grace 4 --faults pause --run '{WINDOWS}; sleep 600'")
+    add = {"kind": "counter", "command": "add"}
+    windows = [add | {"id": f"c{n}", "payload": {"by": 1, "expiresIn": n}} for n in range(1, 61)]
+    (shell.folder / "batch.json").write_text(json.dumps({"requests": windows}))
+    load = f"curl -s --json @batch.json {FIRST_URL}/v1/batch; sleep 600"
+    shell.require_faults(1)
+    report = shell.run(f"holdfast crash-test --seconds 8 --grace 4 --faults pause --run '{load}'")
     assert "workload" in report["failed"] and "journals" not in report["failed"], report
-    assert report["workload"]["commands"] == 400
+    assert report["workload"]["commands"] == 60
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount small disks")
@@ -111,9 +183,13 @@ def test_the_nodes_of_a_fixture_end_with_their_tests(shell: Shell) -> None:
     assert eventually(lambda: not shell.leftovers())
 
 
-def test_control_c_leaves_nothing_running(shell: Shell) -> None:
-    process = shell.start("holdfast crash-test --nodes 1 --run 'setsid sleep 600 & touch started; sleep 600'")
+@pytest.mark.parametrize("option", ["--run", "--serve 'sleep 600' --test"])
+def test_control_c_keeps_logs_and_report_and_leaves_nothing_running(shell: Shell, option: str) -> None:
+    process = shell.start(f"{ONE_NODE} --report page.html {option} 'setsid sleep 600 & touch started; sleep 600'")
     assert eventually((shell.folder / "started").exists)
     process.send_signal(signal.SIGINT)
-    process.communicate(timeout=60)
+    report = json.loads(process.communicate(timeout=UNTIL_IT_ENDS)[0])
+    assert (process.returncode, report["passed"], report["failed"]) == (130, False, []), report
     assert eventually(lambda: not shell.leftovers())
+    assert Path(report["folder"], "node1.log").exists()
+    assert "the run was interrupted" in (shell.folder / "page.html").read_text()
