@@ -106,6 +106,15 @@ import Testing
         cluster.loses = { _, _ in false }
         try cluster.pass(.seconds(1))
         #expect(behind == [])
+
+        // One broken link hides one owner's shards. That counts as soon as the others write.
+        let owner = try #require(late.raft(of: slow)?.leader)
+        cluster.loses = { _, message in if case .raft(slow, _) = message { true } else { false } }
+        late.step(try #require(late.replica(slow))) { $0.peerLost(owner, now: cluster.now, into: &$1) }
+        try cluster.deliver()
+        #expect(behind == [])
+        try send("ring", to: cluster)
+        #expect(behind == [slow])
     }
 
     @Test func `groups at rest send nothing, write nothing and are not visited`() throws {

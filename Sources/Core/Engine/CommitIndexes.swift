@@ -31,6 +31,7 @@ extension Engine {
     /// Call it when the batch has all entries of the turn.
     func gatherCommits() {
         let isBatchReady = disk.isBatchReady(earlyBytes: settings.earlyBatchBytes)
+        if isBatchReady, !disk.outOfTouch.isEmpty { markShardsOutOfTouch() }
         let waited = now - commitPace.storedAt
         if isStopping || (commitPace.hasNews && disk.isQuiet(now: now)) {
             commitPace.hasNews = false
@@ -48,10 +49,35 @@ extension Engine {
 
     /// Tells the journal whether the replica may lack committed entries. Shards catch up separately, so without this a
     /// file with one new entry would look current.
+    ///
+    /// A shard without a leader is marked only when the file gets a newer record. Until then the file is merely old, as
+    /// is that of the last node of a cluster that stops.
     func noteLag(of replica: Replica) {
         guard replica.isShard else { return }
-        if replica.raft.role == .leader || replica.raft.isQuiescent { replica.leaderCommit = .zero }
-        let isBehind = replica.leaderCommit.map { replica.raft.commit < $0 } ?? !replica.raft.isSoleVoter
+        if replica.raft.role == .leader || replica.raft.isQuiescent {
+            replica.leaderCommit = .zero
+        } else if replica.raft.leader == nil {
+            replica.leaderCommit = replica.raft.isSoleVoter ? LogIndex.zero : nil
+        }
+        if let leaderCommit = replica.leaderCommit {
+            mark(replica, isBehind: replica.raft.commit < leaderCommit)
+        } else {
+            disk.outOfTouch.insert(replica.group)
+        }
+    }
+
+    private func markShardsOutOfTouch() {
+        let hasRecord = disk.batch.operations.contains {
+            guard case .append(let group, let entries) = $0 else { return false }
+            return group != .directory && entries.contains { $0.type == .record }
+        }
+        guard hasRecord else { return }
+        for group in exchange(&disk.outOfTouch, with: []) {
+            if let replica = replica(group), replica.leaderCommit == nil { mark(replica, isBehind: true) }
+        }
+    }
+
+    private func mark(_ replica: Replica, isBehind: Bool) {
         guard isBehind != replica.isJournaledAsBehind else { return }
         replica.isJournaledAsBehind = isBehind
         disk.batch.isBehind[replica.group] = isBehind

@@ -11,6 +11,8 @@ struct Disk {
     /// What the next batch will write, and what waits for it.
     var batch = WriteBatch()
     var after = AfterWrite()
+    /// Shards that are to be marked as behind with the next record; see `Engine.noteLag`.
+    var outOfTouch: Set<GroupID> = []
     /// What waits for each of the batches under way, the oldest first.
     private(set) var underWay: Deque<AfterWrite> = []
     private(set) var batchesDurable: UInt64 = 0

@@ -42,7 +42,7 @@ final class Replica {
     var journaledCommit: LogIndex
     /// The newest one that this node has sent ahead of a heartbeat, if it led.
     var announcedCommit = LogIndex.zero
-    /// The commit index that the leader has sent with entries or a checkpoint; nil after a start or a lost connection.
+    /// The commit index that the leader has sent with entries or a checkpoint; nil once it has had no leader.
     /// A heartbeat does not tell it, as it has only what this node has acknowledged.
     var leaderCommit: LogIndex?
     /// What the journal has been told; see `Engine.noteLag`.

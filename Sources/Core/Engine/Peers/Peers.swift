@@ -243,7 +243,7 @@ extension Engine {
             if isRestarted, replica.raft.leader == peer {
                 step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
             }
-            regainContact(with: peer, in: replica)
+            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
             announceCheckpoint(of: replica)
         }
         for crashNotice in crashGuard.introduction(now: now) { post(.crashNotice(crashNotice), to: peer) }
@@ -295,13 +295,8 @@ extension Engine {
         guard link.heard(now: now) else { return }
         crashGuard.reached(peer, start: link.startCounter)
         for replica in replicas {
-            regainContact(with: peer, in: replica)
+            step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
         }
-    }
-
-    private func regainContact(with peer: NodeID, in replica: Replica) {
-        if replica.lastLeader == peer { replica.leaderCommit = nil }
-        step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
     }
 
     // MARK: Receiving
