@@ -52,10 +52,10 @@ public struct Mutation: Sendable {
             "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 2_292, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 4_285, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 3_648, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 4_267, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 32,
@@ -78,12 +78,12 @@ public struct Mutation: Sendable {
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that sees a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that sees a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 22, "a checkpoint has the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 33, "a checkpoint has the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
@@ -93,7 +93,7 @@ public struct Mutation: Sendable {
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
         Mutation("keep-lost-proposals", .keepLostProposals, 231, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
-        Mutation("accept-any-epoch", .acceptAnyEpoch, 5, "a session's epoch comes from its shard"),
+        Mutation("accept-any-epoch", .acceptAnyEpoch, 27, "a session's epoch comes from its shard"),
         Mutation(
             "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "an installed checkpoint brings its request ids"),
     ]
@@ -157,7 +157,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 94, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 5, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
@@ -204,7 +204,7 @@ public struct Mutation: Sendable {
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 5,
+            "acknowledge-early", .acknowledgeEarly, 40,
             "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
             "send-all-at-once", .sendAllAtOnce, 3, "messages of one entity to another arrive in order",
@@ -229,10 +229,10 @@ public struct Mutation: Sendable {
     private static let journal: [Mutation] = [
         Mutation("report-before-flush", .reportBeforeFlush, 3, "a batch is reported when it is flushed"),
         Mutation(
-            "keep-torn-batch", .keepTornBatch, 32, "a batch is atomic",
+            "keep-torn-batch", .keepTornBatch, 123, "a batch is atomic",
             faults: [.crashAll, .slowDisk]),
         Mutation(
-            "go-on-after-write-error", .goOnAfterWriteError, 82, "after an error of write or flush the process ends",
+            "go-on-after-write-error", .goOnAfterWriteError, 127, "after an error of write or flush the process ends",
             faults: [.writeError, .crashAll]),
         Mutation("skip-checksums", .skipChecksums, 206, "what is read is verified", faults: [.flippedBit]),
         Mutation(
