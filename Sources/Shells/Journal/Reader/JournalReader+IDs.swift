@@ -7,7 +7,7 @@ extension JournalReader {
     /// A command that was recorded without events, and its entity's revision.
     private typealias Sighting = (index: LogIndex, id: [UInt8], revision: UInt64)
 
-    private static let entriesPerStep = 4_096
+    private var entriesPerStep: Int { 4 * options.rowsPerStep }
     private static let pageTime = Duration.milliseconds(50)
 
     /// A page of `ListResult.idsWithoutEvents`. It goes by the log's indexes, which are the same after a failover.
@@ -59,7 +59,7 @@ extension JournalReader {
     {
         guard let group = try group(id), let replica = group.replica else { return ([], nil) }
         if start < group.first { return try keySightings(in: replica, start..<group.first) }
-        let positions = try log.positions(replica, from: start, limit: Self.entriesPerStep)
+        let positions = try log.positions(replica, from: start, limit: entriesPerStep)
         guard let first = positions.first else { return ([], nil) }
         var found: [Sighting] = []
         func note(_ entry: Entry) {
@@ -92,7 +92,7 @@ extension JournalReader {
         -> (found: [Sighting], next: LogIndex?)
     {
         let start = max(trimmed.lowerBound, try checkpointRow(replica).keysForgottenThrough.next)
-        let end = min(trimmed.upperBound, start + Self.entriesPerStep)
+        let end = min(trimmed.upperBound, start + entriesPerStep)
         var found: [Sighting] = []
         for table in ["request_keys"] + (statements.keyAnswer == nil ? [] : ["key_answers"]) {
             let row = try connection.prepare(
