@@ -122,9 +122,9 @@ import Testing
                 for damaged in isMarker ? [nil] : [nil, intact.prefix(intact.count / 2), altered] {
                     if let damaged { try damaged.write(to: file) } else { try FileManager.default.removeItem(at: file) }
                     let isHarmless = name.hasPrefix("ends/")
-                    // Shards that are not trimmed need no snapshot.
-                    if isHarmless || name.hasPrefix("parts/") || name.hasPrefix("snapshots/") {
-                        #expect(try await test.restored() == [3], "\(name)")
+                    // Shards that are not trimmed need no snapshot, and the log has the UUIDs and the erasure.
+                    if !name.hasPrefix("log/") {
+                        #expect(try await test.restored(["a", "alice"]) == [3, 0], "\(name)")
                         #expect(try await test.hasFetched(3), "\(name)")
                     } else {
                         #expect(await failureCode { try await test.restore() } == "corrupt", "\(name)")

@@ -9,7 +9,7 @@ import Testing
 
 @testable import HoldfastArchive
 
-/// The real archiver against a store that loses, alters, delays and refuses objects, with pruning and wrong clocks.
+/// The real archiver against a store that loses, expires, alters, delays and refuses objects, with pruning and wrong clocks.
 @Suite(.queued, .endsIfHung) struct ArchiveModelTests {
     /// `HOLDFAST_LONG` tries more.
     private static let seeds = Array<UInt64>(1...(ProcessInfo.processInfo.environment["HOLDFAST_LONG"] == "1" ? 40 : 3))
@@ -69,7 +69,7 @@ private struct ModelRun {
             counts[id, default: 0] += 1
         }
         waiting.append(Noted(time: try await test.moment(), counts: counts))
-        switch roll(10) {
+        switch roll(11) {
         case 0: try await erase()
         case 1, 2: try await damage()
         case 3: archiver = nil
@@ -78,6 +78,7 @@ private struct ModelRun {
             isAhead.toggle()
             test.clocks.set(cluster: .days(isAhead ? 60 : 0), archiver: .days(isAhead ? 60 : 0))
         case 6 where !isAhead: test.clocks.set()
+        case 7: try await expire()
         default: break
         }
         wasAhead = wasAhead || isAhead
@@ -112,11 +113,26 @@ private struct ModelRun {
 
     /// One object at a time: nothing can notice that the last piece is lost together with its marker.
     private mutating func damage() async throws {
-        let names = try await test.objects().filter { $0 != "archive.json" }
+        let names = try await test.objects()
         guard mayDamage, let name = names.randomElement(using: &dice) else { return }
         mayDamage = false
         try roll(2) == 0 ? test.lose(name) : test.alter(name)
         try await compare()
+    }
+
+    /// Deletes by age, as a bucket's rule does. The newest marker stays, or the place would look like a missing disk.
+    private mutating func expire() async throws {
+        let objects = try await FolderStore(test.path).list("").map { (name: $0.name, time: written($0.name)) }
+        guard mayDamage, let limit = objects.map(\.time).randomElement(using: &dice) else { return }
+        mayDamage = false
+        for object in objects where object.time <= limit && !object.name.hasPrefix("ends/") {
+            try test.lose(object.name)
+        }
+        try await compare()
+    }
+
+    private func written(_ name: String) -> Date {
+        (try? FileManager.default.attributesOfItem(atPath: "\(test.path)/\(name)")[.modificationDate] as? Date) ?? .now
     }
 
     private mutating func archive() async {

@@ -29,7 +29,7 @@ import Testing
 
             let name = try #require(try await test.objects(prefix).first)
             try isLost ? test.lose(name) : test.alter(name)
-            #expect(await failureCode { try await test.restore() } == (prefix == "parts/" ? nil : "corrupt"))
+            #expect(await failureCode { try await test.restore() } == (prefix == "log/" ? "corrupt" : nil))
             #expect(await archiver.keepUp())
             #expect(await archiver.problemTypes == [.archiveDamaged])
             if prefix != "archive.json" { #expect(await archiver.restorable == .zero) }

@@ -126,6 +126,33 @@ extension EndToEnd {
             }
         }
 
+        @Test(arguments: [("0.4.0-3", "holdfast-examples"), ("0.5.0-3", "holdfast")])
+        func `a cluster of a release continues its archive`(release: String, program: String) async throws {
+            try await Stage.run { stage in
+                try await unpack(release, on: stage)
+                let (ports, archive) = (try FreePorts.pick(3), stage.folder + "/archive")
+                let arguments = ["--archive", archive] + (program == "holdfast" ? Ledgers.kinds : [])
+                let nodes = try ports.enumerated().map { number, port in
+                    var launch = try stage.launch(
+                        "node\(number + 1)", port: port, seeds: ports.map { "127.0.0.1:\($0)" }, arguments: arguments)
+                    launch.executable = try builtProgram(program)
+                    return try stage.begin(launch)
+                }
+                for node in nodes { try await node.waitUntilReady() }
+                let examples = Examples(stage: stage, node: nodes[0])
+                let (kind, command, body) =
+                    program == "holdfast" ? ("ledger", "add", #"{"by":41}"#) : ("account", "deposit", #"{"cents":41}"#)
+                try await examples.run("entity", "send", kind, "later", command, body)
+                try await examples.run("archive", "wait", "--timeout", hangLimit.argument)
+                let status = try await stage.run(["archive", "status", "--from", archive])
+                #expect(status.exit == .code(0) && !status.output.contains("History 2"), "\(status)")
+                var launch = try stage.launch("new", arguments: Array(arguments.dropFirst(2)))
+                launch.executable = try builtProgram(program)
+                let restored = Examples(stage: stage, node: try await start(launch, from: "archive", on: stage))
+                #expect(try await restored.run("entity", "ask", kind, "later", "balance").contains("41"))
+            }
+        }
+
         private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {
             let command = file == "export.jsonl" ? "import" : "restore"
             let made = try await stage.run(

@@ -110,6 +110,36 @@ import Testing
         #expect(cluster.engines.allSatisfy { $0.lastArchived(of: $0.replica(GroupID(1))!) == nil })
     }
 
+    @Test func `an archive is replaced only while somebody asks for that, and nodes trim nothing in between`() throws {
+        try begin()
+        let (new, request) = (UniqueID.random(), RoundRequest(id: .random(), purpose: .newArchive))
+        #expect(try ask(.requestRound(request: request, groups: [])).openRequests == [request])
+        try cluster.pass(ArchiveRequest.leaseLength)
+        #expect(try ask(.beginArchive(archive: new, lease: 1)).record.archive == archive)
+        try ask(.requestRound(request: request, groups: []))
+        #expect(try ask(.beginArchive(archive: new, lease: 1)).record.archive == new)
+        try cluster.pass(.seconds(1))
+        #expect(cluster.engines.allSatisfy { $0.lastArchived(of: $0.replica(GroupID(1))!) == .zero })
+        var progress = ArchiveProgress(lease: 1, positions: [])
+        progress.doneRequests = [request.id]
+        try claim(one, progress)
+        #expect(try ask(.requestRound(request: request, groups: [])).openRequests == [])
+    }
+
+    @Test func `a new coordinator knows how far the archive goes, and for how long it is behind`() throws {
+        try begin()
+        var progress = ArchiveProgress(lease: 1, positions: [])
+        progress.restorable = 7
+        try claim(one, progress)
+        try cluster.pass(.seconds(300))
+        let answer = try ask(.archivePositions(groups: []))
+        for engine in cluster.engines { engine.noteArchived(answer) }
+        cluster.kill(try coordinator.node.rawValue)
+        try cluster.pass(.seconds(5))
+        #expect(try problems().first?.hasPrefix("the archive /archive is at least 30") == true)
+        #expect(try coordinator.health.archiveRestorable == 7)
+    }
+
     @Test func `nodes trust only positions in the cluster's archive and in the history of their log`() throws {
         try begin()
         try cluster.pass(.seconds(1))

@@ -38,6 +38,8 @@ final class Replica {
     var lastLeader: NodeID?
     /// How often this node will still stand for election in a new group that it should lead.
     var campaigns = 0
+    /// The last record that this process has applied.
+    var lastRecord = LogIndex.zero
     /// The commit index that the journal has been given.
     var journaledCommit: LogIndex
     /// The newest one that this node has sent ahead of a heartbeat, if it led.

@@ -206,6 +206,7 @@ extension Engine {
                 // A new member trims only what a majority has checkpoints of, and an idle shard takes no further one.
                 announceCheckpoint(of: replica)
             }
+            if entry.type == .record { replica.lastRecord = entry.index }
             directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
             if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
         }

@@ -12,11 +12,33 @@ package enum ArchiveRequest: Codable, Sendable {
     /// The cluster has no archive any more. Changes nothing while an archiver runs.
     case stopArchive(archive: UniqueID)
     case archivePositions(groups: [GroupID])
+    /// Asks the archiver for a round. It lapses unless it is repeated until the round is done. From wire version 6 on.
+    case requestRound(request: RoundRequest, groups: [GroupID])
 
     /// A lease that is not renewed for this long goes to the next archiver that asks.
     package static let leaseLength = Span.seconds(4)
     /// An answered command should be in the archive after this long.
     package static let delayMax = Span.seconds(15)
+}
+
+/// Somebody waits for a round that begins after this request, and stores all that was answered.
+package struct RoundRequest: Codable, Hashable, Sendable {
+    package enum Purpose: String, Codable, Sendable {
+        /// A node or the archiver is stopping.
+        case stop
+        /// The archiver first checks that no object is missing.
+        case wait
+        /// The same; and if its store does not have the cluster's archive, it begins a new one there.
+        case newArchive
+    }
+
+    package var id: UniqueID
+    package var purpose: Purpose
+
+    package init(id: UniqueID, purpose: Purpose) {
+        self.id = id
+        self.purpose = purpose
+    }
 }
 
 /// What an archiver reports when it renews its lease.
@@ -30,6 +52,8 @@ package struct ArchiveProgress: Codable, Sendable {
     package var problems: [Problem]?
     /// A restore has every command that was answered before this time, in milliseconds since 1970; nil likewise.
     package var restorable: Int64?
+    /// The requests for which a round has stored everything; nil before wire version 6.
+    package var doneRequests: [UniqueID]?
 
     package init(lease: UInt64, positions: [ArchivePosition]? = nil, error: String? = nil) {
         self.lease = lease
@@ -56,6 +80,14 @@ package struct ArchiveAnswer: Codable, Sendable {
     package var record: ArchiveRecord
     /// Those that were asked for, as far as this coordinator has been told them.
     package var positions: [ArchivePosition]
+    /// Those that wait for a round. This and the following are nil before wire version 6.
+    package var openRequests: [RoundRequest]?
+    /// As last reported in `ArchiveProgress`.
+    package var restorable: Int64?
+    /// Why the archive is not up to date, if so.
+    package var obstacle: String?
+    /// For how long the archive has been behind, in milliseconds; nil unless that is a problem.
+    package var delay: Int64?
 
     package init(record: ArchiveRecord, positions: [ArchivePosition] = []) {
         self.record = record

@@ -24,7 +24,7 @@ extension DirectoryRequest: Codable {
     private enum Tag: CodingKey {
         case survey, freeze, takeOver
         case recordAct, listActs
-        case claimArchive, releaseArchive, beginArchive, stopArchive, archivePositions
+        case claimArchive, releaseArchive, beginArchive, stopArchive, archivePositions, requestRound
     }
 
     package init(from decoder: any Decoder) throws {
@@ -32,7 +32,7 @@ extension DirectoryRequest: Codable {
         case nil: self = .change(try DirectoryChange(from: decoder))
         case .survey, .freeze, .takeOver: self = .recovery(try RecoveryRequest(from: decoder))
         case .recordAct, .listActs: self = .operatorLog(try OperatorLogRequest(from: decoder))
-        case .claimArchive, .releaseArchive, .beginArchive, .stopArchive, .archivePositions:
+        case .claimArchive, .releaseArchive, .beginArchive, .stopArchive, .archivePositions, .requestRound:
             self = .archive(try ArchiveRequest(from: decoder))
         }
     }

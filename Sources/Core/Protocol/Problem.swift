@@ -185,15 +185,16 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .archiveBehind:
             (
                 "the archive is more than 15 seconds behind, and nodes keep all entries that it lacks",
-                "Repair the store or its credentials, or start an archiver. The archive then catches up by itself. To "
-                    + "give it up, run `holdfast archive stop`."
+                "Repair the store or its credentials, or start an archiver. The archive then catches up by itself. If "
+                    + "it is lost, `holdfast archive begin` begins a new one in the empty place. To do without one, end "
+                    + "all archivers, and run `holdfast archive stop`."
             )
         case .archiveDamaged:
             (
                 "objects of the archive are missing or altered",
                 "Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. "
                     + "If `holdfast archive status` then lacks moments that you need, put the objects back from a copy. "
-                    + "Otherwise begin a new archive, or let pruning pass them."
+                    + "Otherwise let pruning pass them; or move all objects away, and run `holdfast archive begin`."
             )
         case .archiveSecondWriter:
             (

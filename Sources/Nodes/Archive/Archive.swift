@@ -10,6 +10,8 @@ package struct Archive: Sendable {
     let store: any ObjectStore
     package let cluster: UniqueID
     let id: UniqueID
+    /// What is wrong with `archive.json`, if anything. The UUIDs are then from other objects, or zero if none has them.
+    var identityDamage: String?
 
     /// `archive.json`, the first object.
     private struct Identity: Codable {
@@ -28,7 +30,8 @@ package struct Archive: Sendable {
 
     /// Whether a folder with these entries holds an archive, or what is left of one.
     package static func isArchive(folderWith entries: [String]) -> Bool {
-        entries.contains(Identity.name) || (entries.contains(LogName.folder) && entries.contains(SnapshotName.folder))
+        let folders = [LogName.folder, EndName.folder, SnapshotName.folder, PartName.folder]
+        return entries.contains(Identity.name) || folders.count(where: entries.contains) > 1
     }
 
     /// - Throws: `not-found` if the store has no archive.
@@ -42,8 +45,7 @@ package struct Archive: Sendable {
 
     static func find(in store: any ObjectStore) async throws -> Archive? {
         guard let bytes = try await store.get(Identity.name) else {
-            if try await store.list(SnapshotName.folder + "/", after: nil, limit: 1).isEmpty { return nil }
-            throw damaged(store.address, "\(Identity.name) is missing")
+            return try await recognize(in: store, damage: "\(Identity.name) is missing", isCertain: false)
         }
         // The format first: a newer archive may have other fields.
         if let format = try? JSONValue.parse(bytes)["format"]?.integer, format > Identity.newestFormat {
@@ -52,8 +54,28 @@ package struct Archive: Sendable {
         }
         guard let found = try? JSON.decode(Identity.self, from: bytes), found.format == Identity.newestFormat,
             let cluster = UniqueID(found.cluster), let id = UniqueID(found.archive)
-        else { throw damaged(store.address, "\(Identity.name) is cut short or altered") }
+        else {
+            return try await recognize(in: store, damage: "\(Identity.name) is cut short or altered", isCertain: true)
+        }
         return Archive(store: store, cluster: cluster, id: id)
+    }
+
+    /// Every piece has the archive's UUID, and the beginning of the directory has the cluster's.
+    /// - Returns: nil if the store has no object of an archive, unless `isCertain`.
+    private static func recognize(in store: any ObjectStore, damage: String, isCertain: Bool) async throws -> Archive? {
+        var found = Archive(store: store, cluster: .zero, id: .zero, identityDamage: damage)
+        let contents = try await Contents(of: found)
+        guard isCertain || !contents.tags.isEmpty else { return nil }
+        let starts: [any PieceName] =
+            contents.parts.keys.filter { $0.number == 0 }.sorted() + contents.log.keys.filter { $0.firstRound == 1 }
+        for name in starts.reversed() + contents.pieces.reversed() {
+            guard let bytes = try await store.get(name.text), Checksum.xxh64(bytes) == name.hash,
+                let id = Piece.archive(of: bytes), let piece = try? Piece(encoded: bytes, of: id)
+            else { continue }
+            found = Archive(store: store, cluster: piece.cluster ?? .zero, id: id, identityDamage: damage)
+            if found.cluster != .zero || !starts.contains(where: { $0.text == name.text }) { break }
+        }
+        return found
     }
 
     /// - Returns: the archive that the store has afterwards, which another archiver may have created.
@@ -69,19 +91,14 @@ package struct Archive: Sendable {
         }
     }
 
-    /// - Returns: false, and writes nothing, unless a piece shows that the store has this archive.
-    func repairIdentity() async throws -> Bool {
-        guard let part = try await names(PartName.self).keys.max(), (try? await read(part)) != nil else { return false }
+    func repairIdentity() async throws {
         try await store.delete(Identity.name)
         try await putIdentity()
-        return true
     }
 
-    private static func damaged(_ address: String, _ problem: String) -> OperationFailure {
+    func damaged(_ problem: String) -> OperationFailure {
         .corrupt("the archive in \(address) is damaged: \(problem).")
     }
-
-    func damaged(_ problem: String) -> OperationFailure { Self.damaged(address, problem) }
 
     // MARK: Objects
 

@@ -52,7 +52,7 @@ private actor NodeArchiver {
 
     func run(_ lease: ArchiveLease) async throws {
         let store: any ObjectStore
-        do { store = try await location.open(creating: lease.archive == nil) } catch {
+        do { store = try await location.open(creating: lease.archive == nil || lease.mayBeginArchive) } catch {
             throw Failure(.unavailable, error.message)
         }
         if connected == nil {

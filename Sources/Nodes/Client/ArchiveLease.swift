@@ -16,6 +16,10 @@ package final class ArchiveLease: Sendable {
         var error: String?
         var problems: [Problem]?
         var restorable: WallTime?
+        /// As of the coordinator's last answer.
+        var requests: [RoundRequest] = []
+        /// Those of them that are done.
+        var done: Set<UniqueID> = []
     }
 
     private let number: UInt64
@@ -27,22 +31,37 @@ package final class ArchiveLease: Sendable {
 
     /// Between renewals, and between the claims of an archiver that waits.
     fileprivate static let interval = Duration.milliseconds(500)
+    /// How often a pause looks whether it should end early, and a request for a round is repeated.
+    fileprivate static let pollInterval = Duration.milliseconds(50)
     private static let taken = Failure(.conflict, "another archiver has taken over")
 
     fileprivate init(
-        _ record: ArchiveRecord, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ backoff: Backoff,
+        _ answer: ArchiveAnswer, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ backoff: Backoff,
         _ log: Logger
     ) {
         self.backoff = backoff
-        number = record.lease
+        number = answer.record.lease
         self.archiver = archiver
         self.cluster = cluster
         logger = log
-        state = Mutex(State(archive: record.archive))
+        state = Mutex(State(archive: answer.record.archive, requests: answer.openRequests ?? []))
     }
 
     /// The archive that the cluster has; nil if it has none yet.
     package var archive: UniqueID? { state.withLock { $0.archive } }
+
+    /// Those that wait for a round which begins after now.
+    package var requests: [RoundRequest] {
+        state.withLock { state in state.requests.filter { !state.done.contains($0.id) } }
+    }
+
+    /// Whether an operator wants a new archive in place of the cluster's.
+    package var mayBeginArchive: Bool { requests.contains { $0.purpose == .newArchive } }
+
+    /// Ends early if somebody waits for a round.
+    package func pause(until end: ContinuousClock.Instant) async throws {
+        repeat { try await Task.sleep(for: Self.pollInterval) } while ContinuousClock.now < end && requests.isEmpty
+    }
 
     /// Makes this the cluster's archive. From now on nodes trim only what `archived` reports.
     package func begin(archive: UniqueID) async throws(Failure) {
@@ -52,17 +71,22 @@ package final class ArchiveLease: Sendable {
         guard record.archive == archive else {
             throw Failure(
                 .conflict,
-                "\(archiver.location) is not the cluster's archive. Name the same place for all archivers, or give the "
-                    + "other archive up with `holdfast archive stop`")
+                "\(archiver.location) is not the cluster's archive. Name the same place for all archivers, or change "
+                    + "to this one with `holdfast archive begin`")
         }
     }
 
     /// Reports a round: the last archived entry of each group. To be called after idle rounds too.
-    /// - Parameter problem: why some groups are not up to date; nil if all are.
-    package func archived(_ ends: [GroupID: (index: LogIndex, term: Term)], problem: String? = nil) {
+    /// - Parameters:
+    ///   - problem: why some groups are not up to date; nil if all are.
+    ///   - requests: those that waited when the round began.
+    package func archived(
+        _ ends: [GroupID: (index: LogIndex, term: Term)], problem: String? = nil, for requests: [RoundRequest] = []
+    ) {
         let positions = ends.map { ArchivePosition(group: $0.key, index: $0.value.index, term: $0.value.term) }
         backoff.succeeded()
         note(problem, positions)
+        if problem == nil { state.withLock { $0.done.formUnion(requests.map(\.id)) } }
     }
 
     /// Reports what the archiver knows of the stored objects; see `ArchiveProgress`.
@@ -74,8 +98,9 @@ package final class ArchiveLease: Sendable {
     package func retry(after error: any Error) async throws {
         try Task.checkCancellation()
         note((error as? Failure)?.message ?? "\(error)", nil)
-        backoff.failed()
-        try await backoff.wait()
+        let next = backoff.failed()
+        try await Task.sleep(for: Backoff.pauseMin)
+        try await pause(until: next)
     }
 
     private func note(_ error: String?, _ positions: [ArchivePosition]?) {
@@ -99,9 +124,23 @@ package final class ArchiveLease: Sendable {
             var progress = ArchiveProgress(lease: number, positions: state.positions.take(), error: state.error)
             progress.problems = state.problems
             progress.restorable = state.restorable?.milliseconds
+            progress.doneRequests = Array(state.done)
             return progress
         }
-        return holds(try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), .seconds(1)).record)
+        let answer = try await cluster.ask(.claimArchive(archiver: archiver, progress: progress), .seconds(1))
+        state.withLock { state in
+            state.requests = answer.openRequests ?? []
+            state.done.formIntersection(state.requests.map(\.id))
+        }
+        return holds(answer.record)
+    }
+
+    /// Ends early if a request is done, as somebody waits for that news.
+    private func pauseRenewals() async throws {
+        let end = ContinuousClock.now + Self.interval
+        repeat {
+            try await Task.sleep(for: Self.pollInterval)
+        } while ContinuousClock.now < end && state.withLock { $0.done.isEmpty }
     }
 
     /// Returns when another archiver has taken over, or `body` has returned.
@@ -112,7 +151,7 @@ package final class ArchiveLease: Sendable {
     ) async throws -> Bool {
         try await withThrowingTaskGroup(of: Bool.self) { group in
             group.addTask { [self] in
-                while (try? await renew()) != false { try await Task.sleep(for: Self.interval) }
+                while (try? await renew()) != false { try await pauseRenewals() }
                 return false
             }
             group.addTask { [self] in
@@ -140,17 +179,21 @@ package final class ArchiveLease: Sendable {
 /// The pauses of an archiver that fails. They outlast its leases, which failing archivers take from each other.
 private final class Backoff: Sendable {
     private let failing = Mutex<(since: ContinuousClock.Instant, next: ContinuousClock.Instant)?>(nil)
+    static let pauseMin = Duration.seconds(1)
     private static let pauseMax = Duration.seconds(60)
 
     func succeeded() { failing.withLock { $0 = nil } }
 
     /// The pause is a quarter of the time since the first failure, so a short fault ends soon after its cause.
-    func failed() {
+    /// - Returns: when the next attempt is due.
+    func failed() -> ContinuousClock.Instant {
         let now = ContinuousClock.now
-        failing.withLock { failing in
+        return failing.withLock { failing in
             // Much later, another archiver has had the lease in between.
             let since = failing.flatMap { now < $0.next + Self.pauseMax * 2 ? $0.since : nil } ?? now
-            failing = (since, now + min(max((now - since) / 4, .seconds(1)), Self.pauseMax))
+            let next = now + min(max((now - since) / 4, Self.pauseMin), Self.pauseMax)
+            failing = (since, next)
+            return next
         }
     }
 
@@ -190,14 +233,14 @@ extension ClusterAccess {
     }
 
     /// Waits until the lease is free.
-    private func claim(as archiver: ArchiverIdentity, _ logger: Logger) async throws -> ArchiveRecord {
+    private func claim(as archiver: ArchiverIdentity, _ logger: Logger) async throws -> ArchiveAnswer {
         var isLogged = false
         while true {
             try Task.checkCancellation()
             do throws(Failure) {
-                let record = try await ask(.claimArchive(archiver: archiver, progress: nil), .seconds(1)).record
-                if record.archiver == archiver { return record }
-                if let other = record.archiver, !isLogged {
+                let answer = try await ask(.claimArchive(archiver: archiver, progress: nil), .seconds(1))
+                if answer.record.archiver == archiver { return answer }
+                if let other = answer.record.archiver, !isLogged {
                     logger.info(
                         "another archiver runs; waiting to take over",
                         metadata: ["archiver": "\(other.name)", "archive": "\(other.location)"])
@@ -208,6 +251,48 @@ extension ClusterAccess {
             }
             try await Task.sleep(for: ArchiveLease.interval)
         }
+    }
+
+    /// Waits until the archive has every command that was answered before this call.
+    /// - Parameters:
+    ///   - groups: whose positions the answer should have.
+    ///   - isEnough: whether an answer ends the wait before the round does.
+    /// - Throws: `.timedOut`, with what is in the way.
+    @discardableResult
+    package func awaitRound(
+        _ purpose: RoundRequest.Purpose, groups: [GroupID] = [], timeout: Duration,
+        orUntil isEnough: (ArchiveAnswer) -> Bool = { _ in false }
+    ) async throws(Failure) -> ArchiveAnswer {
+        let (request, end) = (RoundRequest(id: .random(), purpose: purpose), ContinuousClock.now + timeout)
+        var obstacle = "the coordinator does not answer"
+        repeat {
+            do throws(Failure) {
+                let answer = try await ask(.requestRound(request: request, groups: groups), min(timeout, .seconds(1)))
+                // Nodes that stop together wait for each other, as a round needs a majority.
+                let isOpen = answer.openRequests?.contains { $0 == request || ($0.purpose, purpose) == (.stop, .stop) }
+                if isOpen == false || isEnough(answer) { return answer }
+                obstacle = answer.obstacle ?? "\(answer.record.archiver?.name ?? "the archiver") is still copying"
+            } catch {
+                if error.code.rawValue == DirectoryRefusal.Code.formatHoldout.rawValue { throw error }
+            }
+        } while (try? await Task.sleep(for: ArchiveLease.pollInterval)) != nil && ContinuousClock.now < end
+        throw Failure(.timedOut, obstacle)
+    }
+
+    /// Lets the archiver begin a new archive in its store. Nodes trim nothing that neither archive has.
+    /// - Returns: where the new archive is.
+    /// - Throws: `.conflict` if that store has the cluster's archive.
+    package func beginNewArchive(timeout: Duration) async throws(Failure) -> String {
+        let old = try await ask(.archivePositions(groups: []), timeout).record.archive
+        let record = try await awaitRound(.newArchive, timeout: timeout) { $0.record.archive != old }.record
+        let location = record.archiver?.location ?? "its place"
+        guard record.archive != old else {
+            throw Failure(
+                .conflict,
+                "\(location) has the cluster's archive, and it is up to date, so nothing was changed. To replace it, "
+                    + "first move all its objects away, or give the archivers another address")
+        }
+        return location
     }
 
     /// Ends archiving for good, so that nodes trim without waiting for the archive. The archive itself stays.

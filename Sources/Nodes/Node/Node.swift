@@ -74,19 +74,39 @@ public final class Node: ClusterAccess, Service {
         monitoring.withLock { $0 = Task { await monitor.run(self) } }
         if configuration.engine.retainedEntries != nil {
             consumerWatch.withLock { $0 = Task { await watchConsumers() } }
-            archiveWatch.withLock { $0 = Task { await watchArchive() } }
         }
+        archiveWatch.withLock { $0 = Task { await watchArchive() } }
         if let archiver = configuration.archiver { archiving.withLock { $0 = Task { await archiver(self) } } }
     }
 
-    /// Reports to an engine that trims its logs how far the archive goes. It trims nothing beyond that.
+    /// Reports to the engine how far the archive goes. It trims nothing beyond that.
     private func watchArchive() async {
         while (try? await Task.sleep(for: .seconds(1))) != nil {
-            guard let groups = try? await onLoop({ $0.engine.groupsAwaitingArchive }), !groups.isEmpty,
+            guard let groups = await groupsAwaitingArchive(),
                 let answer = try? await ask(.archivePositions(groups: groups), .seconds(2))
             else { continue }
             loop.execute { [core] in core.value.engine.noteArchived(answer) }
         }
+    }
+
+    /// Nil if the cluster is not archived.
+    private func groupsAwaitingArchive() async -> [GroupID]? {
+        try? await onLoop { $0.engine.isArchived ? $0.engine.groupsAwaitingArchive : nil }
+    }
+
+    /// Waits for a last round of the archiver, wherever that runs.
+    /// - Returns: why there was none, if so.
+    private func archiveLastCommands() async -> String? {
+        guard let groups = await groupsAwaitingArchive() else { return nil }
+        do {
+            let answer = try await awaitRound(.stop, groups: groups, timeout: configuration.handOverTimeout)
+            loop.execute { [core] in core.value.engine.noteArchived(answer) }
+        } catch {
+            return error.message
+        }
+        // Other nodes that are stopping must hear of the round too, and this one may be their coordinator.
+        try? await Task.sleep(for: .milliseconds(200))
+        return nil
     }
 
     /// Reports the consumers' positions to an engine that trims its logs, so that unread events are kept longer.
@@ -154,22 +174,31 @@ public final class Node: ClusterAccess, Service {
 
     private func beginHandOver() {
         handOverBegan.withLock { $0 = $0 ?? .now }
-        archiving.withLock { $0 }?.cancel()
         loop.execute { [core] in core.value.turn { $0.handOver() } }
     }
 
     /// Transfers this node's shards, flushes, and closes. Idempotent.
+    ///
+    /// If the cluster has an archive, it waits up to `handOverTimeout` until that has all answered commands. It logs a
+    /// warning if some may be missing there.
     public func stop() async {
         guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
         beginHandOver()
         let clock = ContinuousClock()
         let end = (handOverBegan.withLock { $0 } ?? clock.now) + configuration.handOverTimeout
+        let obstacle = await archiveLastCommands()
+        archiving.withLock { $0 }?.cancel()
         while clock.now < end {
             let isBusy = try? await onLoop {
                 $0.engine.isHandingOver || $0.engine.isWriting || $0.engine.isCheckpointing
             }
             guard isBusy ?? false else { break }
             try? await clock.sleep(for: .milliseconds(10))
+        }
+        if let shards = try? await onLoop({ $0.engine.isArchived ? $0.engine.unarchivedShards : 0 }), shards > 0 {
+            logger.warning(
+                "the archive may lack the last commands; they stay in the journals until an archiver has stored them",
+                metadata: ["shards": "\(shards)", "reason": "\(obstacle ?? "commands came after its last round")"])
         }
         // Announces an orderly shutdown, so that the peers do not suspect the last commands of a crash.
         try? await onLoop { $0.turn { $0.announceExit() } }

@@ -186,6 +186,7 @@ package struct TrimmingPause {
 /// `copyCheckpoints` comes before the cut, and `copyLogs` after it.
 struct ClusterCopy {
     private let cluster: Cluster
+    private var replicas: ReplicaLogs
     private let file: JournalFile
     private let progress: OperationProgress
     /// Also copies the checkpoint of each shard that is not trimmed, unless it is newer than the cut.
@@ -208,11 +209,9 @@ struct ClusterCopy {
     /// entity's history, so it must go on to a later cut, which includes the erasure.
     var needsLaterCut: Bool { hasTooManyBlanks || blanks.values.contains { !$0.isEmpty } }
 
-    /// How long to wait for a replica that has not reached the cut.
-    private static let timeLimit = Duration.seconds(5)
-
     init(of cluster: Cluster, to file: JournalFile, copiesStates: Bool, progress: @escaping OperationProgress) {
         self.cluster = cluster
+        replicas = ReplicaLogs(of: cluster, timeLimit: .seconds(10))
         self.file = file
         self.copiesStates = copiesStates
         self.progress = progress
@@ -223,9 +222,10 @@ struct ClusterCopy {
         var name: String
         var group: GroupID
         var isTrimmed = false
-        var next = LogIndex(1)
-        var checksum: UInt64 = 0
+        var end = LogPlace()
         var batch = WriteBatch()
+
+        var next: LogIndex { end.index.next }
 
         init(_ name: String, _ group: GroupID, voters: [NodeID]) {
             self.name = name
@@ -241,21 +241,10 @@ struct ClusterCopy {
     /// Copies the trimmed logs up to their checkpoints. One that no replica sends now is left to `copyLogs`.
     mutating func copyCheckpoints(_ status: ClusterStatus) async throws {
         total = status.shards.reduce(0) { $0 &+ Int64(clamping: $1.commit?.rawValue ?? 0) }
-        var silent = Set(status.members.filter { !$0.isReachable }.map(\.node))
+        replicas.avoidUnreachable(in: status)
         for shard in status.shards {
             var log = Log(shard.shard, shard.group, voters: shard.voters)
-            let nodes = shard.voters.filter { $0 != shard.owner } + shard.voters.filter { $0 == shard.owner }
-            var replicas: [(node: NodeID, first: LogIndex)] = []
-            for node in nodes where !silent.contains(node) && replicas.last?.first != LogIndex(1) {
-                do throws(Failure) {
-                    let replica = try await cluster.replicaStatus(of: shard.group, on: node, timeout: .seconds(2))
-                    replicas.append((node, replica.first))
-                } catch {
-                    if [.timedOut, .unavailable].contains(error.code) { silent.insert(node) }
-                }
-            }
-            // Nodes may retain different amounts, and release 0.3 gives a new replica no history.
-            for replica in replicas.sorted(by: { $0.first < $1.first }) {
+            for replica in await replicas.longestReplicas(of: shard) {
                 do {
                     if replica.first > log.next { try await copyStart(of: &log, from: replica.node, through: nil) }
                     sources[shard.group] = replica.node
@@ -312,7 +301,7 @@ struct ClusterCopy {
                 failures.append("node \(node): \(failure.message)")
                 continue
             }
-            if let checksum, checksum != log.checksum {
+            if let checksum, checksum != log.end.checksum {
                 throw OperationFailure.corrupt(
                     "\(log.name) on node \(node) differs from its owner's copy at entry \(end). Nothing was made. "
                         + "`holdfast journal verify --connect` finds the first difference.")
@@ -333,17 +322,16 @@ struct ClusterCopy {
 
     private mutating func copyRest(of log: inout Log, through end: LogIndex, from node: NodeID) async throws {
         let group = log.group
-        let replica = try await reach(end, of: group, on: node)
+        let replica = try await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))
         if replica.committed > end { isThrottled = true }
         if replica.first > log.next, log.next <= end { try await copyStart(of: &log, from: node, through: end) }
         while log.next <= end {
-            let read = try await page(of: group, on: node, log.next...end, after: log.checksum)
+            let read = try await page(of: log, on: node, after: log.end, through: end)
             let last = read[read.count - 1]
             log.batch.append(group, read)
             log.batch.hardState(group, term: last.term, vote: nil)
             log.batch.commit(group, last.index)
-            log.next = last.index.next
-            log.checksum = last.checksum
+            log.end = LogPlace(of: last)
             try writeIfFull(&log.batch)
         }
     }
@@ -362,44 +350,38 @@ struct ClusterCopy {
         let replica = try await cluster.replicaStatus(of: group, on: node)
         if replica.committed > before.committed { isThrottled = true }
         var batch = WriteBatch()
-        var next = max(replica.first, LogIndex(2))
-        entries &+= Int64(clamping: next - log.next)
-        if next <= start.point.index {
-            let previous = try await cluster.digest(of: group, on: node, from: next.previous, through: next.previous)
-            guard previous.damage == nil else { throw Failure(.unavailable, "it has trimmed entry \(next) meanwhile") }
-            var checksum = previous.checksum
-            while next <= start.point.index {
-                let read = try await page(of: group, on: node, next...start.point.index, after: checksum)
-                // Nodes do not tell the term of a trimmed entry. Only the first entry of a backup's log depends on it,
-                // by not having a lower one.
-                batch.stage(
-                    group,
-                    entries: RetainedEntries(previousTerm: read[0].term, previousChecksum: checksum, entries: read))
-                next = read[read.count - 1].index.next
-                checksum = read[read.count - 1].checksum
-                try writeIfFull(&batch)
-            }
-            guard checksum == start.point.checksum else {
-                throw Failure(.unreadableReply, "its checkpoint does not match its entry \(start.point.index)")
-            }
+        var place = try await replicas.start(of: group, on: node, upTo: start.point)
+        entries &+= Int64(clamping: place.index - log.end.index)
+        while place.index < start.point.index {
+            let read = try await page(of: log, on: node, after: place, through: start.point.index)
+            // Nodes do not tell the term of a trimmed entry. Only the first entry of a backup's log depends on it, by
+            // not having a lower one.
+            batch.stage(
+                group,
+                entries: RetainedEntries(previousTerm: read[0].term, previousChecksum: place.checksum, entries: read))
+            place = LogPlace(of: read[read.count - 1])
+            try writeIfFull(&batch)
+        }
+        guard place.checksum == start.point.checksum else {
+            throw Failure(.unreadableReply, "its checkpoint does not match its entry \(start.point.index)")
         }
         batch.startLog(group, after: start)
         try file.writeCopy(batch)
         log.isTrimmed = true
-        log.next = start.point.index.next
-        log.checksum = start.point.checksum
+        log.end = place
     }
 
-    /// The first entries of a range, at least one, with their checksums verified.
-    private mutating func page(
-        of group: GroupID, on node: NodeID, _ range: ClosedRange<LogIndex>, after checksum: UInt64
-    ) async throws -> [Entry] {
-        let started = ContinuousClock.now
-        let read = try await cluster.entries(of: group, on: node, from: range.lowerBound, through: range.upperBound)
-        guard read.first?.index == range.lowerBound else {
-            throw Failure(.unreadableReply, "it did not send entry \(range.lowerBound)")
+    /// The next entries after a place, at least one.
+    private mutating func page(of log: Log, on node: NodeID, after place: LogPlace, through last: LogIndex) async throws
+        -> [Entry]
+    {
+        let (group, started) = (log.group, ContinuousClock.now)
+        let read: [Entry]
+        do {
+            read = try await replicas.page(of: group, after: place, through: last, from: [node])
+        } catch let gap as ReplicaLogs.Gap {
+            throw Failure(.unavailable, gap.reason(at: place.index.next, of: log.name))
         }
-        try Self.verify(read, after: checksum)
         if group != .directory { noteErasures(in: read, of: group) }
         entries &+= Int64(read.count)
         progress(min(entries, total), total)
@@ -428,30 +410,6 @@ struct ClusterCopy {
         guard batch.payloadBytes >= JournalFile.copyBatchBytes else { return }
         try file.writeCopy(batch)
         batch.removeAll()
-    }
-
-    /// Verifies the chain of checksums.
-    private static func verify(_ entries: [Entry], after previous: UInt64) throws {
-        _ = try entries.reduce(previous) { previous, entry in
-            guard entry.follows(previous) else {
-                throw Failure(.unreadableReply, "the checksum of its entry \(entry.index) is wrong")
-            }
-            return entry.checksum
-        }
-    }
-
-    /// Waits until the node has the cut's last entry on its disk.
-    private func reach(_ end: LogIndex, of group: GroupID, on node: NodeID) async throws(Failure) -> ReplicaStatus {
-        let clock = ContinuousClock()
-        let limit = clock.now + Self.timeLimit
-        while true {
-            let replica = try await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))
-            if replica.committed >= end { return replica }
-            guard clock.now < limit else {
-                throw Failure(.unavailable, "it is at entry \(replica.committed), the cut at \(end)")
-            }
-            try? await clock.sleep(for: .milliseconds(50))
-        }
     }
 
     /// Stages the states and keys of a node's checkpoint, and returns its last part.

@@ -47,13 +47,21 @@ def begin(life: Life) -> None:
         return
     if not archive.is_by_nodes:
         start_archiver(life, archive)
+    _await_first_copy(life, archive, may_be_trimmed=not archive.is_by_nodes)
 
+
+def begin_again(life: Life, archive: Archive) -> None:
+    """After `archive begin`. The nodes have trimmed what the lost archive had."""
+    _await_first_copy(life, archive, may_be_trimmed=True)
+
+
+def _await_first_copy(life: Life, archive: Archive, *, may_be_trimmed: bool) -> None:
     def problem() -> str | None:
         status = life.cluster.run("archive status", "--from", archive.folder, "--json")
         return None if status.code == 0 and status.json.get("through") else f"no archive begins: {status}"
 
     life.judge.eventually("archive-complete", problem)
-    if not archive.is_by_nodes:
+    if may_be_trimmed:
         note_trimmed(life, archive)
     archive.began = now()
 
@@ -122,10 +130,7 @@ def status(life: Life, archive: Archive) -> Any:
 
 
 def catch_up(life: Life, archive: Archive) -> float:
-    """Waits until the archive has all that is answered so far, and returns that time.
-
-    An idle cluster's archive does not advance, so a deposit follows. It is in the archive too.
-    """
+    """Waits until the archive has all that is answered so far, and returns that time."""
     since, moment = time.monotonic(), now()
     # Events have the median of the members' clocks, which is behind by the time that their reports took.
     recently = now(seconds_ago=5)
@@ -135,13 +140,16 @@ def catch_up(life: Life, archive: Archive) -> float:
     receipt = life.customers.send(account, "deposit", {"cents": 1}).receipt
 
     def problem() -> str | None:
-        if (through := status(life, archive)["through"]) < moment:
-            return f"at {now()} the archive ends at {through}, and a command was answered after {moment}"
-        events = fetch(life, archive, "--kind", account.kind, "--entity", account.id, *times)
-        life.judge.expect("archive-complete", {each["id"] for each in events} <= {account.id}, f"fetched {events[:3]}")
-        return None if receipt and any(each["index"] == receipt.entry for each in events) else f"no entry {receipt}"
+        waited = life.cluster.run("archive wait", *life.cluster.connection())
+        return None if waited.code == 0 else str(waited)
 
     life.judge.eventually("archive-complete", problem)
+    through = status(life, archive)["through"]
+    life.judge.expect("archive-complete", through >= moment, f"after a wait at {moment} the archive ends at {through}")
+    events = fetch(life, archive, "--kind", account.kind, "--entity", account.id, *times)
+    life.judge.expect("archive-complete", {each["id"] for each in events} <= {account.id}, f"fetched {events[:3]}")
+    is_there = receipt is not None and any(each["index"] == receipt.entry for each in events)
+    life.judge.expect("archive-complete", is_there, f"after a wait the archive has no entry {receipt}")
     return since
 
 

@@ -20,6 +20,9 @@ struct ArchiveWatch {
     /// As last reported by any archiver.
     fileprivate var problems: [Problem] = []
     fileprivate var restorable: Int64?
+    fileprivate var requests: [UniqueID: (request: RoundRequest, asked: Instant, isDone: Bool)] = [:]
+    /// What this node has last heard from a coordinator. It begins with that if it becomes one.
+    var inherited: (archive: UniqueID?, restorable: Int64?, behindSince: Instant?) = (nil, nil, nil)
 
     /// An archiver that fails for this long must yield to another, which may be able to reach the store.
     private static let failingMax = Span.seconds(5)
@@ -32,10 +35,19 @@ struct ArchiveWatch {
         !isRunning(now: now) || failing.map { now - $0 >= Self.failingMax } ?? false
     }
 
+    fileprivate var openRequests: [RoundRequest] {
+        requests.values.filter { !$0.isDone }.map(\.request).sorted { $0.id.description < $1.id.description }
+    }
+
+    fileprivate func obstacle(_ record: ArchiveRecord, now: Instant) -> String? {
+        record.archiver != nil && isRunning(now: now) ? error : "no archiver runs"
+    }
+
     fileprivate mutating func heard(_ progress: ArchiveProgress, from archiver: String, now: Instant) {
         for position in progress.positions ?? [] { positions[position.group] = position }
         problems = progress.problems ?? problems
         restorable = progress.restorable ?? restorable
+        for id in progress.doneRequests ?? [] { requests[id]?.isDone = true }
         if let reason = progress.error {
             failing = failing ?? now
             error = "\(archiver): \(reason)"
@@ -56,13 +68,22 @@ extension Engine {
         }
         watchArchive(replica)
         let old = directory.newest.archiving
-        if case .archivePositions(let groups) = request {
-            // Needs no confirmation: what was archived once stays so.
-            let positions = groups.compactMap { archiveWatch.positions[$0] }
-            return respond(to: pending.origin, .json(ArchiveAnswer(record: old, positions: positions)))
-        }
+        archiveWatch.requests = archiveWatch.requests.filter { now - $0.value.asked < ArchiveRequest.leaseLength }
         let new = decide(request, old)
-        let response = Response.json(ArchiveAnswer(record: new))
+        var answer = ArchiveAnswer(record: new)
+        answer.openRequests = archiveWatch.openRequests
+        answer.obstacle = archiveWatch.obstacle(new, now: now)
+        switch request {
+        case .archivePositions(let groups), .requestRound(_, let groups):
+            let delay = now - archiveWatch.current
+            answer.positions = groups.compactMap { archiveWatch.positions[$0] }
+            answer.restorable = archiveWatch.restorable
+            answer.delay = delay > ArchiveRequest.delayMax ? delay.milliseconds : nil
+            // Needs no confirmation: what was archived once stays so.
+            if case .archivePositions = request { return respond(to: pending.origin, .json(answer)) }
+        default: break
+        }
+        let response = Response.json(answer)
         guard new != old else {
             return respondOnceConfirmed(response, after: directory.newestIndex, for: pending, in: replica)
         }
@@ -95,12 +116,15 @@ extension Engine {
         case .releaseArchive(let lease):
             if lease == old.lease { archiveWatch.renewed = nil }
         case .beginArchive(let archive, let lease):
-            if lease == old.lease, old.archiver != nil, old.archive == nil { new.archive = archive }
+            let isWanted = old.archive == nil || archiveWatch.openRequests.contains { $0.purpose == .newArchive }
+            if lease == old.lease, old.archiver != nil, isWanted { new.archive = archive }
         case .stopArchive(let archive):
             if archive == old.archive, !archiveWatch.isRunning(now: now) {
                 new.archive = nil
                 new.archiver = nil
             }
+        case .requestRound(let request, _):
+            archiveWatch.requests[request.id] = (request, now, archiveWatch.requests[request.id]?.isDone ?? false)
         case .archivePositions: break
         }
         return new
@@ -108,7 +132,11 @@ extension Engine {
 
     private func watchArchive(_ replica: Replica) {
         guard archiveWatch.term != replica.servingTerm else { return }
-        archiveWatch = ArchiveWatch(term: replica.servingTerm, renewed: now, current: now)
+        let inherited = archiveWatch.inherited
+        archiveWatch = ArchiveWatch(term: replica.servingTerm, renewed: now, current: now, inherited: inherited)
+        guard let archive = inherited.archive, archive == directory?.archiving.archive else { return }
+        archiveWatch.restorable = inherited.restorable
+        archiveWatch.current = inherited.behindSince ?? now
     }
 
     func findArchiveProblems() -> [Problem] {
@@ -123,7 +151,7 @@ extension Engine {
         let delay = now - archiveWatch.current
         // An archiver that ended before it began an archive has left nothing to wait for.
         guard record.archive != nil || isRunning, delay > ArchiveRequest.delayMax else { return archiveWatch.problems }
-        let reason = isRunning ? archiveWatch.error ?? "\(archiver.name) is still copying" : "no archiver runs"
+        let reason = archiveWatch.obstacle(record, now: now) ?? "\(archiver.name) is still copying"
         let message = "the archive \(archiver.location) is at least \(delay.milliseconds / 1_000) s behind: \(reason)"
         return archiveWatch.problems + [Problem(.archiveBehind, nodes: [], message)]
     }

@@ -131,9 +131,18 @@ extension Engine {
         }
     }
 
+    /// Whether the cluster has an archive, or this node is to begin one.
+    package var isArchived: Bool { directory?.archiving.archive != nil || settings.expectsArchive }
+
+    /// How many shards have records here that are not known to be in the archive.
+    package var unarchivedShards: Int {
+        replicas.count { $0.isShard && (lastArchived(of: $0) ?? $0.lastRecord) < $0.lastRecord }
+    }
+
     /// Reports how far the archive goes.
     package func noteArchived(_ answer: ArchiveAnswer) {
         guard let archive = answer.record.archive else { return }
+        archiveWatch.inherited = (archive, answer.restorable, answer.delay.map { now + .milliseconds(-$0) })
         for position in answer.positions {
             // A recovery may have replaced entries that were archived in an earlier epoch.
             guard let replica = replica(position.group), let last = replica.raft.term(at: replica.raft.lastIndex),

@@ -144,6 +144,56 @@ extension Archive {
             "\(ErasuresName.folder)/ has \(found.count) of its \(contents.erasures) erasures, so an object is missing")
     }
 
+    /// The same for a restore or fetch. What their list lacks is taken from the logs, if those have it.
+    func erasures(
+        in coverage: Coverage, adding known: ArchivedErasures = ArchivedErasures(), note: (String) -> Void = { _ in }
+    ) async throws -> ArchivedErasures {
+        do { return try await erasures(for: coverage.contents, adding: known) } catch  where error.isDamage {
+            let found = try await scanErasures(in: coverage, adding: known).all
+            guard found.count >= max(coverage.contents.erasures, try await ErasureSearch(in: self).target) else {
+                throw error
+            }
+            note(
+                "The list of erasures is not whole, so they were read from the log. Erase again what was erased after "
+                    + "the archive's end.")
+            return found
+        }
+    }
+
+    /// The erasures of the intact lists and of all logs.
+    struct ErasureScan {
+        var all: ArchivedErasures
+        /// Those that no list has.
+        var unlisted: [ArchivedErasure] = []
+        var alteredLists: [ErasuresName] = []
+        /// Where each history's logs end.
+        var ends: [(history: UInt64, ends: [GroupID: LogPlace])] = []
+    }
+
+    /// Reads the whole archive.
+    func scanErasures(in coverage: Coverage, adding known: ArchivedErasures = ArchivedErasures()) async throws
+        -> ErasureScan
+    {
+        var scan = ErasureScan(all: known)
+        for name in coverage.contents.erasureLists {
+            do {
+                guard let list = try await read(name) else { continue }
+                scan.all.add(list)
+                scan.all.sources.insert(name)
+            } catch  where error.isDamage { scan.alteredLists.append(name) }
+        }
+        for history in coverage.histories {
+            var reader = HistoryReader(self, coverage.contents, history, from: coverage.start(of: history))
+            var keys = PendingKeys()
+            while let runs = try await reader.next(skippingDamage: { _ in }) {
+                let found = runs.flatMap { keys.erasures(in: $0, of: history.id) }
+                scan.unlisted += found.filter { scan.all.add($0) }
+            }
+            scan.ends.append((history.id, reader.ends))
+        }
+        return scan
+    }
+
     /// Reads the erasures that `known` lacks.
     private func erasures(adding known: ArchivedErasures) async throws -> ArchivedErasures {
         var found = known

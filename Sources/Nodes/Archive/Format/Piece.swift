@@ -1,6 +1,9 @@
+import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastJournal
+import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
@@ -14,6 +17,19 @@ struct Piece: Sendable {
 
     /// About the size of its entries and checkpoints.
     var bytes: Int { runs.reduce(0) { $0 + $1.bytes } }
+
+    /// The cluster's UUID, if the piece has the directory's checkpoint or its first record.
+    var cluster: UniqueID? {
+        guard let run = runs.first(where: { $0.group == .directory }) else { return nil }
+        if let row = run.checkpoint?.state.entities.first {
+            return (try? JSON.decode(DirectoryState.self, from: row.stored().state))?.cluster
+        }
+        guard let entry = run.entries.first(where: { $0.type == .record }),
+            let events = try? JSON.decode([DirectoryEvent].self, from: try EntryRecord(encoded: entry.payload).events),
+            case .clusterFounded(let cluster)? = events.first
+        else { return nil }
+        return cluster
+    }
 }
 
 /// Where all logs ended at about one time.
@@ -30,14 +46,6 @@ struct RestorableMoment: Hashable, Sendable {
         func length(_ moment: RestorableMoment) -> UInt64 { moment.ends.values.reduce(0) { $0 &+ $1.rawValue } }
         return other.map { (length(self), time) >= (length($0), $0.time) } ?? true
     }
-}
-
-/// An entry's place in its log.
-struct LogPlace: Hashable, Sendable {
-    var index = LogIndex.zero
-    /// Zero if the entry is trimmed, as nodes do not tell its term.
-    var term = Term.zero
-    var checksum: UInt64 = 0
 }
 
 /// Consecutive entries of one group.
@@ -60,7 +68,7 @@ struct Run: Sendable {
         self.start = start
     }
 
-    var end: LogPlace { entries.last.map { LogPlace(index: $0.index, term: $0.term, checksum: $0.checksum) } ?? start }
+    var end: LogPlace { entries.last.map(LogPlace.init(of:)) ?? start }
 
     /// - Returns: false, and adds nothing, unless the entry follows the last one by index, term and checksum.
     mutating func append(_ entry: Entry) -> Bool {
@@ -129,6 +137,12 @@ extension Piece {
         writer.write(UInt32(runs.count))
         for run in runs { run.write(to: &writer) }
         return writer.bytes
+    }
+
+    /// The UUID of the archive that these bytes are a piece of.
+    static func archive(of bytes: [UInt8]) -> UniqueID? {
+        var reader = ByteReader(bytes)
+        return (try? reader.readBytes(signature.count)) == signature ? try? reader.readUniqueID() : nil
     }
 
     /// Verifies the chain of checksums within each run.

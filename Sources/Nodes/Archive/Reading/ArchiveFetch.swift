@@ -50,14 +50,14 @@ extension Archive {
     package func fetch(_ selection: FetchSelection, into folder: String, progress: OperationProgress = { _, _ in })
         async throws -> Fetched
     {
-        let contents = try await Contents(of: self)
-        let erasures = try await erasures(for: contents)
-        let histories = contents.histories.filter(\.isComplete)
-        guard let newest = histories.last else {
-            throw OperationFailure.noSuchThing(
-                "the archive in \(address) has no complete copy of its cluster yet. Nothing was made.")
+        let coverage = Coverage(try await Contents(of: self))
+        var notes: [String] = []
+        let erasures = try await erasures(in: coverage) { notes.append($0) }
+        let histories = coverage.complete
+        guard let newest = histories.last else { throw failure(.empty) }
+        let readers = histories.map {
+            HistoryReader(self, coverage.contents, $0, from: coverage.start(of: $0), without: erasures)
         }
-        let readers = histories.map { HistoryReader(self, contents, $0, from: $0.first, without: erasures) }
         let limits = try await limits(of: readers)
         let file = try JournalFile.openRecovered(directory: folder)
         defer { try? file.close() }
@@ -68,10 +68,12 @@ extension Archive {
             var hasSkipped = selection.since.map { reader.skip(to: $0) } ?? false
             if history.first == nil, !hasSkipped { gaps.damage = history.missingStart }
             excerpt.beginHistory()
-            while !reader.hasReached(limits),
-                !(excerpt.hasLaterRecords
-                    && selection.until.map(reader.hasPassed) == true && reader.setBackTo == nil)
-            {
+            while !reader.hasReached(limits) {
+                if let until = selection.until, excerpt.hasLaterRecords,
+                    Timeline.hasLeft(until, at: reader.moment?.time, before: reader.unread)
+                {
+                    break
+                }
                 let wasInSnapshot = reader.isInSnapshot
                 let runs = try await reader.next { error in
                     gaps.damage = gaps.damage ?? problem(in: error)
@@ -84,8 +86,8 @@ extension Archive {
                     gaps.limitOpenGaps(to: from)
                 }
                 if let moment = reader.moment {
-                    gaps.endRound(
-                        at: moment.time <= history.through ? moment.time : nil, hasRecordsAhead: reader.hasRecordsAhead)
+                    let time = moment.time <= history.times.through ? moment.time : nil
+                    gaps.endRound(at: time, hasRecordsAhead: reader.hasRecordsAhead)
                 }
                 progress(done + reader.bytesRead, nil)
             }
@@ -94,14 +96,19 @@ extension Archive {
         if let kind = selection.kind, !excerpt.kinds.contains(kind), gaps.damage == nil {
             try await requireKind(kind, in: newest, besides: excerpt.kinds)
         }
-        let missing = gaps.missing(from: selection, end: newest.through)
+        let missing = gaps.missing(from: selection, end: newest.times.through)
         if !selection.isPartial { try refuse(missing, selection) }
         try file.endExcerpt(of: excerpt.ends)
         try file.close()
         try JournalReader.makeSingleFile(folder + "/journal.db")
         return Fetched(
-            entries: excerpt.entries, notes: missing.map(\.sentence) + gaps.undone(in: selection),
-            through: newest.through.text)
+            entries: excerpt.entries, notes: notes + missing.map(\.sentence) + gaps.undone(in: selection),
+            through: newest.times.through.text)
+    }
+
+    /// The archive's last moment; zero if it has none.
+    package func end() async throws -> WallTime {
+        Coverage(try await Contents(of: self)).complete.last?.times.through ?? .zero
     }
 
     /// The newest piece also has the kinds that were registered after the selected time.
@@ -122,10 +129,11 @@ extension Archive {
             throw .corrupt("\(damaged(damage).message) \(gap.sentence) \(advice)")
         }
         guard let gap = missing.first, selection.since != nil || selection.until != nil else { return }
+        let wait = gap.shard == nil ? " While the cluster runs, `holdfast archive wait` moves the end to now." : ""
         let more = missing.count > 1 ? " It has \(counted(missing.count - 1, "more gap"))." : ""
         throw OperationFailure(
             .refused, gap.shard == nil ? "too-late" : "too-early",
-            "the archive in \(address) may lack events of that range of time. \(gap.sentence)\(more) \(advice)")
+            "the archive in \(address) may lack events of that range of time. \(gap.sentence)\(more) \(advice)\(wait)")
     }
 
     /// For each history, the last entry of each group that no later history has.

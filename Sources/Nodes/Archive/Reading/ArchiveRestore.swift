@@ -75,11 +75,10 @@ extension Archive {
     package func writeJournal(
         in folder: String, until: WallTime? = nil, isPartial: Bool = false, progress: OperationProgress = { _, _ in }
     ) async throws -> ArchivedJournal {
-        let contents = try await Contents(of: self)
-        let (histories, refusal) = try histories(in: contents, at: until)
+        var coverage = Coverage(try await Contents(of: self))
         var notes: [String] = []
         var known: ArchivedErasures?
-        do { known = try await erasures(for: contents) } catch  where error.isDamage {
+        do { known = try await erasures(in: coverage) { notes.append($0) } } catch  where error.isDamage {
             // Up to the newest moment, the log itself has all erasures.
             guard isPartial, until == nil else {
                 throw OperationFailure.corrupt(
@@ -88,217 +87,163 @@ extension Archive {
             }
             notes.append("The list of erasures is damaged. Erase again what was erased in the cluster's last seconds.")
         }
-        // Of the sources that fail: the damage that leaves most intact, and the earliest moment that one has.
-        var damage: Damage?
-        var earliest: WallTime?
-        for history in histories {
-            for snapshot in snapshots(of: history, in: contents, at: until) {
-                let source = Source(contents: contents, history: history, snapshot: snapshot, erasures: known)
-                do {
-                    var journal = try await writeJournal(from: source, in: folder, until, isPartial, progress)
-                    if let damage {
-                        notes.append("The archive is damaged: \(damage.problem). An intact copy was used.")
-                    }
-                    journal.notes = notes + self.notes(on: history, in: contents, at: until) + journal.notes
-                    return journal
-                } catch let found as Damage {
-                    if found.leavesMore(than: damage) { damage = found }
-                    try FileManager.default.removeItem(atPath: folder)
-                    // Older snapshots need the same log.
-                    if found.isInLog { break }
-                } catch let found as LacksMoment {
-                    earliest = [earliest, found.time].compactMap { $0 }.min()
-                    try FileManager.default.removeItem(atPath: folder)
-                }
+        // Each attempt that fails rules out its plan.
+        while true {
+            let plan: RestorePlan
+            do throws(NoPlan) { plan = try coverage.plan(until: until) } catch { throw failure(error) }
+            var copy = PlanCopy(archive: self, coverage: coverage, plan: plan, until: until, isPartial: isPartial)
+            if var journal = try await copy.write(to: folder, without: known, progress) {
+                journal.notes = notes + copy.notes + journal.notes
+                return journal
             }
-        }
-        if let refusal { throw refusal }
-        guard let damage else {
-            if let earliest { throw tooEarly(earliest) }
-            throw damaged(histories.first?.missingStart ?? "it has no history")
-        }
-        let advice = damage.intactThrough.map { "It is intact up to --until \($0.text)." }
-        throw OperationFailure.corrupt(
-            "\(damaged(damage.problem).message) Nothing was made. "
-                + (advice ?? "`holdfast journal verify --from` lists all that is wrong with it."))
-    }
-
-    /// A snapshot and the log after it, from which a restore is tried.
-    private struct Source {
-        var contents: Contents
-        var history: History
-        var snapshot: SnapshotName
-        /// Nil if their list is damaged.
-        var erasures: ArchivedErasures?
-
-        /// If the history can have the moment only because a clock was set back: the time that it was set to.
-        func setBackTo(before until: WallTime) -> WallTime? {
-            let complete = contents.histories.filter(\.isComplete)
-            // A later history that began while the clock was ahead shows the correction only in its later pieces.
-            let later = complete.filter { $0.id > history.id }.flatMap { [$0.begun] + $0.log.map(\.through) }
-            let replaced = later.filter {
-                $0 > .zero && ($0 <= until || $0.adding(HistoryReader.margin) < history.peak)
-            }.min()
-            return replaced ?? (until > history.through ? complete.last?.through : nil)
+            coverage = copy.coverage
+            try FileManager.default.removeItem(atPath: folder)
         }
     }
 
-    /// Why a source does not reach the moment.
-    private struct Damage: Error {
-        var problem: String
-        var isInLog: Bool
-        var intactThrough: WallTime?
-
-        func leavesMore(than other: Damage?) -> Bool {
-            guard let other else { return true }
-            return (intactThrough ?? .zero) > (other.intactThrough ?? .zero)
+    func failure(_ reason: NoPlan) -> OperationFailure {
+        switch reason {
+        case .empty:
+            .noSuchThing("the archive in \(address) has no complete copy of its cluster yet. Nothing was made.")
+        case .tooEarly(let next):
+            OperationFailure(
+                .refused, "too-early",
+                "the archive in \(address) does not have that moment. The next that it can be restored to is "
+                    + "\(next.text). Nothing was made; `holdfast archive status` shows what it covers.")
+        case .tooLate(let end):
+            OperationFailure(
+                .refused, "too-late",
+                "the archive in \(address) ends at \(end.text): the cluster has been idle since, or is not archived "
+                    + "further. Nothing was made. Leave out --until to restore all that it has.")
+        case .damaged(let problem, let intact):
+            .corrupt(
+                "\(damaged(problem).message) Nothing was made. "
+                    + (intact > .zero
+                        ? "It is intact up to --until \(intact.text)."
+                        : "`holdfast journal verify --from` lists all that is wrong with it."))
         }
     }
+}
 
-    /// A source does not have the moment, although the names of its objects say so.
-    private struct LacksMoment: Error {
-        /// Its earliest moment, if that is later.
-        var time: WallTime?
-    }
+/// Copies what a plan names into a journal. If the objects are not what their names say, it notes that in `coverage`.
+private struct PlanCopy {
+    let archive: Archive
+    var coverage: Coverage
+    let plan: RestorePlan
+    let until: WallTime?
+    let isPartial: Bool
 
-    private func writeJournal(
-        from source: Source, in folder: String, _ until: WallTime?, _ isPartial: Bool, _ progress: OperationProgress
-    ) async throws -> ArchivedJournal {
-        let history = source.history
-        var reader = HistoryReader(
-            self, source.contents, history, from: source.snapshot, without: source.erasures ?? ArchivedErasures())
+    /// - Parameter erasures: nil if their list is damaged.
+    /// - Returns: nil if the plan is ruled out.
+    mutating func write(to folder: String, without erasures: ArchivedErasures?, _ progress: OperationProgress)
+        async throws -> ArchivedJournal?
+    {
         let file = try JournalFile.openRecovered(directory: folder)
         defer { try? file.close() }
-        var draft = try JournalDraft(file, in: folder, of: cluster, until: until)
-        var hasPassedTwice = false
-        do {
-            while let runs = try await reader.next() {
-                try draft.add(runs)
-                if let moment = reader.moment { draft.endRound(at: moment, hasRecordsAhead: reader.hasRecordsAhead) }
-                progress(reader.bytesRead, nil)
-                guard let until, draft.hasLaterRecords, reader.hasPassed(until) else { continue }
-                guard let earlier = reader.setBackTo, let now = reader.moment?.time else { break }
-                // After a jump over the moment, its records come when the clock is corrected.
-                guard draft.hasPassedSteadily(beforeStepBack: now - earlier) else { continue }
-                hasPassedTwice = earlier <= until
-                break
+        var draft = try JournalDraft(file, in: folder, of: archive.cluster)
+        var reader = HistoryReader(
+            archive, coverage.contents, plan.history, from: plan.snapshot, before: plan.hole,
+            without: erasures ?? ArchivedErasures())
+        var search = until.map(Timeline.Search.init)
+        do { try await copy(&reader, to: &draft, &search, progress) } catch  where error.isDamage {
+            let (problem, round) = (archive.problem(in: error), max(reader.roundsRead + 1, plan.snapshot.round))
+            if plan.isCertain, !reader.isInSnapshot, round < (plan.hole ?? .max) {
+                coverage.unreadable[plan.history.id, default: [:]][round] = problem
+            } else {
+                coverage.unusable[plan.snapshot] = .damaged(problem, intactThrough: .zero)
             }
-        } catch  where error.isDamage {
-            // Damage after the moment does not matter, unless only a clock that was ahead has reached the moment.
-            var time = reader.moment.flatMap { $0.time <= history.through && draft.isWhole ? $0.time : nil }
-            if let now = time, let earlier = reader.setBackTo, !draft.hasPassedSteadily(beforeStepBack: now - earlier) {
-                time = nil
-            }
-            guard let until, let time, time >= until else {
-                throw Damage(problem: problem(in: error), isInLog: !reader.isInSnapshot, intactThrough: time)
-            }
+            return nil
         }
-        guard let moment = reader.moment else {
-            throw Damage(problem: "its log has no complete round", isInLog: true, intactThrough: nil)
-        }
-        if let until, let earliest = draft.earliest, until < earliest { throw LacksMoment(time: earliest) }
-        if let until, let setBackTo = source.setBackTo(before: until),
-            !draft.hasPassedSteadily(beforeStepBack: history.peak - setBackTo)
-        {
-            throw LacksMoment()
-        }
-        let doubt = draft.doubt.map { shard, after, before in
-            "\(shard) has records with times ahead of the cluster's clock, as after a clock was ahead, so it may lack "
-                + "commands from before that time. These moments are exact: "
-                + [after, before].compactMap { $0.map { "--until \($0.text)" } }.joined(separator: " and ") + "."
-        }
-        if let doubt, !isPartial {
-            throw OperationFailure(.refused, "too-early", "\(doubt) Nothing was made. Choose one, or give --partial.")
-        }
-        let limits = isPartial ? reader.ends.mapValues(\.index) : moment.ends
+        guard coverage.unusable[plan.snapshot] == nil, let moment = reader.moment else { return nil }
+        var ends = isPartial ? reader.ends.mapValues(\.index) : moment.ends
+        var notes: [String] = []
+        guard try limit(&ends, by: search, notes: &notes) else { return nil }
         // Again, as pieces may have been rewritten for erasures that came meanwhile.
         var later = ArchivedErasures()
-        later.keepsKeys = { [ends = draft.ends(within: limits)] in
-            $0.history != history.id || $0.index > (ends[$0.group] ?? .zero)
+        later.keepsKeys = { [ends, history = plan.history.id] in
+            $0.history != history || $0.index > (ends[$0.group] ?? .zero)
         }
-        if source.erasures != nil { later = try await erasures(for: source.contents, adding: later) }
-        let (ends, counts) = try draft.finish(within: limits, erasing: later.filters(for: history.id))
-        var notes = until != nil && counts.added > 0 ? [MessageCut.note(added: counts.added)] : []
-        if let doubt { notes.append(doubt) }
-        if hasPassedTwice || draft.hasPassedTwice == true {
-            notes.append(
-                "The cluster's clock was later set back to before this time. The earlier of the two is restored.")
-        } else if draft.keepsLaterRecords {
-            notes.append(
-                "Records with a later time are restored too, as earlier times follow: the cluster's clock was set back. "
-                    + "`holdfast journal events` shows the times.")
-        }
+        if erasures != nil { later = try await archive.erasures(in: coverage, adding: later) }
+        let (kept, counts) = try draft.finish(at: ends, erasing: later.filters(for: plan.history.id))
+        if until != nil, counts.added > 0 { notes.insert(MessageCut.note(added: counts.added), at: 0) }
         if until == nil, counts.leftOut > 0 {
             notes.append(
-                "Left out: \(counted(counts.leftOut, "later entry", "later entries")), as not all shards are archived that far. "
-                    + "--partial restores them too, but may lose or double messages between entities.")
+                "Left out: \(counted(counts.leftOut, "later entry", "later entries")), as not all shards are archived "
+                    + "that far. --partial restores them too, but may lose or double messages between entities.")
         }
         try file.close()
-        let origin = RestoreReport.ArchiveOrigin(asOf: (until ?? min(moment.time, history.through)).text, ends: ends)
+        let origin = RestoreReport.ArchiveOrigin(asOf: (until ?? min(moment.time, plan.through)).text, ends: kept)
         return ArchivedJournal(path: folder + "/journal.db", origin: origin, notes: notes)
     }
 
-    private func notes(on history: History, in contents: Contents, at until: WallTime?) -> [String] {
-        guard let until else {
-            let isNewest = history.id == contents.histories.last?.id
-            return isNewest ? [] : ["A newer history has begun in the archive, whose first copy is not complete."]
+    /// Reads the snapshot, and the log up to well after the moment.
+    private mutating func copy(
+        _ reader: inout HistoryReader, to draft: inout JournalDraft, _ search: inout Timeline.Search?,
+        _ progress: OperationProgress
+    ) async throws {
+        var firstMoment: WallTime?
+        while let runs = try await reader.next() {
+            guard try draft.add(runs) else { throw archive.damaged("a snapshot lacks its last parts") }
+            for run in runs { search?.add(run, base: draft.base(of: run.group)) }
+            progress(reader.bytesRead, nil)
+            guard let round = reader.moment else { continue }
+            search?.end(round, hasRecordsAhead: reader.hasRecordsAhead)
+            if firstMoment == nil, draft.canEnd(at: round) { firstMoment = round.time }
+            guard let until, let search, search.hasLaterRecords, firstMoment != nil else { continue }
+            if Timeline.hasLeft(until, at: round.time, before: search.isSettled ? [] : reader.unread) { break }
         }
-        if let next = contents.histories.first(where: { $0.id > history.id && $0.isComplete }), next.begun <= until {
-            return ["By the cluster's clock a later history had begun at \(next.begun.text), but it lacks this moment."]
+        guard let firstMoment else { throw archive.damaged("its log has no complete round after a snapshot") }
+        // Only a marker says from when on a snapshot can be restored.
+        if !plan.isCertain, draft.hasTrimmedShards, !firstMoment.isWithin(until: until) {
+            coverage.unusable[plan.snapshot] = .tooEarly(next: firstMoment)
         }
-        guard until < history.begun, let earlier = contents.histories.last(where: { $0.id < history.id }) else {
-            return []
-        }
-        let endsEarlier = earlier.moments.map { $0.upperBound < until } ?? false
-        let other =
-            endsEarlier ? " The history before it has those, and ends at --until \(earlier.through.text)." : ""
-        return [
-            "This moment is from a history that began later, at \(history.begun.text). It lacks the commands that a "
-                + "recovery has lost, if any." + other
-        ]
     }
 
-    /// The histories that may have the moment, in the order in which to try them.
-    /// - Returns: also the error to throw if none has it; nil if one should have it.
-    private func histories(in contents: Contents, at until: WallTime?) throws -> ([History], refusal: OperationFailure?)
+    /// Moves the shards' ends back to the moment. Of the directory a restore keeps only the kinds, so that end stays.
+    /// - Returns: false if the logs do not have the moment.
+    private mutating func limit(_ ends: inout [GroupID: LogIndex], by search: Timeline.Search?, notes: inout [String])
+        throws(OperationFailure) -> Bool
     {
-        let complete = contents.histories.filter(\.isComplete)
-        guard let newest = complete.last else {
-            throw OperationFailure.noSuchThing(
-                "the archive in \(address) has no complete copy of its cluster yet. Nothing was made.")
+        guard let until, let search else { return true }
+        let setBackTo = Timeline.setBack(after: plan, in: coverage.complete, around: until)
+        let inTime: [GroupID: LogIndex]
+        switch search.location(setBack: setBackTo.map { (plan.history.times.peak, $0) }) {
+        case .exact(let found): inTime = found
+        case .ambiguous(let found, let explanation, let isUsable):
+            guard isUsable || isPartial else {
+                throw OperationFailure(
+                    .refused, "too-early", "\(explanation) Nothing was made. Choose one, or give --partial.")
+            }
+            notes.append(explanation)
+            inTime = found
+        case .missing(let next):
+            coverage.unusable[plan.snapshot] = next.map { .tooEarly(next: $0) } ?? .tooLate(end: plan.through)
+            return false
         }
-        guard let until else { return ([newest], nil) }
-        // Oldest first, as a later one lacks what a recovery has lost. By a wrong clock, a history may seem to go on
-        // after the next has begun, or to end too soon: those come last.
-        let current = complete[(complete.lastIndex { $0.begun <= until } ?? 0)...]
-        let possible = complete.filter { ($0.snapshots.map(\.from).min() ?? .zero) <= until && until <= $0.peak }
-        let likely = possible.filter { history in until <= history.through && current.contains { $0.id == history.id } }
-        let all = likely + possible.filter { history in !likely.contains { $0.id == history.id } }
-        guard likely.isEmpty else { return (all, nil) }
-        if let next = current.flatMap(\.snapshots).map(\.from).filter({ until < $0 }).min(), until <= newest.through {
-            return (all, tooEarly(next))
-        }
-        let tooLate = OperationFailure(
-            .refused, "too-late",
-            "the archive in \(address) ends at \(newest.through.text): the cluster has been idle since, or is not "
-                + "archived further. Nothing was made. Leave out --until to restore all that it has.")
-        return (all, tooLate)
+        for (group, end) in ends where group != .directory { ends[group] = min(end, inTime[group] ?? .zero) }
+        return true
     }
 
-    private func tooEarly(_ next: WallTime) -> OperationFailure {
-        OperationFailure(
-            .refused, "too-early",
-            "the archive in \(address) does not have that moment. The next that it can be restored to is \(next.text). "
-                + "Nothing was made; `holdfast archive status` shows what it covers.")
-    }
-
-    /// Newest first, as an older one gives the same result with more of the log; those that lack a part come last.
-    private func snapshots(of history: History, in contents: Contents, at until: WallTime?) -> [SnapshotName] {
-        let usable = history.snapshots.filter { $0.from.isWithin(until: until) }.reversed()
-        // If no shard was trimmed when the history began, its log needs no snapshot.
-        let none = SnapshotName(history: history.id, id: 0, round: 0, from: .zero, parts: 0)
-        let mayDoWithout = history.log.first?.firstRound == 1 && (history.first?.from ?? .zero) == .zero
-        return usable.filter { contents.parts(of: $0) != nil } + usable.filter { contents.parts(of: $0) == nil }
-            + (mayDoWithout ? [none] : [])
+    /// What the user should know about the choice of this plan.
+    var notes: [String] {
+        let (history, all) = (plan.history, coverage.histories)
+        let damage = plan.avoidedDamage.map { ["The archive is damaged: \($0). An intact copy was used."] } ?? []
+        guard let until else {
+            let newer = "A newer history has begun in the archive, whose first copy is not complete."
+            return damage + (history.id == all.last?.id ? [] : [newer])
+        }
+        if let next = coverage.complete.first(where: { $0.id > history.id })?.times.begun, next <= until {
+            return damage + [
+                "By the cluster's clock a later history had begun at \(next.text), but it lacks this moment."
+            ]
+        }
+        guard until < history.times.begun, let earlier = all.last(where: { $0.id < history.id })?.times.through else {
+            return damage
+        }
+        let other = " The history before it has those, and ends at --until \(earlier.text)."
+        return damage + [
+            "This moment is from a history that began later, at \(history.times.begun.text). It lacks the commands that a "
+                + "recovery has lost, if any." + (earlier > .zero && earlier < until ? other : "")
+        ]
     }
 }

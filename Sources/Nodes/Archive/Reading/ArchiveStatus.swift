@@ -35,14 +35,18 @@ extension Archive {
     }
 
     private func status(of contents: Contents) async throws -> ArchiveStatus {
-        var problems: [String] = []
-        var erasures = ArchivedErasures()
+        let altered = try await alteredPieces(in: contents)
+        let coverage = Coverage(contents.without(Set(altered.keys)))
+        var problems = (identityDamage.map { [$0] } ?? []) + altered.values.sorted()
+        var (erasures, moments) = (ArchivedErasures(), coverage.moments)
         do { erasures = try await self.erasures(for: contents) } catch  where error.isDamage {
             problems.append(problem(in: error))
+            do { erasures = try await self.erasures(in: coverage) } catch  where error.isDamage { moments = [] }
         }
-        problems += contents.histories.flatMap(contents.problems)
+        let listed = Coverage(contents)
+        problems += listed.histories.flatMap(listed.problems)
         let applied = try await ErasureSearch(in: self).applied(to: contents)
-        let histories = contents.restorable.map {
+        let histories = moments.map {
             ArchiveStatus.Moments(from: $0.lowerBound == .zero ? nil : $0.lowerBound.text, through: $0.upperBound.text)
         }
         let all = try await store.list("")
@@ -62,7 +66,7 @@ extension Archive {
         var done: Int64 = 0
         for history in contents.histories {
             for snapshot in history.snapshots {
-                var reader = HistoryReader(self, contents, history, from: snapshot, without: ArchivedErasures())
+                var reader = HistoryReader(self, contents, history, from: snapshot)
                 func note(_ error: any Error) {
                     if !status.problems.contains(problem(in: error)) { status.problems.append(problem(in: error)) }
                 }

@@ -1,4 +1,5 @@
 import HoldfastEntities
+import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastShards
 
@@ -87,7 +88,7 @@ struct Gaps {
         guard let time, time != completeThrough else { return }
         limitOpenGaps(to: time)
         for var gap in exchange(&recorded, with: [:]).values where hasRecordsAhead {
-            guard let latest = gap.recordedUpTo, latest > time.adding(ClusterTime.tolerance) else { continue }
+            guard let latest = gap.recordedUpTo, latest > time.adding(Timeline.tolerance) else { continue }
             gap.through = time
             found.append(gap)
         }

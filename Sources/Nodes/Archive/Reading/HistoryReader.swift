@@ -7,7 +7,7 @@ import HoldfastShards
 /// The archiver may merge and rewrite pieces meanwhile.
 struct HistoryReader {
     private let archive: Archive
-    private let history: UInt64
+    private let history: History
     private let snapshot: SnapshotName?
     private let filters: ArchivedErasures.Filters
     private var contents: Contents
@@ -15,7 +15,7 @@ struct HistoryReader {
     /// The first round that is not read yet, and the last that must be there.
     private var nextRound: UInt64
     private let lastRound: UInt64
-    private var unread: ArraySlice<LogName>
+    private(set) var unread: ArraySlice<LogName>
     private var read: Set<LogName> = []
     /// Objects that are passed over, in case another has their content.
     private var altered: Set<String> = []
@@ -29,32 +29,32 @@ struct HistoryReader {
     private(set) var moment: RestorableMoment?
     /// Whether the piece that has it was archived with records ahead of the clock.
     private(set) var hasRecordsAhead = false
-    private var lastName: LogName?
+    /// The last round that is read, and continues the logs.
+    private(set) var roundsRead: UInt64 = 0
     private(set) var bytesRead: Int64 = 0
 
-    /// How long after a moment the log is read on. It covers the differences between clocks, and messages under way.
-    static let margin = Duration.seconds(60)
-
-    /// - Parameter snapshot: nil to read only the log.
+    /// - Parameters:
+    ///   - snapshot: nil to read only the log.
+    ///   - hole: the round before which it ends.
     init(
         _ archive: Archive, _ contents: Contents, _ history: History, from snapshot: SnapshotName?,
-        without erasures: ArchivedErasures
+        before hole: UInt64? = nil, without erasures: ArchivedErasures = ArchivedErasures()
     ) {
         self.archive = archive
         self.contents = contents
-        self.history = history.id
+        self.history = history
         self.snapshot = snapshot
         filters = erasures.filters(for: history.id)
         isExcerpt = snapshot == nil
         nextRound = snapshot.map { max($0.round, 1) } ?? history.log.first?.firstRound ?? 1
-        lastRound = max(history.end?.round ?? 0, history.log.map(\.lastRound).max() ?? 0)
+        lastRound = hole.map { $0 - 1 } ?? history.lastRound
         unread = history.log.filter { $0.lastRound >= (snapshot?.round ?? 0) }[...]
     }
 
     /// Leaves out the objects that were written well before a time. Call it before `next`.
     /// - Returns: whether there are such.
     mutating func skip(to time: WallTime) -> Bool {
-        guard let last = unread.prefix(while: { $0.time.adding(Self.margin) < time }).last else { return false }
+        guard let last = unread.prefix(while: { $0.time.adding(Timeline.margin) < time }).last else { return false }
         // One round earlier than needed, as for a snapshot: two archivers may have written it.
         nextPart = snapshot?.parts ?? 0
         nextRound = last.lastRound
@@ -64,15 +64,6 @@ struct HistoryReader {
     }
 
     var isInSnapshot: Bool { nextPart < (snapshot?.parts ?? 0) }
-
-    /// Whether the clock has passed a time, by more than the margin.
-    func hasPassed(_ time: WallTime) -> Bool { moment.map { $0.time > time.adding(Self.margin) } ?? false }
-
-    /// The time to which the clock is set back in the unread pieces; nil if it is not.
-    var setBackTo: WallTime? {
-        let earliest = unread.lazy.map(\.through).filter { $0 > .zero }.min()
-        return earliest.flatMap { $0.adding(Self.margin) < (moment?.time ?? .zero) ? $0 : nil }
-    }
 
     /// Whether every log is read up to these entries; false if there are none.
     func hasReached(_ limits: [GroupID: LogIndex]) -> Bool {
@@ -90,14 +81,15 @@ struct HistoryReader {
         let runs = try piece.runs.map { run in
             let end = ends[run.group] ?? (mayBeginAnywhere ? run.start : LogPlace())
             guard let rest = allowsGaps && run.start.index > end.index ? run : run.following(end) else {
-                throw archive.damaged("\(name) does not continue \(run.name) after entry \(end.index)")
+                throw archive.damaged("\(name.text) does not continue \(run.name) after entry \(end.index)")
             }
             ends[run.group] = rest.end
             return rest
         }
+        roundsRead = max(roundsRead, (name as? LogName)?.lastRound ?? 0)
         if let found = piece.moment, found.follows(moment) {
             moment = found
-            hasRecordsAhead = lastName?.isInTime == false
+            hasRecordsAhead = (name as? LogName)?.isInTime == false
         }
         return runs
     }
@@ -120,7 +112,7 @@ struct HistoryReader {
         }
     }
 
-    private mutating func nextPiece() async throws -> (Piece, name: String)? {
+    private mutating func nextPiece() async throws -> (Piece, name: any PieceName)? {
         var (listings, damage): (Int, (any Error)?) = (0, nil)
         while listings < Archive.listingsMax {
             let part = isInSnapshot ? snapshot.flatMap { contents.presentParts(of: $0)[nextPart] } : nil
@@ -130,13 +122,12 @@ struct HistoryReader {
                 if let name, let piece = try await archive.read(name) {
                     if let round {
                         read.insert(unread.removeFirst())
-                        lastName = round
                         nextRound = max(nextRound, round.lastRound + 1)
                     } else {
                         nextPart += 1
                     }
                     bytesRead += contents.bytes(of: name)
-                    return (piece, name.text)
+                    return (piece, name)
                 }
                 listings += 1
             } catch  where error.isDamage {
@@ -147,14 +138,14 @@ struct HistoryReader {
             guard !isInSnapshot else { continue }
             let from = min(nextRound, unread.first?.firstRound ?? nextRound)
             unread =
-                contents.log.keys.filter { $0.history == history && $0.lastRound >= from && !read.contains($0) }
+                contents.log.keys.filter { $0.history == history.id && $0.lastRound >= from && !read.contains($0) }
                 .sorted()[...]
             if nextRound > lastRound, (unread.first?.firstRound ?? .max) > lastRound { return nil }
         }
         if let damage { throw damage }
         throw archive.damaged(
             isInSnapshot
-                ? "\(PartName.folder)/\(history)-\(snapshot?.id ?? 0)-\(nextPart)-… is missing"
-                : "the piece of \(LogName.folder)/\(history)-… with round \(nextRound) is missing")
+                ? "\(PartName.folder)/\(history.id)-\(snapshot?.id ?? 0)-\(nextPart)-… is missing"
+                : history.missingPiece(nextRound))
     }
 }

@@ -33,25 +33,32 @@ package actor Archiver {
         }
     }
 
+    /// What the next round does. Only a round that ends in `writing` advances the metric, and lets the nodes trim.
+    private enum State {
+        /// It reads from the store where the newest history ends.
+        case resuming
+        /// It continues that history.
+        case writing(Head)
+        /// It begins a new history, with all that the nodes still have.
+        case broken(history: UInt64, reason: String)
+    }
+
     let cluster: any ClusterAccess
     let settings: ArchiveSettings
     let logger: Logger
     private let store: any ObjectStore
     private let localTime: @Sendable () -> WallTime
+    private var state = State.resuming
+    /// Nil until the store was read.
     private var opened: Archive?
-    private var lastOpened: UniqueID?
-    /// Nil if it must be read from the store.
-    private(set) var head: Head?
     var erasures = ArchivedErasures()
-    /// Why the next round begins a new history.
-    var broken: BrokenHistory?
     var upkeep = Upkeep()
     private var secondWriter = SecondWriter()
     /// As of the last status.
     private(set) var time: ClusterTime?
     private var epoch: UInt64 = 0
     /// A restore has every command that was answered before this time; nil if that is not known.
-    var restorable: WallTime?
+    private(set) var restorable: WallTime?
     private var isInRound = false
     /// Callers of `round` that wait for the running one to end, in the order of their arrival.
     private var waitingRounds: [CheckedContinuation<Void, Never>] = []
@@ -83,16 +90,19 @@ package actor Archiver {
         self.localTime = localTime
     }
 
+    var head: Head? { if case .writing(let head) = state { head } else { nil } }
+
     /// Archives until the task is cancelled, or it cannot begin. It may be called again after either.
     /// - Throws: a `Failure`, whose message the lease reports to the cluster.
     package func run(lease: ArchiveLease) async throws {
         if lease.archive != nil { clusterHasArchive.store(true, ordering: .relaxed) }
         // What it knew may be outdated, as another archiver has had the lease.
+        state = .resuming
         restorable = nil
         upkeep.hasChecked = false
         upkeep.hasChanges = true
         do {
-            try await lease.begin(archive: try await open(expecting: lease.archive).id)
+            try await lease.begin(archive: try await open(expecting: lease.archive, orNew: lease.mayBeginArchive).id)
             try await withThrowingTaskGroup(of: Void.self) { tasks in
                 tasks.addTask { try await self.runRounds(lease) }
                 // Beside the rounds, as it can take hours.
@@ -101,6 +111,7 @@ package actor Archiver {
                 try await tasks.next()
             }
         } catch {
+            report(to: lease)
             throw Self.reportable(error)
         }
     }
@@ -112,18 +123,24 @@ package actor Archiver {
 
     private func runRounds(_ lease: ArchiveLease) async throws {
         while true {
-            let started = ContinuousClock.now
+            let (started, requests) = (ContinuousClock.now, lease.requests)
+            // That ends the upkeep too, which works on the old archive.
+            if lease.mayBeginArchive, (try? await Archive.find(in: store))?.id != lease.archive {
+                throw Failure(.unavailable, "a new archive is about to begin")
+            }
             do {
-                let (ends, problem) = try await round()
+                let (ends, problem) = try await round(for: Set(requests.map(\.purpose)))
                 hasArchived.store(true, ordering: .relaxed)
                 report(to: lease)
-                lease.archived(ends.mapValues { ($0.index, $0.term) }, problem: problem)
+                // Upkeep may have found damage meanwhile.
+                guard head != nil else { continue }
+                lease.archived(ends.mapValues { ($0.index, $0.term) }, problem: problem, for: requests)
             } catch  where !isPermanent(error) {
                 report(to: lease)
                 try await lease.retry(after: Self.reportable(error))
                 continue
             }
-            try await Task.sleep(until: started + Self.interval)
+            try await lease.pause(until: started + Self.interval)
         }
     }
 
@@ -154,7 +171,7 @@ package actor Archiver {
         let record = try? await cluster.ask(.archivePositions(groups: [])).record
         clusterHasArchive.store(record?.archive != nil, ordering: .relaxed)
         do {
-            if let found = try await Archive.find(in: store) {
+            if let found = try await Archive.find(in: store), found.cluster != .zero {
                 try requireOwn(found, try await cluster.clusterMap().cluster)
             }
         } catch {
@@ -172,45 +189,63 @@ package actor Archiver {
                 + "written. Give each cluster a folder or prefix of its own, also one that was restored.")
     }
 
-    /// Finds the archive in the store, or creates it.
-    /// - Parameter expected: the archive that the cluster has; nil if it has none.
+    /// Finds the archive in the store, or creates it. It writes a damaged `archive.json` again.
+    /// - Parameters:
+    ///   - expected: the archive that the cluster has; nil if it has none.
+    ///   - acceptsNew: whether another archive of this cluster will do, or an empty store.
     @discardableResult
-    func open(expecting expected: UniqueID? = nil) async throws -> Archive {
-        opened = nil
-        head = nil
-        broken = nil
-        let own = try await cluster.clusterMap().cluster
-        var found = try await find(expecting: expected)
-        if found == nil, expected == nil { found = try await Archive.create(in: store, for: own) }
+    func open(expecting expected: UniqueID? = nil, orNew acceptsNew: Bool = false) async throws -> Archive {
+        let own = if let opened { opened.cluster } else { try await cluster.clusterMap().cluster }
+        let acceptsAny = acceptsNew || expected == nil
+        var found = try await Archive.find(in: store)
+        if let damaged = found, let damage = damaged.identityDamage {
+            let id = damaged.id == .zero ? expected : damaged.id
+            guard let id, id == expected || damaged.cluster == own else { throw damaged.damaged(damage) }
+            found = Archive(store: store, cluster: own, id: id)
+            try await found?.repairIdentity()
+            upkeep.noteRepair(of: damage)
+        }
+        if found == nil, acceptsAny { found = try await Archive.create(in: store, for: own) }
         if let found { try requireOwn(found, own) }
-        guard let found, expected == nil || expected == found.id else {
+        // An empty place may be a mount point without its disk, which is no damage that a new history would repair.
+        guard let found, acceptsAny || found.id == expected else {
+            if opened?.id == expected { restorable = .zero }
+            state = .resuming
             throw OperationFailure(
                 .refused, "other-archive",
-                "the cluster has an archive, and it is not in \(store.address). Nothing was written. All archivers must "
-                    + "reach the same folder or prefix. To begin a new archive, run `holdfast archive stop` first.")
+                "the cluster's archive is not in \(store.address). Nothing was written. Bring it back, or give all "
+                    + "archivers its address. If it is lost, `holdfast archive begin` begins a new one here.")
         }
-        if let earlier = exchange(&lastOpened, with: found.id), earlier != found.id {
+        if let opened, opened.id != found.id {
             erasures = ArchivedErasures()
             upkeep = Upkeep()
         }
         opened = found
-        upkeep.isSearchCurrent = false
         return found
     }
 
-    /// The archive in the store. If it is the expected one, a damaged `archive.json` is written again.
-    func find(expecting expected: UniqueID?) async throws -> Archive? {
-        do { return try await Archive.find(in: store) } catch  where error.isDamage {
-            guard let expected else { throw error }
-            let archive = Archive(store: store, cluster: try await cluster.clusterMap().cluster, id: expected)
-            guard try await archive.repairIdentity() else { throw error }
-            upkeep.noteRepair(of: archive.problem(in: error))
-            return archive
-        }
-    }
+    /// Checks that the store still has the archive.
+    func confirm(_ archive: Archive) async throws { try await open(expecting: archive.id) }
 
     var archive: Archive {
         get async throws { if let opened { opened } else { try await open() } }
+    }
+
+    /// Takes what the upkeep has found.
+    /// - Parameter damage: of the newest history in its listing.
+    func note(_ damage: BrokenHistory?, restorable last: WallTime) {
+        if upkeep.erasuresDamage != nil { restorable = .zero }
+        // A round may have begun a newer history since the listing.
+        guard let damage, let history = damage.history, history >= (head?.history ?? 0) else { return }
+        state = .broken(history: history, reason: damage.reason)
+        restorable = last
+        upkeep.noteRepair(of: damage.reason)
+    }
+
+    /// Goes on with this head, unless its history was found damaged meanwhile.
+    private func advance(to head: Head) {
+        if case .broken(let history, _) = state, history >= head.history { return }
+        state = .writing(head)
     }
 
     /// Reads the cluster's status, and with it its time.
@@ -225,42 +260,48 @@ package actor Archiver {
     // MARK: Rounds
 
     /// Stores what is new.
+    /// - Parameter purposes: of those who wait for this round. It then moves the archive's end even if nothing is new.
     /// - Returns: the last archived entry of each group, and why some are not up to date, if so.
     @discardableResult
-    func round() async throws -> (ends: [GroupID: LogPlace], problem: String?) {
+    func round(for purposes: Set<RoundRequest.Purpose> = []) async throws -> (
+        ends: [GroupID: LogPlace], problem: String?
+    ) {
         await beginRound()
         defer { endRound() }
         try Task.checkCancellation()
-        var attemptsLeft = 3
+        // That lists the objects, for which a stop has no time.
+        if head != nil, !purposes.isSubset(of: [.stop]) { state = .resuming }
         var wasOvertaken = false
+        var attemptsLeft = 3
         while true {
             do {
-                if let damaged = broken?.history, let head, damaged < head.history { broken = nil }
-                guard broken != nil else { return try await continueLog() }
+                guard case .broken = state else { return try await continueLog(movesEnd: !purposes.isEmpty) }
                 // Nodes would go on trimming up to the end of the broken history.
-                head = nil
                 return try await TrimmingPause.of(cluster, try await readLogs().logs.status) { @Sendable in
-                    try await self.continueLog()
+                    try await self.continueLog(movesEnd: true)
                 }
             } catch {
+                let last = head
                 // A put whose answer was lost may have succeeded.
-                let last = head.take()
-                if let error = error as? BrokenHistory {
-                    if error.hasOtherEntries, let last { try yieldToSecondWriter(of: last, wasOvertaken) }
-                    // While the cluster has an archive, nodes trim only what was in it.
-                    if error.isTrimmed, last?.moment != nil, clusterHasArchive.load(ordering: .relaxed) {
-                        upkeep.noteRepair(of: "it lacks entries that it once had, as if an older copy had replaced it")
-                    }
-                    broken = error
-                }
+                if last != nil { state = .resuming }
+                if let error = error as? BrokenHistory { try noteBreak(error, after: last, wasOvertaken) }
                 guard error is BrokenHistory || error is Overtaken else { throw error }
-                attemptsLeft -= 1
                 wasOvertaken = error is Overtaken && last?.isResumed == false
+                attemptsLeft -= 1
                 guard attemptsLeft > 0 else {
                     throw Failure(.unavailable, (error as? BrokenHistory)?.reason ?? "another archiver is writing")
                 }
             }
         }
+    }
+
+    private func noteBreak(_ error: BrokenHistory, after last: Head?, _ wasOvertaken: Bool) throws(Failure) {
+        if error.hasOtherEntries, let last { try yieldToSecondWriter(of: last, wasOvertaken) }
+        // While the cluster has an archive, nodes trim only what was in it.
+        if error.isTrimmed, last?.moment != nil, clusterHasArchive.load(ordering: .relaxed) {
+            upkeep.noteRepair(of: "it lacks entries that it once had, as if an older copy had replaced it")
+        }
+        if let history = error.history ?? last?.history { state = .broken(history: history, reason: error.reason) }
     }
 
     /// One round runs at a time. Two can meet, because a snapshot ends with a round of its own.
@@ -276,15 +317,16 @@ package actor Archiver {
     /// Another archiver has written since this one did, or the store has lost objects.
     private struct Overtaken: Error {}
 
-    private func continueLog() async throws -> (ends: [GroupID: LogPlace], problem: String?) {
+    private func continueLog(movesEnd: Bool) async throws -> (ends: [GroupID: LogPlace], problem: String?) {
         let archive = try await archive
-        var current = try await currentHead(of: archive)
-        let (time, problem) = try await copyNewEntries(to: archive, &current)
+        try await repairErasures(of: archive)
+        var current = if let head { head } else { try await findHead(of: archive) }
+        advance(to: current)
+        let (time, problem) = try await copyNewEntries(to: archive, &current, movesEnd: movesEnd)
         current.isResumed = false
-        head = current
+        advance(to: current)
         secondWriter = SecondWriter()
-        // Upkeep may have found damage meanwhile.
-        if let time, problem == nil, broken == nil { restorable = time }
+        if let time, problem == nil, head != nil { restorable = time }
         return (current.ends, problem)
     }
 
@@ -301,66 +343,52 @@ package actor Archiver {
                 + "of the cluster still writes there")
     }
 
-    private func currentHead(of archive: Archive) async throws -> Head {
-        if upkeep.erasuresDamage != nil { try await repairErasures(of: archive) }
-        if let head { return head }
-        guard try await find(expecting: archive.id)?.id == archive.id else {
-            throw OperationFailure(
-                .refused, "other-archive",
-                "the archive is no longer in \(store.address). Nothing was written. Bring it back; or, to begin a new "
-                    + "archive, run `holdfast archive stop`.")
-        }
+    /// Resumes the newest history, or begins one.
+    private func findHead(of archive: Archive) async throws -> Head {
+        try await confirm(archive)
         let lists = erasures.sources
         let contents = try await Contents(of: archive)
         // What it writes from now on is new to its first check.
         upkeep.tags = upkeep.tags ?? contents.tags
+        upkeep.isSearchCurrent = false
         try await loadErasures(of: archive, for: contents, expecting: lists)
-        if upkeep.erasuresDamage != nil { try await repairErasures(of: archive) }
-        if let last = contents.histories.last, erasures.closedHistories.contains(last.id), broken == nil {
-            throw BrokenHistory(reason: "`holdfast archive erase` has erased entities from it", history: last.id)
-        }
-        let found: Head
+        try await repairErasures(of: archive)
+        let coverage = Coverage(intact(contents))
         // Another archiver may have begun a new history already.
-        if let history = contents.histories.last, !isBroken(history) {
-            do { found = try await resume(history, in: archive, contents) } catch  where error.isDamage {
-                upkeep.noteRepair(of: archive.problem(in: error))
-                throw BrokenHistory(reason: archive.problem(in: error), history: history.id)
-            }
-        } else {
-            if let broken {
-                logger.warning("beginning a new history in the archive", metadata: ["reason": "\(broken.reason)"])
-            }
-            found = try await beginHistory(in: archive, after: contents.histories.last)
+        if case .broken(let history, let reason) = state, (coverage.histories.last?.id ?? 0) <= history {
+            logger.warning("beginning a new history in the archive", metadata: ["reason": "\(reason)"])
+            return try await beginHistory(in: archive, after: history)
         }
-        head = found
-        broken = nil
-        return found
-    }
-
-    private func isBroken(_ history: History) -> Bool {
-        guard let broken else { return false }
-        guard let newestBroken = broken.history else { return true }
-        return history.id <= newestBroken
+        guard let newest = coverage.histories.last else { return try await beginHistory(in: archive, after: 0) }
+        if erasures.closedHistories.contains(newest.id) {
+            throw BrokenHistory(reason: "`holdfast archive erase` has erased entities from it", history: newest.id)
+        }
+        do { return try await resume(newest, in: archive, coverage) } catch  where error.isDamage {
+            let damage = BrokenHistory(reason: archive.problem(in: error), history: newest.id)
+            note(damage, restorable: coverage.moments.last?.upperBound ?? .zero)
+            throw damage
+        }
     }
 
     /// - Throws: `corrupt` if the history's newest moment could not be restored.
-    private func resume(_ history: History, in archive: Archive, _ contents: Contents) async throws -> Head {
-        let snapshot = history.snapshots.last { contents.parts(of: $0) != nil }
-        guard let snapshot, history.missingRound(after: snapshot) == nil else {
+    private func resume(_ history: History, in archive: Archive, _ coverage: Coverage) async throws -> Head {
+        let contents = coverage.contents
+        guard let snapshot = coverage.wholePlans(in: history).first?.snapshot else {
             // Not yet if another archiver has replaced objects while they were listed.
-            let again = try await Contents(of: archive)
+            let again = intact(try await Contents(of: archive))
             guard again.log == contents.log, again.parts == contents.parts else { throw Overtaken() }
-            throw archive.damaged(contents.problems(of: history).first ?? "one of its objects is missing")
+            throw archive.damaged(coverage.problems(of: history).first ?? "one of its objects is missing")
         }
         guard let newest = history.log.max(by: { ($0.lastRound, $0.time) < ($1.lastRound, $1.time) }) else {
-            var reader = HistoryReader(archive, contents, history, from: snapshot, without: ArchivedErasures())
+            var reader = HistoryReader(archive, contents, history, from: snapshot)
             while try await reader.next() != nil {}
             return Head(history: history.id, ends: reader.ends, isResumed: true)
         }
         guard let piece = try await archive.read(newest) else { throw Overtaken() }
         var found = Head(
-            history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment, through: history.through,
-            marker: history.end, isResumed: true, erasedKeys: try await PendingKeys(in: archive, of: history.id))
+            history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment,
+            through: history.times.through, marker: history.end, isResumed: true,
+            erasedKeys: try await PendingKeys(in: archive, of: history.id))
         for run in piece.runs { found.ends[run.group] = run.end }
         if history.end?.round != newest.lastRound {
             try await markEnd(of: &found, in: archive, replacing: Array(contents.ends.keys))
@@ -369,11 +397,13 @@ package actor Archiver {
     }
 
     /// - Returns: when it began, or nil if it has not asked the store; and why some shards are not up to date, if so.
-    private func copyNewEntries(to archive: Archive, _ head: inout Head) async throws -> (WallTime?, problem: String?) {
+    private func copyNewEntries(to archive: Archive, _ head: inout Head, movesEnd: Bool) async throws
+        -> (WallTime?, problem: String?)
+    {
         let began = ContinuousClock.now
         var (logs, clock) = try await readLogs()
         // Another coordinator's clock may be slightly behind. A larger step back corrects a wrong clock.
-        let time = head.through < clock.now.adding(ClusterTime.tolerance) ? max(clock.now, head.through) : clock.now
+        let time = head.through < clock.now.adding(Timeline.tolerance) ? max(clock.now, head.through) : clock.now
         let first = await logs.ends()
         for shard in logs.shards {
             guard let end = first[shard.group], let known = head.ends[shard.group] else { continue }
@@ -410,7 +440,7 @@ package actor Archiver {
         if problem == nil, batch.bytes > 0 || moment.ends != head.moment?.ends { batch.moment = moment }
         if batch.bytes > 0 || batch.moment != nil {
             try await put(&batch, at: time, to: archive, &head)
-        } else if problem == nil, time < head.through || time >= head.through.adding(Self.idleInterval) {
+        } else if problem == nil, movesEnd || time < head.through || time >= head.through.adding(Self.idleInterval) {
             let markers = try await markers(in: archive, endingWith: head)
             head.through = time
             try await markEnd(of: &head, in: archive, replacing: markers)
@@ -439,7 +469,7 @@ package actor Archiver {
         try await keys.store(in: archive, of: head.history)
         head.round += 1
         head.through = piece.moment?.time ?? head.through
-        let isAhead = batch.latest > time.adding(.now - batch.began + ClusterTime.tolerance)
+        let isAhead = batch.latest > time.adding(.now - batch.began + Timeline.tolerance)
         let name = LogName(
             history: head.history, firstRound: head.round, lastRound: head.round, time: isAhead ? batch.latest : time,
             through: head.through)
@@ -451,7 +481,7 @@ package actor Archiver {
         head.moment = piece.moment
         head.erasedKeys = keys
         head.isResumed = false
-        self.head = head
+        advance(to: head)
     }
 
     private func markEnd(of head: inout Head, in archive: Archive, replacing old: [EndName]) async throws {

@@ -7,8 +7,6 @@ struct ClusterTime {
     /// Why nothing may be deleted by this time; nil if all clocks agree.
     var doubt: String?
 
-    /// How far the readings of two nodes may differ without a wrong clock.
-    static let tolerance = Duration.seconds(2)
     /// As for the problem `clocks-apart`.
     private static let membersApartMax = 1_000.0
     /// The status may have been on its way for a while.
@@ -29,13 +27,5 @@ struct ClusterTime {
         } else if abs(Double(local.milliseconds) - Double(time)) > Self.archiverApartMax {
             doubt = "the archiver's clock is more than a minute from the cluster's"
         }
-    }
-
-    /// How long ago the first of these times was, if one of the steps from there to now is a clock's jump.
-    /// - Parameter times: in the order in which they were read.
-    func provenAge(of times: [WallTime]) -> Duration {
-        let all = (times + [now]).map { Double($0.milliseconds) }
-        let steps = zip(all, all.dropFirst()).map { $1 - $0 }
-        return .milliseconds(max(0, steps.reduce(0, +) - max(0, steps.max() ?? 0)))
     }
 }

@@ -64,46 +64,25 @@ extension Archiver {
         logger.warning("repairing the archive's list of erasures", metadata: ["reason": "\(damage)"])
         let (contents, (logs, time)) = (try await Contents(of: archive), try await readLogs())
         let countBefore = max(erasures.count, contents.erasures, try await ErasureSearch(in: archive).target)
-        var all = ArchivedErasures()
-        var altered = [ErasuresName]()
-        for name in contents.erasureLists {
-            do {
-                guard let list = try await archive.read(name) else { continue }
-                all.add(list)
-                all.sources.insert(name)
-            } catch  where error.isDamage { altered.append(name) }
-        }
-        var ends: [(history: UInt64, ends: [GroupID: LogPlace])] = []
-        var lost: [ArchivedErasure] = []
-        for history in contents.histories {
-            var reader = HistoryReader(archive, contents, history, from: history.first, without: ArchivedErasures())
-            var keys = PendingKeys()
-            while let runs = try await reader.next(skippingDamage: { _ in }) {
-                lost += runs.flatMap { keys.erasures(in: $0, of: history.id) }.filter { !all.contains($0) }
-            }
-            ends.append((history.id, reader.ends))
-        }
-        var counted = all
-        lost = lost.filter { counted.add($0) }
+        let scan = try await archive.scanErasures(in: Coverage(contents))
+        var (all, lost) = (scan.all, scan.unlisted)
         // An erasure belongs to the first history that reaches its entry. A later round archives any other.
-        for var one in try await erasures(of: logs.status, history: 0) where !counted.containsInAnyHistory(one) {
-            guard let found = ends.first(where: { ($0.ends[one.group]?.index ?? .zero) >= one.index }) else { continue }
+        for var one in try await erasures(of: logs.status, history: 0) where !all.containsInAnyHistory(one) {
+            let found = scan.ends.first { ($0.ends[one.group]?.index ?? .zero) >= one.index }
+            guard let found else { continue }
             one.history = found.history
-            if counted.add(one) { lost.append(one) }
+            if all.add(one) { lost.append(one) }
         }
         // Names of pieces count the erasures. One more than ever before makes the archiver search all pieces again.
-        while counted.count <= countBefore {
-            let filler = ArchivedErasure.filler(number: counted.count)
-            guard counted.add(filler) else { throw archive.damaged("its list of erasures cannot be repaired") }
+        while all.count <= countBefore {
+            let filler = ArchivedErasure.filler(number: all.count)
+            guard all.add(filler) else { throw archive.damaged("its list of erasures cannot be repaired") }
             lost.append(filler)
         }
         for offset in lost.indices { lost[offset].time = time.now.milliseconds }
-        for part in ArchivedErasures.parts(of: lost) {
-            all.sources.insert(try await archive.put(part))
-            all.add(part)
-        }
-        try await archive.delete(altered)
-        erasures = all
+        for part in ArchivedErasures.parts(of: lost) { _ = try await archive.put(part) }
+        try await archive.delete(scan.alteredLists)
+        erasures = try await archive.erasures(for: contents)
         upkeep.erasuresDamage = nil
         upkeep.hasChanges = true
         upkeep.noteRepair(of: damage)

@@ -47,12 +47,12 @@ extension Archiver {
         }
         var sets: [[LogName]] = []
         var open: (block: Range<UInt64>?, bytes: Int64, lastRound: UInt64) = (nil, 0, 0)
-        var (previous, isSetBack): (LogName?, Bool) = (nil, false)
+        var previous: (name: LogName, showsChange: Bool)?
         for name in history.log where name.lastRound >= (history.snapshots.first?.round ?? 0) {
-            // Readers see in the names that a clock was set back or records were ahead, so merging must not hide that.
-            if isSetBack || name.isInTime != previous?.isInTime { open.block = nil }
-            isSetBack = name.through.adding(ClusterTime.tolerance) < (previous?.through ?? .zero)
-            previous = name
+            // The first piece after a change keeps its own name, and so the time to which the clock was set.
+            let showsChange = previous.map { Timeline.showsChange(from: $0.name, to: name) } ?? false
+            if showsChange || previous?.showsChange == true { open.block = nil }
+            previous = (name, showsChange)
             let block = block(of: name)
             let bytes = contents.log[name] ?? 0
             // A piece whose rounds another has too is merged whatever their size, or it would stay forever.

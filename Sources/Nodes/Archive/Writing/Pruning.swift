@@ -21,7 +21,9 @@ extension Archiver {
                 !finished.contains($0.snapshot) && WallTime(of: $0.snapshot).adding(Self.abandonedAfter) < time.now
                     && $0.snapshot < (finished.max() ?? 0)
             })
-        guard let reach = settings.reach, let (kept, first) = start(in: intact(contents), reach: reach, at: time) else {
+        guard let reach = settings.reach,
+            let (kept, first) = start(in: Coverage(intact(contents)), reach: reach, at: time)
+        else {
             return
         }
         let (history, start) = (first.history, StartName(history: first.history, snapshot: first.id))
@@ -41,7 +43,7 @@ extension Archiver {
             return
         }
         // The older objects are the only other way to these moments.
-        var reader = HistoryReader(archive, contents, kept, from: first, without: ArchivedErasures())
+        var reader = HistoryReader(archive, contents, kept, from: first)
         do { while reader.isInSnapshot { _ = try await reader.next() } } catch  where error.isDamage {
             // The next check reads them again.
             for part in contents.parts(of: first) ?? [] { upkeep.tags?[part.text] = nil }
@@ -58,18 +60,16 @@ extension Archiver {
     }
 
     /// The newest intact snapshot that is older than the reach, even if the clock has jumped once since.
-    private func start(in contents: Contents, reach: Duration, at time: ClusterTime) -> (History, SnapshotName)? {
-        let histories = contents.histories
-        for (offset, history) in histories.enumerated().reversed() where history.moments != nil {
-            for snapshot in history.snapshots.reversed() {
+    private func start(in coverage: Coverage, reach: Duration, at time: ClusterTime) -> (History, SnapshotName)? {
+        let histories = coverage.histories
+        for (offset, history) in histories.enumerated().reversed() where history.times.through > .zero {
+            for snapshot in coverage.wholePlans(in: history).map(\.snapshot) {
                 // A history without trimmed shards can go back further than it exists, but lacks what it has replaced.
-                let taken = max(snapshot.from, history.begun)
+                let taken = max(snapshot.from, history.times.begun)
                 guard taken.adding(reach) <= time.now else { continue }
-                let later = history.times(after: snapshot) + histories[(offset + 1)...].flatMap { $0.times(after: nil) }
-                guard time.provenAge(of: [taken] + later) >= reach, contents.parts(of: snapshot) != nil,
-                    history.missingRound(after: snapshot) == nil
-                else { continue }
-                return (history, snapshot)
+                let later =
+                    history.readings(after: snapshot) + histories[(offset + 1)...].flatMap { $0.readings(after: nil) }
+                if Timeline.provenLength(of: [taken] + later + [time.now]) >= reach { return (history, snapshot) }
             }
         }
         return nil
@@ -78,7 +78,7 @@ extension Archiver {
 
 extension History {
     /// The cluster's time whenever an object was written after a snapshot, in that order.
-    fileprivate func times(after start: SnapshotName?) -> [WallTime] {
+    fileprivate func readings(after start: SnapshotName?) -> [WallTime] {
         let rounds = log.filter { $0.lastRound > (start?.round ?? 0) }.map { ($0.lastRound, 0, $0.through) }
         let later = snapshots.filter { $0.id > (start?.id ?? 0) }.map { ($0.round, 1, $0.from) }
         return (rounds + later).sorted { ($0.0, $0.1) < ($1.0, $1.1) }.map(\.2).filter { $0 > .zero }

@@ -18,9 +18,9 @@ extension Archiver {
     }
 
     /// Stores a history's first snapshot. It is empty for shards that are not trimmed: their log begins with entry 1.
-    func beginHistory(in archive: Archive, after earlier: History?) async throws -> Head {
+    func beginHistory(in archive: Archive, after earlier: UInt64) async throws -> Head {
         let (logs, time) = try await readLogs()
-        let id = uniqueTime(time.now, after: earlier?.id ?? 0)
+        let id = uniqueTime(time.now, after: earlier)
         var copy = try await TrimmingPause.of(cluster, logs.status) { @Sendable in
             var logs = logs
             return try await self.copy(&logs, through: Head(history: id, ends: [:]), as: id, to: archive)
@@ -37,14 +37,15 @@ extension Archiver {
     /// Takes a snapshot once the log since the last one is as large as that, so a restore reads about twice its result
     /// at most. While no shard is trimmed, a restore needs the whole log, and there is nothing to gain.
     func takeSnapshotIfDue(in archive: Archive, _ contents: Contents) async throws {
-        guard let head, broken == nil, let now = time?.now, let history = contents.histories.last,
+        guard let head, let now = time?.now, let history = contents.histories.last,
             history.id == head.history,
             let last = history.snapshots.last
         else { return }
         let since = contents.log.filter { $0.key.history == history.id && $0.key.lastRound > last.round }
         let size = contents.parts(of: last)?.reduce(0) { $0 &+ (contents.parts[$1] ?? 0) } ?? 0
         // Only what comes before a snapshot can be pruned.
-        let isOld = settings.prunes && settings.reach.map { max(last.from, history.begun).adding($0) < now } == true
+        let isOld =
+            settings.prunes && settings.reach.map { max(last.from, history.times.begun).adding($0) < now } == true
         guard since.values.reduce(0, &+) >= (isOld ? 1 : max(size, Int64(settings.pieceBytes))) else { return }
         var logs = try await readLogs().logs
         for shard in logs.shards where try await logs.longestReplica(of: shard).first > LogIndex(1) {
@@ -81,7 +82,7 @@ extension Archiver {
                 continue
             }
             guard end.index <= (moment.ends[shard.group] ?? .zero),
-                try await logs.checksum(of: shard, at: end.index, on: node) == end.checksum
+                try await logs.replicas.checksum(of: shard.group, at: end.index, on: node) == end.checksum
             else { throw Failure(.unavailable, "the log of \(shard.shard) did not reach the snapshot") }
         }
         return moment.time
@@ -119,7 +120,7 @@ extension Archiver {
             try await putPart(piece, of: &copy.name, to: archive)
         } catch {
             try? await discardParts(of: copy.name, in: archive)
-            throw (error as? BrokenHistory).map { Failure(.unavailable, $0.reason) } ?? error
+            throw error
         }
         return copy
     }
@@ -136,7 +137,10 @@ extension Archiver {
         var known: LogPlace?
         while true {
             let (part, isLast) = try await remote.next()
-            let place = if let known { known } else { try await logs.start(of: shard, on: node, upTo: part.point) }
+            let place =
+                if let known { known } else {
+                    try await logs.replicas.start(of: shard.group, on: node, upTo: part.point)
+                }
             known = place
             var run = Run(shard.group, name: shard.shard, after: place)
             run.checkpoint = part

@@ -153,14 +153,13 @@ extension Archiver {
         var contents = try await Contents(of: archive)
         // A listing can miss both an object and its replacement, if a paused archiver wakes up.
         for _ in 1..<Archive.listingsMax {
-            let known = upkeep.unrepaired + contents.histories.dropLast().flatMap(contents.problems)
-            guard !contents.histories.flatMap(contents.problems).allSatisfy(known.contains) else { break }
+            let coverage = Coverage(contents)
+            guard let newest = coverage.histories.last,
+                !coverage.problems(of: newest).allSatisfy(upkeep.unrepaired.contains)
+            else { break }
             contents = try await Contents(of: archive)
         }
-        // A mount point without its disk is no damage that a new history would repair.
-        guard try await find(expecting: archive.id)?.id == archive.id else {
-            throw OperationFailure.storeUnavailable("the archive is no longer in \(archive.address)")
-        }
+        try await confirm(archive)
         try await loadErasures(of: archive, for: contents, expecting: lists)
         upkeep.objects = contents.tags.count
         upkeep.damaged = upkeep.damaged.filter { contents.tags[$0.key] != nil }
@@ -201,26 +200,20 @@ extension Archiver {
         upkeep.marked = markers
     }
 
-    /// Damage in the newest history makes the next round begin a new one, with all that the nodes still have. Until that
-    /// round has ended, the nodes learn of no newer archived entry, and so trim no further.
     private func noteDamage(in contents: Contents) {
-        let sound = intact(contents)
-        let histories = sound.histories
+        let coverage = Coverage(intact(contents))
+        let histories = coverage.histories
         func damage(of history: History) -> [String] {
             let altered = contents.pieces.filter { $0.history == history.id }.compactMap { upkeep.damaged[$0.text] }
-            let missing = sound.problems(of: history)
+            let missing = coverage.problems(of: history)
             // Another object may have the same content.
-            guard !missing.isEmpty else { return [] }
-            return altered.isEmpty ? missing : altered
+            return missing.isEmpty || altered.isEmpty ? missing : altered
         }
-        let wholeCopy = histories.last { $0.first?.from == .zero && $0.moments != nil && damage(of: $0).isEmpty }
+        let wholeCopy = coverage.complete.last { $0.first?.from == .zero && damage(of: $0).isEmpty }
         upkeep.unrepaired = histories.filter { $0.id >= (wholeCopy?.id ?? 0) }.flatMap(damage)
-        if upkeep.erasuresDamage != nil { restorable = .zero }
-        guard let newest = histories.last, let found = damage(of: newest).first else { return }
-        // A round may have begun a newer history since the listing.
-        if let head, head.history > newest.id { return }
-        broken = broken ?? BrokenHistory(reason: found, history: newest.id)
-        restorable = sound.restorable.last?.upperBound ?? .zero
-        upkeep.noteRepair(of: found)
+        let newest = histories.last.flatMap { history in
+            damage(of: history).first.map { BrokenHistory(reason: $0, history: history.id) }
+        }
+        note(newest, restorable: coverage.moments.last?.upperBound ?? .zero)
     }
 }

@@ -6,6 +6,7 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 import Logging
+import Synchronization
 
 struct ArchiveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -13,7 +14,8 @@ struct ArchiveCommand: ParsableCommand {
         abstract: "Copy a cluster's history continuously to a folder or to S3, and read it there.",
         discussion: "`holdfast journal restore --from` and `holdfast journal verify --from` also take an archive.",
         subcommands: [
-            ArchiveRun.self, ArchiveStatusCommand.self, ArchiveFetch.self, ArchiveErase.self, ArchiveStop.self,
+            ArchiveRun.self, ArchiveWait.self, ArchiveStatusCommand.self, ArchiveFetch.self, ArchiveErase.self,
+            ArchiveBegin.self, ArchiveStop.self,
         ])
 }
 
@@ -64,24 +66,44 @@ struct ArchiveRun: AsyncParsableCommand {
         let settings = chosen
         let location = try store.location(to)
         let logger = Logger(label: "holdfast") { _ in LineLogHandler(program: .current) }
+        let isRunning = Atomic(false)
         let archiving = Task { [cluster] in
             try await cluster.withCluster { cluster in
+                isRunning.store(true, ordering: .relaxed)
+                defer { isRunning.store(false, ordering: .relaxed) }
                 let archiver = Archiver(
                     of: cluster, to: try await location.open(creating: true), settings: settings, logger: logger)
                 try await archiver.checkStore()
                 try await cluster.whileArchiving(
                     to: location.address, logger: logger, isPermanent: archiver.isPermanent
                 ) {
+                    if $0.mayBeginArchive { _ = try? await location.open(creating: true) }
                     try await archiver.run(lease: $0)
                 }
             }
         }
         try await Interruption.run(exitCode: 0) {
             do { try await archiving.value } catch  where archiving.isCancelled {}
-        } end: {
+        } end: { [cluster] in
+            if isRunning.load(ordering: .relaxed) { await Self.archiveLastCommands(of: cluster, logger) }
             // Gives the lease back, so that another archiver takes over at once.
             archiving.cancel()
             _ = await archiving.result
+        }
+    }
+
+    /// As long as a stopping node waits.
+    private static let lastRoundLimit = Duration.seconds(3)
+
+    private static func archiveLastCommands(of cluster: ClusterOptions, _ logger: Logger) async {
+        do {
+            _ = try await cluster.withCluster(within: lastRoundLimit) {
+                try await $0.awaitRound(.stop, timeout: lastRoundLimit)
+            }
+        } catch {
+            logger.warning(
+                "the archive may lack the last commands; they stay in the journals until an archiver has stored them",
+                metadata: ["reason": "\(OperationFailure.describing(error).message)"])
         }
     }
 }
@@ -113,7 +135,9 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
         if status.histories.isEmpty {
             lines.append(
                 status.problems.isEmpty
-                    ? "Nothing can be restored yet: the first copy is not complete." : "Nothing can be restored.")
+                    ? "Nothing can be restored yet: the first copy is not complete."
+                    : "No moment has all its objects. `holdfast journal restore --dry-run` shows whether the rest suffices."
+            )
         }
         if status.erasures > 0 {
             let rest =
@@ -135,7 +159,8 @@ struct ArchiveFetch: AsyncParsableCommand {
             It needs no cluster. The file has a journal's views; `events` shows each event once, also those that the \
             nodes have trimmed, and none of an erased entity. It has no states.
 
-            With --since or --until, it refuses if the archive may lack events of that time.
+            With --since or --until, it refuses if the archive may lack events of that time. If the time is after the \
+            archive's end and its cluster can be reached, it first does what `holdfast archive wait` does.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -166,6 +191,7 @@ struct ArchiveFetch: AsyncParsableCommand {
     var partial = false
 
     @OptionGroup var store: StoreOptions
+    @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
@@ -179,6 +205,7 @@ struct ArchiveFetch: AsyncParsableCommand {
         guard Paths.status(of: target) == nil else {
             throw CommandFailure.usage("\(to) already exists: name a new file")
         }
+        if let last = until ?? since, last > (try await archive.end()) { await catchUp(archive) }
         let folder = try NewFolder(target, for: "fetch")
         defer { folder.discard() }
         var selection = FetchSelection(kind: kind, entity: entity, since: since, until: until)
@@ -195,6 +222,14 @@ struct ArchiveFetch: AsyncParsableCommand {
                     + ["Read it with: sqlite3 \(to) 'SELECT * FROM events'"])
         } catch {
             throw folder.explaining(error)
+        }
+    }
+
+    /// Only the cluster can tell that it has been idle. If it does not, the fetch refuses the range and says why.
+    private func catchUp(_ archive: Archive) async {
+        _ = try? await cluster.withCluster(within: cluster.isNamed ? nil : .seconds(1)) {
+            guard try await $0.clusterMap().cluster == archive.cluster else { return }
+            try await $0.awaitRound(.wait, timeout: cluster.limit)
         }
     }
 }
@@ -254,7 +289,8 @@ extension Archive {
         throw .corrupt(
             "the archive in \(address) is damaged: \(counted(problems.count, "problem")). A restore uses an intact copy "
                 + "if there is one, and otherwise refuses. A running archiver copies again what the nodes still have. To "
-                + "undo the damage, put the objects back from a copy, or begin a new archive.")
+                + "undo the damage, put the objects back from a copy. Or move them all away, and run `holdfast archive "
+                + "begin`.")
     }
 }
 

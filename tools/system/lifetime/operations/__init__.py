@@ -24,6 +24,7 @@ OPERATIONS: dict[Operation, int] = {
     archives.restore_from_the_archive: 5,
     archives.erase_from_the_archive: 2,
     archives.lose_the_store: 1,
+    archives.replace_the_store: 1,
     archives.stop_archiving: 1,
     resharding.multiply_shards: 5,
     files.remove_side_files: 5,

@@ -1,6 +1,7 @@
 """Operations on the archive. In a life without one, the first of them starts `archive run`."""
 
 import dataclasses
+import os
 import signal
 import time
 
@@ -82,6 +83,20 @@ def lose_the_store(life: Life) -> None:
         audit(life)
         life.judge.eventually("archive-behind", lambda: wrong_report(True))
     life.judge.eventually("archive-behind", lambda: wrong_report(False))
+    archive.check(life, store)
+
+
+def replace_the_store(life: Life) -> None:
+    """Its disk is lost. The nodes run on, and trim nothing until a new archive has it."""
+    store, cluster = _archive(life), life.cluster
+    life.crowd.await_trouble()
+    with archive.away(life, store):
+        # A write that is under way must not land in the empty folder.
+        time.sleep(0.5)
+        shell(life.judge, f"rm -r {store.folder}; mkdir {store.folder}")
+    cluster.operate("archive begin", is_done=lambda: os.path.exists(f"{store.folder}/archive.json"))
+    archive.begin_again(life, store)
+    audit(life)
     archive.check(life, store)
 
 

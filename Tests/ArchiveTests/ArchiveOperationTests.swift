@@ -1,0 +1,174 @@
+import Foundation
+import HoldfastEntities
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+import Logging
+import TestSupport
+import Testing
+
+@testable import HoldfastArchive
+
+/// What operators do with an archive: wait for it, stop its node, replace it, copy it, and delete from it.
+@Suite(.queued, .endsIfHung) struct ArchiveOperationTests {
+    /// Runs `body` while an archiver has the node's lease.
+    private func archiving(_ test: ArchivedNode, _ body: () async throws -> Void) async throws {
+        let (archiver, node) = (test.archiver(), test.node)
+        let task = Task {
+            try await node.whileArchiving(to: "here", logger: node.logger) { try await archiver.run(lease: $0) }
+        }
+        do { try await body() } catch { Issue.record(error) }
+        task.cancel()
+        _ = await task.result
+    }
+
+    private func copy(_ test: ArchivedNode, to target: FolderStore, only isCopied: (String) -> Bool = { _ in true })
+        async throws
+    {
+        try await target.open(creating: true)
+        for name in try await test.objects() where isCopied(name) {
+            try await target.put(name, bytes: try #require(try await FolderStore(test.path).get(name)))
+        }
+    }
+
+    @Test func `after a wait, the archive has every answered command, and reaches that moment even if idle`()
+        async throws
+    {
+        try await ArchivedNode.run { test in
+            try await archiving(test) {
+                try await test.add(3)
+                for _ in 0..<2 {
+                    let moment = try await test.moment()
+                    try await test.node.awaitRound(.wait, timeout: hangLimit)
+                    #expect(try await test.restored(until: moment) == [3])
+                    #expect(
+                        try await test.fetched(
+                            "SELECT count(*) FROM events", FetchSelection(kind: "wallet", until: moment)) == 3)
+                }
+                // It returns only when the archive is whole again.
+                try test.lose(try await test.objects("log/")[0])
+                try await test.node.awaitRound(.wait, timeout: hangLimit)
+                #expect(try await test.restored() == [3])
+            }
+            let failure = await #expect(throws: Failure.self) {
+                try await test.node.awaitRound(.wait, timeout: .seconds(1))
+            }
+            #expect(failure?.code == .timedOut)
+        }
+    }
+
+    @Test func `a node that stops archives what it has answered`() async throws {
+        try await ArchivedNode.run { test in
+            await test.node.stop()
+            var configuration = NodeConfiguration(dataDirectory: test.folder + "/node")
+            (configuration.listenAddress, configuration.handOverTimeout) = ("127.0.0.1:0", hangLimit)
+            configuration.logger.logLevel = .error
+            try configuration.archive(to: test.path)
+            test.node = try await Node.start(configuration, kinds: [Wallet.self, Counter.self])
+            try await test.node.awaitRound(.wait, timeout: hangLimit)
+            test.wallets = try await test.node.entities(Wallet.self, timeout: hangLimit)
+            try await test.add(20)
+            let stopped = try await test.moment()
+            await test.node.stop()
+            #expect(try await test.restored(until: stopped) == [20])
+        }
+    }
+
+    @Test func `a new archive begins while the node runs, with all that the lost one had not let it trim`() async throws
+    {
+        try await ArchivedNode.run(retaining: 20) { test in
+            try await archiving(test) {
+                try await test.node.awaitRound(.wait, timeout: hangLimit)
+                let refusal = await #expect(throws: Failure.self) {
+                    try await test.node.beginNewArchive(timeout: hangLimit)
+                }
+                #expect(refusal?.code == .conflict)
+                let old = try await test.archive.id
+                try FileManager.default.moveItem(atPath: test.path, toPath: test.folder + "/lost")
+                try FileManager.default.createDirectory(atPath: test.path, withIntermediateDirectories: false)
+                try await test.add(60)
+                #expect(try await test.objects() == [])
+                #expect(try await test.node.beginNewArchive(timeout: hangLimit) == "here")
+                try await test.node.awaitRound(.wait, timeout: hangLimit)
+                #expect(try await test.archive.id != old)
+                #expect(try await test.hasFetched(60))
+                try await test.awaitTrimming(through: 30)
+            }
+        }
+    }
+
+    @Test(arguments: [nil, 20], ["log/", "ends/"])
+    func `when the oldest objects expire, the metric stops, and the archive is repaired`(retained: Int?, left: String)
+        async throws
+    {
+        try await ArchivedNode.run(retaining: retained) { test in
+            let archiver = test.archiver { $0.roundsPerMerge = 1_000 }
+            for _ in 0..<3 {
+                try await test.add(15)
+                try await archiver.round()
+            }
+            let newest = try await [test.objects("ends/").last, test.objects(left).last]
+            for name in try await test.objects() where !newest.contains(name) { try test.lose(name) }
+            #expect(try await test.archive.status().histories.isEmpty)
+            #expect(await archiver.keepUp())
+            #expect(await archiver.problemTypes == [.archiveDamaged])
+            #expect(await archiver.restorable == .zero)
+            try await archiver.round()
+            #expect(try await test.restored() == [45])
+        }
+    }
+
+    @Test(arguments: ["archive.json", "ends/", "erasures/", "snapshots/", "starts/"], [false, true])
+    func `a copy without a marker or list restores what the original does`(missing: String, isPruned: Bool) async throws
+    {
+        try await ArchivedNode.run(retaining: 20) { test in
+            try await test.add(50)
+            try await test.awaitTrimming(through: 32)
+            let archiver = test.archiver { ($0.pieceBytes, $0.reach, $0.prunes) = (1_000, .zero, isPruned) }
+            try await archiver.round()
+            for _ in 0..<2 {
+                try await test.add(10)
+                try await archiver.round()
+                #expect(await archiver.keepUp())
+            }
+            #expect(await archiver.keepUp())
+            try #require(try await test.objects("starts/").isEmpty != isPruned)
+            try await test.add(to: "alice")
+            let before = try await test.moment()
+            try await archiver.round()
+            _ = try await test.wallets["alice"].erase()
+            try await archiver.round()
+            let target = FolderStore(test.folder + "/copy")
+            try await copy(test, to: target) { !$0.hasPrefix(missing) }
+            #expect(try await Archive.open(target).cluster == test.archive.cluster)
+            for until in [nil, before] {
+                #expect(try await test.restored(["a", "alice"], until: until, from: target) == [70, 0])
+            }
+        }
+    }
+
+    @Test func `a copy that keeps what the original has pruned still restores it`() async throws {
+        try await ArchivedNode.run(retaining: 20) { test in
+            let archiver = test.archiver { ($0.pieceBytes, $0.reach, $0.prunes) = (1_000, .zero, true) }
+            let target = FolderStore(test.folder + "/copy")
+            try await test.add(5)
+            let early = try await test.moment()
+            for step in 1...4 {
+                try await archiver.round()
+                try await copy(test, to: target)
+                try await test.add(15)
+                try await archiver.round()
+                if step > 1 { try await test.awaitTrimming(through: UInt64(step * 15 - 25)) }
+                for _ in 0..<2 {
+                    try await copy(test, to: target)
+                    #expect(await archiver.keepUp())
+                }
+            }
+            try await copy(test, to: target)
+            #expect(await failureCode { try await test.restore(until: early) } == "too-early")
+            #expect(try await test.restored(until: early, from: target) == [5])
+            #expect(try await Archive.open(target).status().from == nil)
+        }
+    }
+}
