@@ -232,6 +232,40 @@ import Testing
         #expect(try problems(cluster { $0.members[2].clockAhead = 400 }).isEmpty)
     }
 
+    /// Only node 1 runs ledgers. A node that is not listed has not reported its kinds yet.
+    private func status(lacking nodes: [UInt32]) throws -> ClusterStatus {
+        try status {
+            $0.programs = (UInt32(1)...3).map { node in
+                let kinds = node == 1 ? ["counter", "ledger"] : nodes.contains(node) ? ["counter"] : []
+                return RunningKinds(node: NodeID(node), kinds: kinds.map { .init(kind: $0, version: 1) })
+            }
+        }
+    }
+
+    @Test func `a kind that too few nodes run is a problem, also if the coordinator does not report it`() throws {
+        func findings(lacking nodes: [UInt32], replication: Int) throws -> [Finding] {
+            let kind = KindRecord(name: "ledger", shards: 1, replication: replication, firstGroup: GroupID(3))
+            return ClusterChecks(status: .success(try status(lacking: nodes)), kinds: [kind]).findings
+        }
+        let one = try findings(lacking: [3], replication: 3)
+        #expect(problems(one) == [.kinds])
+        #expect(text(one).contains("“ledger” should have 3 copies, but only 2 nodes can serve it"))
+        #expect(text(one).contains("it does not run on node 3"))
+        #expect(try problems(findings(lacking: [], replication: 3)).isEmpty)
+        #expect(try problems(findings(lacking: [], replication: 5)).isEmpty)
+        #expect(try problems(findings(lacking: [2, 3], replication: 1)).isEmpty)
+    }
+
+    @Test func `the list of kinds shows the members that lack a kind, and those that have not told`() throws {
+        let members = KindsList.members(running: [NodeID(1): 1], "ledger", try status(lacking: [2]))
+        #expect(members == "1 on 1, none on 2, unknown on 3")
+    }
+
+    @Test func `the summary names the kinds with the fewest copies, and asks for no nodes that are there`() throws {
+        let status = try status { ($0.shards[2].shard, $0.shards[2].voters) = ("ledger/0", [NodeID(1)]) }
+        #expect(ClusterOverview(status).summary.contains("copies       only 1 of ledger: a lost disk loses data"))
+    }
+
     @Test func `a removed member is no problem`() throws {
         let findings = try cluster { ($0.members[2].status, $0.members[2].isReachable) = (.removed, false) }
         #expect(problems(findings).isEmpty && text(findings).contains("2 nodes are in the cluster"))

@@ -99,6 +99,27 @@ import Testing
         #expect(try problems(cluster) == [[], [], []])
     }
 
+    @Test func `a kind with fewer copies than the cluster could have is a problem on every node`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        try cluster.join(running: KindRuntime(Shop.self))
+        try cluster.pass(.seconds(10))
+        // Three nodes run counters, which is enough.
+        #expect(try problems(cluster) == [[], [], [], []])
+
+        try cluster.order(.registerKind(name: Shop.kind, shards: 1, replication: nil))
+        let message = "“shop” should have 3 copies, but only 1 node can serve it: it does not run on nodes 1, 2 and 3"
+        #expect(try problems(cluster) == Array(repeating: ["too-few-copies: \(message)"], count: 4))
+        // Each finds it by itself, so a coordinator of an older release does not hide it.
+        let own = cluster.running.flatMap(\.problemList.own)
+        #expect(own.map(\.id) == Array(repeating: "too-few-copies shop", count: 4))
+        #expect(own.first?.nodes == [NodeID(1), NodeID(2), NodeID(3)])
+        #expect(cluster.running.compactMap { $0.clusterStatus() }.map(\.unsettledReason) == [nil])
+
+        for engine in cluster.running.prefix(2) { engine.register(KindRuntime(Shop.self)) }
+        #expect(try problems(cluster) == [[], [], [], []])
+        #expect(cluster.running.compactMap { $0.clusterStatus()?.shards.last?.voters.count } == [3])
+    }
+
     private func problems(_ node: LoneNode) throws -> [String] {
         node.turn { $0.findProblems(adding: []) }
         let map: ClusterMap = try node.document(node.ask(.cluster(.shardMap)))

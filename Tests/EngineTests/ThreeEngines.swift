@@ -46,7 +46,8 @@ final class ThreeEngines {
     }
 
     /// Starts one more node.
-    func join(at address: String? = nil) throws {
+    /// - Parameter other: the kind that it runs in place of the cluster's.
+    func join(at address: String? = nil, running other: KindRuntime? = nil) throws {
         let number = UInt64(engines.count + 1)
         let (id, address) = (UniqueID(high: 1, low: number), try NodeAddress(address ?? "node:\(number)"))
         if number > 1 { try order(.join(file: id, name: "", address: address, startCounter: 1, process: id)) }
@@ -54,7 +55,7 @@ final class ThreeEngines {
             file: id, cluster: nil, node: nil, name: nil, starts: StartHistory(count: 1, process: id))
         let engine = Engine(
             recovery: Recovery(identity: identity), cluster: UniqueID(high: 2, low: 2), node: NodeID(UInt32(number)),
-            runtimes: [runtime], settings: settings, seed: number, now: now, wall: wall)
+            runtimes: [other ?? runtime], settings: settings, seed: number, now: now, wall: wall)
         if number == 1 { engine.found(name: "", address: address) } else { engine.adopt(name: "") }
         for other in engines {
             other.peerConnected(engine.node, startCounter: 1, version: version)

@@ -84,6 +84,8 @@ extension Engine {
         let hadProblems = !problemList.own.isEmpty
         let status = clusterStatus(isForDiagnosis: true) ?? localStatus
         var found = status.diagnosis + diskProblems + formProblems + shardProblems + findArchiveProblems() + others
+        // On every node, as the coordinator may run a release that does not look for it.
+        found += status.copyProblems(of: directory?.kinds ?? [])
         if isCoordinator { found += coordinatorProblems }
         if let recovery = recoveryProblem {
             // Their usual advice, to start the missing nodes, is wrong now.

@@ -1,6 +1,6 @@
-internal import HoldfastDirectory
+package import HoldfastDirectory
 internal import HoldfastEntities
-internal import HoldfastPrimitives
+package import HoldfastPrimitives
 
 extension ClusterStatus {
     /// The problems that members and shards show at this moment. Each node draws them from its own view; a client does
@@ -18,6 +18,30 @@ extension ClusterStatus {
         // Only the newer nodes can tell.
         let reported = problems?.first { $0.type == .versionsDiffer && $0.subject.isEmpty }?.nodes ?? []
         return reported.contains(coordinator) ? Problem.list(nodes: reported) : "node \(coordinator) and perhaps others"
+    }
+
+    /// Whether a node is known not to run a kind. It is unknown until the node has connected and reported its kinds.
+    package func isLacking(_ kind: String, on node: NodeID) -> Bool {
+        guard let kinds = programs?.first(where: { $0.node == node })?.kinds else { return false }
+        return !kinds.isEmpty && !kinds.contains { $0.kind == kind }
+    }
+
+    /// The kinds that run on fewer nodes than they would have replicas if all members ran them.
+    ///
+    /// A kind that no node runs is `kindUnserved`. The cluster's own kinds are missing only from older programs, which
+    /// is `versionsDiffer`.
+    package func copyProblems(of kinds: [KindRecord]) -> [Problem] {
+        let up = members.filter { $0.status == .up }.map(\.node)
+        return kinds.filter { !StableName.isReserved($0.name) }.compactMap { kind in
+            let lacking = up.filter { isLacking(kind.name, on: $0) }
+            let runners = up.count - lacking.count
+            let wanted = min(kind.replication, up.count)
+            guard runners > 0, runners < wanted else { return nil }
+            let message =
+                "“\(kind.name)” should have \(wanted) copies, but only \(runners) \(runners == 1 ? "node" : "nodes") "
+                + "can serve it: it does not run on \(Problem.list(nodes: lacking))"
+            return Problem(.tooFewCopies, nodes: lacking, subject: kind.name, message)
+        }
     }
 
     var reachable: Set<NodeID> { Set(members.filter(\.isReachable).map(\.node)) }

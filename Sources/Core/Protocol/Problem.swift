@@ -32,7 +32,7 @@ package struct Problem: Codable, Hashable, Sendable {
     /// Stays the same while the problem lasts, whichever node reports it.
     package var id: String {
         switch type {
-        case .noMajority, .noOwner, .clocksApart, .versionsDiffer: "\(name) \(subject)"
+        case .noMajority, .noOwner, .tooFewCopies, .clocksApart, .versionsDiffer: "\(name) \(subject)"
         default: "\(name) \(subject) \(nodes)"
         }
     }
@@ -63,6 +63,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case keysFull = "keys-full"
     case openFiles = "open-files"
     case nodeUnreachable = "node-unreachable"
+    case tooFewCopies = "too-few-copies"
     case replicaBehind = "replica-behind"
     case archiveDamaged = "archive-damaged"
     case archiveSecondWriter = "archive-second-writer"
@@ -102,7 +103,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     package var patience: Span {
         switch self {
         case .recoveryUnfinished, .noMajority, .nodeUnreachable, .clocksApart: .seconds(3)
-        case .noOwner, .kindUnserved, .replicaBehind, .sharedHost: .seconds(5)
+        case .noOwner, .kindUnserved, .tooFewCopies, .replicaBehind, .sharedHost: .seconds(5)
         default: .zero
         }
     }
@@ -175,7 +176,14 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "a node cannot be reached",
                 "Start the node, or repair the network. Stop no other node meanwhile. If it is lost, start a new "
-                    + "one and run `holdfast cluster remove` for the old one."
+                    + "one and run `holdfast cluster remove NODE` for the old one, which can then never return. If there "
+                    + "is also the problem `no-majority`, follow its advice instead."
+            )
+        case .tooFewCopies:
+            (
+                "too few nodes run a kind, so the loss of one may stop it or lose its data",
+                "Restart the named nodes, one at a time, with a program that runs the kind; for ledgers, with "
+                    + "`--kinds counter,ledger`. The cluster then makes the missing copies by itself."
             )
         case .replicaBehind:
             (

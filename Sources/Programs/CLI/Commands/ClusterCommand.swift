@@ -360,13 +360,17 @@ extension ClusterOverview {
         members.contains { !$0.reachable && $0.status != "removed" } ? "none yet, but a node is silent" : "none"
     }
 
-    /// Too few replicas are no problem of their own, as one node is a valid cluster.
+    /// Also where it is no problem: one node is a valid cluster, and a program may ask for fewer replicas.
     private var copyLines: [String] {
-        switch shards.filter({ $0.shard != "directory" }).map(\.voters.count).min() {
-        case 1: ["copies       only 1: a lost disk loses data; it takes three nodes to survive the loss of one"]
-        case 2: ["copies       only 2: a lost node stops shards; it takes three nodes to survive the loss of one"]
-        default: []
-        }
+        let shards = shards.filter { $0.shard != "directory" }
+        guard let fewest = shards.map(\.voters.count).min(), (1...2).contains(fewest) else { return [] }
+        let affected = shards.filter { $0.voters.count == fewest }
+        let kinds = Set(affected.compactMap { ShardID($0.shard)?.kind }).sorted()
+        let scope = affected.count == shards.count ? "" : " of \(Problem.list(kinds))"
+        let risk = fewest == 1 ? "a lost disk loses data" : "a lost node stops shards"
+        let isSmall = members.count { $0.status != "removed" } < 3
+        let cure = isSmall ? "; it takes three nodes to survive the loss of one" : ""
+        return ["copies       only \(fewest)\(scope): \(risk)\(cure)"]
     }
 
     /// As in `a (preferred): 1 2; b: 3`.

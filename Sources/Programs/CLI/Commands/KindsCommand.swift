@@ -1,4 +1,5 @@
 import ArgumentParser
+import HoldfastDirectory
 import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
@@ -25,7 +26,8 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         let timeout = cluster.limit
-        let kinds = try await cluster.withCluster { cluster in
+        let (kinds, status) = try await cluster.withCluster { cluster in
+            let status = try await cluster.status(timeout: timeout)
             var kinds = try await KindDocument.all(of: cluster, own: [:], timeout: timeout)
             for (position, kind) in kinds.enumerated() {
                 // A kind that nobody serves must still be listed.
@@ -33,7 +35,7 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
                     of: kind.kind, in: cluster, timeout: min(timeout, .seconds(1)))
                 kinds[position].program = code?.version
             }
-            return kinds
+            return (kinds, status)
         }
         guard !output.json else { return kinds.forEach { StandardOutput.json($0) } }
         var table = TextTable(
@@ -41,8 +43,9 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
         for kind in kinds {
             table.add(
                 kind.kind, kind.program.map { "\($0)" } ?? "-",
-                Self.groups(kind.members.map { ($0.version, "\($0.node)") }),
-                Self.groups(kind.shards.map { ($0.version ?? 0, String($0.shard.dropFirst(kind.kind.count + 1))) }),
+                Self.members(running: Dictionary(kind.members.map { ($0.node, $0.version) }) { $1 }, kind.kind, status),
+                Self.groups(
+                    kind.shards.map { (Version($0.version), String($0.shard.dropFirst(kind.kind.count + 1))) }),
                 Self.keys(kind.shards.compactMap(\.keys)))
         }
         table.print()
@@ -65,16 +68,35 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
         return "\(shards.reduce(0) { $0 &+ $1.count }) for \(shortest)" + (windows.count > 1 ? " to \(longest)" : "")
     }
 
+    /// `1 on 1, none on 2, unknown on 3`: every member, also those that lack the kind or do not answer.
+    static func members(running versions: [NodeID: UInt32], _ kind: String, _ status: ClusterStatus) -> String {
+        let nodes = status.members.filter { $0.status != .removed }.map(\.node)
+        return groups(nodes.map { (status.isLacking(kind, on: $0) ? .lacking : Version(versions[$0]), "\($0)") })
+    }
+
     /// `2 on 1 3, 1 on 2`: the newest version first.
-    private static func groups(_ found: [(version: UInt32, name: String)]) -> String {
+    private static func groups(_ found: [(version: Version, name: String)]) -> String {
         let versions = Set(found.map(\.version)).sorted(by: >)
-        if versions.count == 1 { return "all \(name(versions[0]))" }
+        if versions.count == 1 { return "all \(versions[0].text)" }
         return versions.map { version in
-            "\(name(version)) on " + found.filter { $0.version == version }.map(\.name).joined(separator: " ")
+            "\(version.text) on " + found.filter { $0.version == version }.map(\.name).joined(separator: " ")
         }.joined(separator: ", ")
     }
 
-    private static func name(_ version: UInt32) -> String { version == 0 ? "unknown" : "\(version)" }
+    private enum Version: Hashable, Comparable {
+        case unknown, lacking
+        case number(UInt32)
+
+        init(_ number: UInt32?) { self = number.map(Version.number) ?? .unknown }
+
+        var text: String {
+            switch self {
+            case .unknown: "unknown"
+            case .lacking: "none"
+            case .number(let number): "\(number)"
+            }
+        }
+    }
 }
 
 struct KindsSet: AsyncParsableCommand {

@@ -12,11 +12,13 @@ struct ClusterChecks {
     var problems: [Problem]?
     var suspendedTimers: SuspendedTimers?
     var pausedEffects: [String] = []
+    var kinds: [KindRecord] = []
 
     static func read(_ cluster: Cluster, timeout: Duration) async -> ClusterChecks {
         do throws(Failure) {
             let (map, status) = try await cluster.health(timeout: timeout)
-            var checks = ClusterChecks(status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [])
+            var checks = ClusterChecks(
+                status: status, problems: map.problems, pausedEffects: map.pausedEffects ?? [], kinds: map.kinds)
             if let status = try? status.get() {
                 checks.suspendedTimers = await cluster.suspendedTimers(status, timeout: timeout)
             }
@@ -33,7 +35,8 @@ struct ClusterChecks {
         case .success(let status):
             let reported = status.problems ?? []
             // A single check cannot wait to see whether a problem lasts.
-            let fresh = status.diagnosis.filter { problem in !reported.contains { $0.id == problem.id } }
+            let seen = status.diagnosis + status.copyProblems(of: kinds)
+            let fresh = seen.filter { problem in !reported.contains { $0.id == problem.id } }
             let found = (reported + fresh).map(Finding.init)
             return found + passed(status).filter { note in !found.contains { $0.check == note.check } }
         }
@@ -90,7 +93,7 @@ extension Finding {
             case .certificateExpiring: .certificates
             case .clocksApart: .clocks
             case .versionsDiffer, .formsDiffer: .versions
-            case .kindUnserved, .quarantine, .keysFull, .keysHigh: .kinds
+            case .kindUnserved, .tooFewCopies, .quarantine, .keysFull, .keysHigh: .kinds
             case .backlogFull, .workFailing, .workParked: .outbox
             case .consumerBehind, .consumerStopped, .readModelBehind, .readModelStopped: .readers
             case .archiveBehind, .archiveDamaged, .archiveSecondWriter, .archiveErasureOverdue, .archiveUpkeepFailing:
