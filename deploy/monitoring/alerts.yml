@@ -8,14 +8,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'a recovery was interrupted, and the shards that it froze refuse requests'
-          runbook: 'Run `holdfast cluster recover --yes` to finish the recovery. Do not start the nodes that it has given up: they cannot return.'
+          runbook: '`holdfast cluster recover` shows what is lost, and `holdfast cluster recover --yes` finishes the recovery. Do not start the nodes that it has given up: they cannot return.'
       - alert: HoldfastNoMajority
         expr: 'min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="no-majority"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="no-majority"} unless on (job, namespace) holdfast_coordinator > 0))'
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: 'shards have no majority and refuse requests'
-          runbook: 'If the nodes are restarting, wait. Otherwise ask them for their status: if they serve, the node that reports this is cut off. Start them, or repair the network. If they are lost for good, run `holdfast cluster recover`.'
+          runbook: 'If the nodes are restarting, wait. Otherwise ask them for their status: if they serve, the node that reports this is cut off. Start them, or repair the network. If they are lost for good, `holdfast cluster recover NODE…` shows which answered commands may be lost by going on without them.'
       - alert: HoldfastNoOwner
         expr: 'min by (job, namespace, nodes, subject) ((holdfast_problem_start_time_seconds{problem="no-owner"} and on (job, namespace, instance) holdfast_coordinator > 0) or (holdfast_problem_start_time_seconds{problem="no-owner"} unless on (job, namespace) holdfast_coordinator > 0))'
         for: 15s
@@ -50,14 +50,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'a shard refuses more timers, or more work for one receiver or handler'
-          runbook: 'Repair the receiver or handler that `holdfast outbox list` names; the backlog then drains. For timers, cancel some.'
+          runbook: 'Repair the receiver or handler that `holdfast outbox list --kind KIND` names, with the shard''s kind; the backlog then drains. For timers, cancel some.'
       - alert: HoldfastKeysFull
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="keys-full"})'
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: 'a shard has no room for more idempotency keys, and refuses commands with new ones'
-          runbook: 'Raise `--keys-max` if memory and disks have room, or remember keys for a shorter time with `holdfast kinds set`. After an upgrade, `holdfast cluster finalize` raises the default bound.'
+          runbook: 'Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first run `holdfast cluster finalize`, which raises the default bound and rules out a downgrade.'
       - alert: HoldfastOpenFiles
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="open-files"})'
         for: 15s
@@ -71,7 +71,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'a node cannot be reached'
-          runbook: 'Start the node, or repair the network. Stop no other node meanwhile. If it is lost, start a new one and run `holdfast cluster remove` for the old one.'
+          runbook: 'Start the node, or repair the network. Stop no other node meanwhile. If it is lost, start a new one and run `holdfast cluster remove NODE` for the old one, which can then never return. If there is also the problem `no-majority`, follow its advice instead.'
+      - alert: HoldfastTooFewCopies
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="too-few-copies"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'too few nodes run a kind, so the loss of one may stop it or lose its data'
+          runbook: 'Restart the named nodes, one at a time, with a program that runs the kind; for ledgers, with `--kinds counter,ledger`. The cluster then makes the missing copies by itself.'
       - alert: HoldfastReplicaBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="replica-behind"})'
         for: 2m
@@ -120,14 +127,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'a disk has less than 1 GiB free'
-          runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
+          runbook: 'Free or add space on that disk. Or start the node with `--retain`, which deletes its older events.'
       - alert: HoldfastKeysHigh
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="keys-high"})'
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'a shard uses half of its room for idempotency keys'
-          runbook: 'Raise `--keys-max` if memory and disks have room, or remember keys for a shorter time with `holdfast kinds set`. After an upgrade, `holdfast cluster finalize` raises the default bound.'
+          runbook: 'Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first run `holdfast cluster finalize`, which raises the default bound and rules out a downgrade.'
       - alert: HoldfastWalHeld
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="wal-held"})'
         for: 2m
@@ -183,35 +190,35 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'entities are in quarantine'
-          runbook: '`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas differ, run `holdfast entity rebuild`.'
+          runbook: '`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas differ, run `holdfast entity rebuild KIND ID`.'
       - alert: HoldfastWorkFailing
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="work-failing"})'
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'messages or effects have failed three times or more'
-          runbook: 'Repair the receiver or handler; `holdfast outbox list` shows its errors. Retries continue by themselves.'
+          runbook: 'Repair the receiver or handler; `holdfast outbox list --kind KIND`, with the shard''s kind, shows its errors. Retries continue by themselves.'
       - alert: HoldfastWorkParked
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="work-parked"})'
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'messages, timers or effects are parked'
-          runbook: '`holdfast outbox list --parked` says why. Fix the cause and run `holdfast outbox retry --all`, or drop them.'
+          runbook: '`holdfast outbox list --parked --kind KIND` says why. Fix the cause and run `holdfast outbox retry --kind KIND`. Do not drop a message that carries an amount, such as a ledger''s charge: the amount would be lost.'
       - alert: HoldfastConsumerBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="consumer-behind"})'
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'a consumer is 15 minutes behind, or 1,000 entries and 5 seconds'
-          runbook: 'Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete`.'
+          runbook: 'Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete NAME`; its position is then lost.'
       - alert: HoldfastConsumerStopped
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="consumer-stopped"})'
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'a consumer cannot continue from its position'
-          runbook: 'Choose a new position with `holdfast consumer reset`, and restart its reader.'
+          runbook: 'Run `holdfast consumer reset NAME --to oldest`, which repeats the events that are still kept, and restart its reader. With `--to now`, it never gets the unread ones.'
       - alert: HoldfastReadModelBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="read-model-behind"})'
         for: 2m
@@ -225,7 +232,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'a read model cannot continue'
-          runbook: 'Fix the error in the projection or its database. `projection skip` skips a failing change, and `projection rebuild` starts over.'
+          runbook: 'Fix the error in the projection or its database. `holdfast projection skip NAME` leaves a failing change out of the rows. `holdfast projection rebuild NAME` starts over, as it must after a restore. Neither helps if `--retain` has deleted events that it needs.'
       - alert: HoldfastDown
         expr: '(group by (job, namespace) (last_over_time(holdfast_replicas[1d])) unless on (job, namespace) up == 1) or (max by (job, namespace) (max_over_time(up{job=~".*holdfast.*"}[1d])) == 0 and on (job, namespace) up{job=~".*holdfast.*"}) or (absent(up{job=~".*holdfast.*"}) unless on () last_over_time(holdfast_replicas[1d]))'
         for: 1m
@@ -247,13 +254,20 @@ groups:
         annotations:
           summary: 'a node''s certificate expires within two days'
           runbook: 'Replace its file. The node reloads it without a restart.'
+      - alert: HoldfastArchiveLongBehind
+        expr: 'time() - max by (job, namespace) (last_over_time(holdfast_archive_restorable_time_seconds[2m])) > 3600 or time() - min by (job, namespace) (min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-behind"})) > 3600'
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'a restore from the archive would lose more than an hour, or is not possible'
+          runbook: 'Repair the archive''s problem, which `holdfast cluster status` shows. Until then, keep a recent copy elsewhere with `holdfast cluster backup --to FOLDER`.'
       - alert: HoldfastDiskFilling
         expr: 'predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes'
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: 'at this rate a disk is full within a day'
-          runbook: 'Free or add space on that disk, or keep less history (`--retain`).'
+          runbook: 'Free or add space on that disk. Or start the node with `--retain`, which deletes its older events.'
       - alert: HoldfastNodeNotScraped
         expr: 'up == 0 and on (job, namespace) max by (job, namespace) (holdfast_peers_connected) >= count by (job, namespace) (holdfast_peers_connected)'
         for: 2m
@@ -269,7 +283,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Stop no other node meanwhile.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 32 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 32)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 33 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 33)'
         for: 30m
         labels: {severity: warning}
         annotations:

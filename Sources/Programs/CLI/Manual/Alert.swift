@@ -34,6 +34,12 @@ struct Alert {
                 summary: "a node's certificate expires within two days",
                 advice: ProblemType.certificateExpiring.advice),
             Alert(
+                name: "HoldfastArchiveLongBehind", severity: "critical", delay: "5m", expression: archiveLongBehind,
+                summary: "a restore from the archive would lose more than an hour, or is not possible",
+                advice:
+                    "Repair the archive's problem, which `holdfast cluster status` shows. Until then, keep a recent "
+                    + "copy elsewhere with `holdfast cluster backup --to FOLDER`."),
+            Alert(
                 name: "HoldfastDiskFilling", severity: "warning", delay: "30m",
                 expression: "predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes",
                 summary: "at this rate a disk is full within a day", advice: ProblemType.diskLow.advice),
@@ -59,6 +65,13 @@ struct Alert {
         return "(group by (\(cluster)) (\(seen)) unless on (\(cluster)) up == 1)"
             + " or (max by (\(cluster)) (max_over_time(\(named)[1d])) == 0 and on (\(cluster)) \(named))"
             + " or (absent(\(named)) unless on () \(seen))"
+    }
+
+    /// Only the coordinator has the metric, so its last value bridges an election. An archive that could never be begun
+    /// has only the problem.
+    private static var archiveLongBehind: String {
+        let restorable = "max by (\(cluster)) (last_over_time(holdfast_archive_restorable_time_seconds[2m]))"
+        return "time() - \(restorable) > 3600 or time() - min by (\(cluster)) (\(starts(of: .archiveBehind))) > 3600"
     }
 
     /// A node that is down is not connected either, and has an alert of its own.
