@@ -191,6 +191,36 @@ import Testing
         }
     }
 
+    @Test func `a connection that was accepted before a shutdown gets its first request answered`() async throws {
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "answered")) }
+        try await withThrowingTaskGroup(of: HTTPAnswer.self) { group in
+            let (addresses, address) = AsyncStream.makeStream(of: String.self)
+            let (stops, stop) = AsyncStream.makeStream(of: Void.self)
+            let (connections, connected) = AsyncStream.makeStream(of: Void.self)
+            group.addTask {
+                defer { connected.finish() }
+                var there = addresses.makeAsyncIterator()
+                let listening = await there.next()!
+                return try await HTTPConnection.with(listening) { reader, writer in
+                    connected.finish()
+                    for await _ in stops {}
+                    while await Self.isServed(listening) {}
+                    try await writer.send(Self.head + "Content-Length: 2\r\n\r\n{}")
+                    try await reader.readToEnd()
+                    return try HTTPAnswer(reader.received)
+                }
+            }
+            try await GatewayStage.serve(backend, change: { $0.drainTimeout = hangLimit }) { gateway, listening in
+                defer { stop.finish() }
+                address.yield(listening)
+                for await _ in connections {}
+                try await wait("the connection is accepted") { gateway.responder.connections.count == 1 }
+            }
+            let answer = try #require(try await group.next())
+            #expect(answer.message == "answered" && answer.fields["connection"] == "close", "\(answer)")
+        }
+    }
+
     @Test func `a request under way is answered when the gateway shuts down`() async throws {
         let (gate, opening) = AsyncStream.makeStream(of: Void.self)
         let (arrivals, arrival) = AsyncStream.makeStream(of: String.self)

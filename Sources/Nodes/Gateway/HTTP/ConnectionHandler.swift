@@ -19,7 +19,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// A connection only moves down this list.
     private enum State: Comparable {
         case open
-        /// The gateway shuts down, so the current request is the last.
+        /// The gateway shuts down, so the current request is the last. A new connection still gets its first: a proxy
+        /// cannot tell whether a request that it has sent took effect, so it must not send it to another node.
         case draining
         /// The input is invalid or too slow, so nothing more is parsed. The answer to it is the last.
         case failed
@@ -37,6 +38,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Bytes that are not parsed yet.
     private var input = ByteBuffer()
     private var exchange: Exchange?
+    /// Whether no request has begun yet.
+    private var isNew = true
     /// Whether a request is being answered. That continues if the connection ends.
     private var isWorking = false
     /// Keeps `parse` from being entered again when it finishes an exchange.
@@ -180,6 +183,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private func handle(_ part: RequestParser.Part) {
         switch part {
         case .head(let head):
+            isNew = false
             exchange = Exchange(head, responder)
             if let error = acquireSlot() { refuse(error) }
         case .body(let part): exchange?.body.append(part)
@@ -196,7 +200,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         guard !isParsing else { return }
         startWork()
         guard let context, state != .closing else { return }
-        if exchange == nil, isInputClosed || state == .draining {
+        if exchange == nil, isInputClosed || (state == .draining && !isNew) {
             if input.readableBytes == 0, !parser.isWithinHead(input) { return close() }
             // The client closed the connection within a request.
             if isInputClosed, isWithinHead { return fail(.incomplete) }
