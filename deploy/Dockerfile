@@ -16,8 +16,10 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 COPY --from=release /usr /usr/local
 # A node allocates on one thread and frees on another, which mimalloc does faster than glibc.
 ENV LD_PRELOAD=libmimalloc.so.2
+# With a read-only root, `journal verify` and commands that fetch credentials still need a place for their files.
+ENV HOME=/tmp
 USER 7400:7400
-VOLUME /data
+VOLUME /data /tmp
 EXPOSE 7400 7480
 ENTRYPOINT ["/usr/local/bin/holdfast"]
 # Without certificates, the port has neither encryption nor authentication. Publish it only on networks that you trust completely.

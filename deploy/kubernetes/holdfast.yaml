@@ -91,6 +91,8 @@ spec:
             - {name: HOLDFAST_TLS_CA, value: /etc/holdfast/tls/ca.crt}
             - {name: HOLDFAST_TLS_CERTIFICATE, value: /etc/holdfast/tls/tls.crt}
             - {name: HOLDFAST_TLS_KEY, value: /etc/holdfast/tls/tls.key}
+            # AWS's command line caches a role's keys there.
+            - {name: HOME, value: /tmp}
           args:
             - node
             - --data=/data/journal
@@ -137,9 +139,11 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: tmp, mountPath: /tmp}
             - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
             - {name: tokens, mountPath: /etc/holdfast/tokens, readOnly: true}
       volumes:
+        - {name: tmp, emptyDir: {}}
         - {name: tls, secret: {secretName: holdfast-tls, defaultMode: 0440}}
         - {name: tokens, secret: {secretName: holdfast-tokens, defaultMode: 0440}}
   volumeClaimTemplates:

@@ -27,6 +27,8 @@ Document = dict[str, Any]
 images: dict[str, Document] = {}
 containers: dict[str, "Container"] = {}
 secrets: dict[str, Path] = {}
+# Docker's named volumes, and the claims of pods.
+volumes: dict[str, Path] = {}
 
 
 def run(*words: str | Path) -> str:
@@ -91,6 +93,19 @@ def build(dockerfile: str, program: Path, contexts: dict[str | None, str | Path]
     return image
 
 
+def docker_mounts(image: Document, options: Iterable[str] = ()) -> dict[str, Path]:
+    """The image's volumes, and those that options name. A new one has the owner and mode of the image's folder."""
+    names = {path: str(next(numbers)) for path in image["VOLUME"]}
+    for option in options:
+        name, path = option.removeprefix("--volume=").split(":")
+        names[path] = name
+    for path, name in names.items():
+        if name not in volumes:
+            volumes[name] = folder()
+            sh(f"cp -aT {image['root']}{path} {volumes[name]}")
+    return {path: volumes[name] for path, name in names.items()}
+
+
 class Container:
     """Process 1 on a read-only root, with a new address at each start."""
 
@@ -108,10 +123,8 @@ class Container:
         self.user = user or image["USER"][0]
         self.environment = [*image["ENV"], *environment]
         self.log = folder() / "log"
-        if not mounts:
-            # A new volume of Docker has the owner and mode of the image's folder.
-            mounts = {"/data": folder()}
-            sh(f"cp -aT {self.root}/data {mounts['/data']}")
+        if mounts is None:
+            mounts = docker_mounts(image)
         self.data = mounts["/data"]
         for path, source in mounts.items():
             sh(f"mount --mkdir --bind {source} {self.root}{path}")
@@ -134,8 +147,9 @@ class Container:
             self.process = subprocess.Popen(
                 ["nsenter", f"--net=/run/netns/{name}", "unshare", "--pid", "--fork", f"--mount-proc={self.root}/proc",
                  *self.inside(self.command)], stdout=log, stderr=log)
-        wait("the container runs", lambda: sh(f"pgrep --parent {self.process.pid} || true"))
-        self.pid = sh(f"pgrep --parent {self.process.pid}")
+        child = f"pgrep --parent {self.process.pid} || true"
+        wait("the container runs", lambda: sh(child) or self.process.poll() is not None)
+        self.pid = sh(child)
 
     def stop(self) -> None:
         sh(f"kill {self.pid}")
@@ -168,18 +182,22 @@ class Pod(Container):
 
         for each in self.spec["env"]:
             variables[each["name"]] = expand(each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]])
-        volumes = {"data": folder()}
-        volumes["data"].chmod(0o2775)
+        sources = {"data": volumes.setdefault(f"data-{fields['metadata.name']}", folder())}
+        sources["data"].chmod(0o2775)
         for volume in pod["volumes"]:
-            volumes[volume["name"]] = secrets[volume["secret"]["secretName"]]
-            sh(f"chmod {volume['secret']['defaultMode']:o} {volumes[volume['name']]}/*")
-        run("chgrp", "-R", str(security["fsGroup"]), *volumes.values())
+            if "emptyDir" in volume:
+                sources[volume["name"]] = folder()
+                sources[volume["name"]].chmod(0o2777)
+                continue
+            sources[volume["name"]] = secrets[volume["secret"]["secretName"]]
+            sh(f"chmod {volume['secret']['defaultMode']:o} {sources[volume['name']]}/*")
+        run("chgrp", "-R", str(security["fsGroup"]), *sources.values())
         super().__init__(
             f"{fields['metadata.name']}.{stateful['spec']['serviceName']}.default.svc",
             images[self.spec["image"].split(":")[0]],
             [expand(word) for word in self.spec["args"]], f"{security['runAsUser']}:{security['runAsGroup']}",
             map("=".join, variables.items()),
-            {each["mountPath"]: volumes[each["name"]] for each in self.spec["volumeMounts"]})
+            {each["mountPath"]: sources[each["name"]] for each in self.spec["volumeMounts"]})
 
     def stop(self) -> None:
         self.execute(self.spec["lifecycle"]["preStop"]["exec"]["command"])
@@ -206,8 +224,18 @@ def perform(line: str) -> None:
     match shlex.split(line):
         case ["docker", "build", "-f", dockerfile, "-t", name, context]:
             images[name] = build(dockerfile, PROGRAM, {None: context})
-        case ["docker", "run", "--detach", name, "--read-only", "--volume=holdfast:/data", image]:
-            Container(name.removeprefix("--name="), images[image])
+        case ["docker", "run", "--detach", name, "--read-only", volume, image]:
+            Container(name.removeprefix("--name="), images[image], mounts=docker_mounts(images[image], [volume]))
+        case ["docker", "run", "--rm", "--read-only", first, second, image, *words]:
+            once = Container("once", images[image], words, mounts=docker_mounts(images[image], [first, second]))
+            assert once.process.wait(60) == 0
+            del containers["once"]
+        case ["docker", "stop", name]:
+            containers.pop(name).stop()
+        case ["kubectl", "delete", "--cascade=foreground", "statefulset/holdfast"]:
+            stop_all()
+        case ["sed", *_]:
+            sh(line)
         case ["docker", "exec", name, *words] | ["kubectl", "exec", name, "--", *words]:
             print(containers[name].execute(words))
         case ["kubectl", "create", "secret", "generic", name, *files]:
@@ -256,10 +284,19 @@ def wait_until_healed(pod: Pod) -> None:
     pod.cli("cluster wait 3 --settled")
 
 
+def check_scratch_space(container: Container) -> None:
+    """AWS's command line writes to HOME, and verifying an archive needs a temporary folder."""
+    container.execute(["sh", "-ec", 'mkdir -p "$HOME/.aws/cli/cache"; mktemp -d'])
+
+
 def try_docker(compose: Document) -> None:
     follow("Run a node")
+    containers["node1"].cli("counter increment alice --by 7")
+    follow("Restore in Docker")
+    assert containers["restored"].cli("counter get alice") == "7"
     node = Container("anybody", images["holdfast"], user="1000:1000")
     node.cli("cluster wait 1 --settled")
+    check_scratch_space(node)
     node.cli("counter increment alice")
     node.cli("cluster backup --to /data/backup")
     node.stop()
@@ -271,6 +308,7 @@ def try_docker(compose: Document) -> None:
     for name, service in compose.items():
         node = Container(name, images["shop"], service["command"])
     node.cli("cluster wait 3 --settled")
+    check_scratch_space(node)
     stop_all()
 
 
@@ -278,6 +316,7 @@ def try_kubernetes() -> None:
     follow("Kubernetes")
     first, second, third = pods()
     first.cli("counter increment alice")
+    check_scratch_space(first)
 
     print("== HTTP needs a token, and a changed Secret takes effect")
     service = "holdfast-client.default.svc:7480"
@@ -315,7 +354,14 @@ def try_kubernetes() -> None:
     perform(WAIT_FOR_PODS)
     first.cli("cluster wait 3 --settled")
     assert first.cli("counter increment alice") == "3"
+
+    print("== a restore undoes what came after the backup")
+    first.cli("cluster backup --to /data/backup")
+    first.cli("counter increment alice")
+    follow("Restore in Kubernetes")
+    assert pods()[2].cli("counter get alice") == "3"
     stop_all()
+    volumes.clear()
 
     print("== the manifest with the application's image")
     MANIFEST.write_text(MANIFEST.read_text().replace("image: holdfast:", "image: shop:"))
