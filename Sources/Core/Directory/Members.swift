@@ -144,7 +144,7 @@ extension DirectoryState {
         guard isSameStart || arrival.startCounter > member.startCounter else {
             throw DirectoryRefusal(
                 .staleJournal,
-                "node \(node) has started \(member.startCounter) times as far as the cluster knows, this journal counts \(arrival.startCounter): it is an older copy, or two processes run on copies of one folder. Start on the newest folder; if it is lost, `holdfast node repair` sets this one aside and joins again"
+                "node \(node) has started \(member.startCounter) times as far as the cluster knows, this journal counts \(arrival.startCounter): it is an older copy, or two processes run on copies of one folder. Start on the newest folder; if it is lost, `holdfast node repair`, with the node's options and a --seed, sets this one aside and joins again"
             )
         }
         return [

@@ -72,7 +72,8 @@ extension Engine {
             return fail(
                 "the log of \(replica.isShard ? replica.name : "the directory") contradicts the other nodes (\(fault)). "
                     + "Was a disk rolled back to a snapshot? This folder may have entries that the others lack: "
-                    + "`holdfast journal export` reads them. Then run `holdfast node repair`")
+                    + "`holdfast journal export` reads them. Then run `holdfast node repair` with the node's options "
+                    + "and a --seed")
         }
         persist(taken, of: replica)
         let group = replica.group

@@ -81,7 +81,8 @@ package struct ErrorCode: Sendable {
         ErrorCode("kind-not-running", 503, [], "The node that was asked does not run the kind's code: ask another."),
         ErrorCode("last-node", 409, [65], "The only node cannot be removed."),
         ErrorCode("listen", nil, [69], "The port is taken, or may not be listened on."),
-        ErrorCode("majority-alive", nil, [65], "There is nothing to recover: use `cluster remove` for a lost node."),
+        ErrorCode(
+            "majority-alive", nil, [65], "There is nothing to recover: use `cluster remove NODE` for a lost node."),
         ErrorCode("malformed", 400, [64], "An id, a parameter or the payload is invalid."),
         ErrorCode("malformed-address", 400, [64], "An address is not `host:port`."),
         ErrorCode("malformed-name", 400, [64], "A name is too long or has forbidden characters."),
@@ -96,7 +97,7 @@ package struct ErrorCode: Sendable {
         ErrorCode("no-healthy-peer", nil, [69], "No other node can fill the new one: restore a backup."),
         ErrorCode(
             "no-majority", 503, [69],
-            "Most replicas of the shard cannot be reached: wait, start their nodes, or run `cluster recover`."),
+            "Most replicas of the shard cannot be reached: wait, start their nodes, or see `cluster recover NODE…`."),
         ErrorCode("no-node-up", 503, [69], "No node is up that could hold the shards."),
         ErrorCode("no-replica", 503, [69], "The node that was asked has no replica of the shard."),
         ErrorCode("no-space", nil, [74, 69], "The disk is full: free space."),
@@ -154,7 +155,7 @@ package struct ErrorCode: Sendable {
             "similar-load", nil, [65],
             "The file resembles one that was loaded, and may count twice: see `--grown` and `--label`."),
         ErrorCode("stale-journal", 409, [65, 74], "The folder is an old copy, or runs twice: run `node repair`."),
-        ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity rebuild`."),
+        ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity rebuild KIND ID`."),
         ErrorCode("status-conflict", 409, [65], "The node's status does not allow this."),
         ErrorCode("store-denied", nil, [65], "The S3 server refused the credentials, or they lack a permission."),
         ErrorCode("store-unavailable", nil, [69], "The archive's folder or server cannot be reached: try again."),

@@ -119,23 +119,25 @@ package enum ProblemType: String, CaseIterable, Sendable {
     package var advice: String { texts.advice }
 
     private static let keysAdvice =
-        "Raise `--keys-max` if memory and disks have room, or remember keys for a shorter time with `holdfast kinds "
-        + "set`. After an upgrade, `holdfast cluster finalize` raises the default bound."
+        "Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with "
+        + "a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first "
+        + "run `holdfast cluster finalize`, which raises the default bound and rules out a downgrade."
 
     private var texts: (summary: String, advice: String) {
         switch self {
         case .recoveryUnfinished:
             (
                 "a recovery was interrupted, and the shards that it froze refuse requests",
-                "Run `holdfast cluster recover --yes` to finish the recovery. Do not start the nodes that it has given "
-                    + "up: they cannot return."
+                "`holdfast cluster recover` shows what is lost, and `holdfast cluster recover --yes` finishes the "
+                    + "recovery. Do not start the nodes that it has given up: they cannot return."
             )
         case .noMajority:
             (
                 "shards have no majority and refuse requests",
                 "If the nodes are restarting, wait. Otherwise ask them for their status: if they serve, the node that "
-                    + "reports this is cut off. Start them, or repair the network. If they are lost for good, run "
-                    + "`holdfast cluster recover`."
+                    + "reports this is cut off. Start them, or repair the network. If they are lost for good, "
+                    + "`holdfast cluster recover NODE…` shows which answered commands may be lost by going on without "
+                    + "them."
             )
         case .noOwner:
             (
@@ -161,8 +163,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .backlogFull:
             (
                 "a shard refuses more timers, or more work for one receiver or handler",
-                "Repair the receiver or handler that `holdfast outbox list` names; the backlog then drains. "
-                    + "For timers, cancel some."
+                "Repair the receiver or handler that `holdfast outbox list --kind KIND` names, with the shard's kind; "
+                    + "the backlog then drains. For timers, cancel some."
             )
         case .keysFull:
             ("a shard has no room for more idempotency keys, and refuses commands with new ones", Self.keysAdvice)
@@ -222,7 +224,10 @@ package enum ProblemType: String, CaseIterable, Sendable {
                     + "and delete there."
             )
         case .diskLow:
-            ("a disk has less than 1 GiB free", "Free or add space on that disk, or keep less history (`--retain`).")
+            (
+                "a disk has less than 1 GiB free",
+                "Free or add space on that disk. Or start the node with `--retain`, which deletes its older events."
+            )
         case .walHeld:
             (
                 "the write-ahead log grows because of a long read",
@@ -266,29 +271,32 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "entities are in quarantine",
                 "`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas "
-                    + "differ, run `holdfast entity rebuild`."
+                    + "differ, run `holdfast entity rebuild KIND ID`."
             )
         case .workFailing:
             (
                 "messages or effects have failed three times or more",
-                "Repair the receiver or handler; `holdfast outbox list` shows its errors. Retries continue by "
-                    + "themselves."
+                "Repair the receiver or handler; `holdfast outbox list --kind KIND`, with the shard's kind, shows its "
+                    + "errors. Retries continue by themselves."
             )
         case .workParked:
             (
                 "messages, timers or effects are parked",
-                "`holdfast outbox list --parked` says why. Fix the cause and run `holdfast outbox retry --all`, or "
-                    + "drop them."
+                "`holdfast outbox list --parked --kind KIND` says why. Fix the cause and run `holdfast outbox retry "
+                    + "--kind KIND`. Do not drop a message that carries an amount, such as a ledger's charge: the "
+                    + "amount would be lost."
             )
         case .consumerBehind:
             (
                 "a consumer is 15 minutes behind, or 1,000 entries and 5 seconds",
-                "Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete`."
+                "Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete NAME`; its "
+                    + "position is then lost."
             )
         case .consumerStopped:
             (
                 "a consumer cannot continue from its position",
-                "Choose a new position with `holdfast consumer reset`, and restart its reader."
+                "Run `holdfast consumer reset NAME --to oldest`, which repeats the events that are still kept, and "
+                    + "restart its reader. With `--to now`, it never gets the unread ones."
             )
         case .readModelBehind:
             (
@@ -299,8 +307,9 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .readModelStopped:
             (
                 "a read model cannot continue",
-                "Fix the error in the projection or its database. `projection skip` skips a failing change, and "
-                    + "`projection rebuild` starts over."
+                "Fix the error in the projection or its database. `holdfast projection skip NAME` leaves a failing "
+                    + "change out of the rows. `holdfast projection rebuild NAME` starts over, as it must after a "
+                    + "restore. Neither helps if `--retain` has deleted events that it needs."
             )
         }
     }

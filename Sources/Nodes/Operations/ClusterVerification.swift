@@ -243,8 +243,8 @@ extension ClusterVerification.Report {
             throw OperationFailure(
                 .findings, "corrupt",
                 "the journals of this cluster are damaged: "
-                    + "\(first)\(problems.count > 1 ? " … and \(problems.count - 1) more" : ""). Repair the damaged "
-                    + "node from its peers: holdfast node repair --data DIR --seed HOST:PORT")
+                    + "\(first)\(problems.count > 1 ? " … and \(problems.count - 1) more" : ""). Stop the damaged "
+                    + "node, and run `holdfast node repair` with the node's options and a --seed.")
         }
         if let first = differing.first {
             throw OperationFailure(

@@ -253,8 +253,9 @@ private enum MemberLookup {
             throw OperationFailure(
                 .unavailable, "no-majority",
                 "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace "
-                    + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, run "
-                    + "`holdfast cluster recover`.")
+                    + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, "
+                    + "`holdfast cluster recover NODE…` shows which answered commands may be lost by going on without "
+                    + "them.")
         }
         return status
     }

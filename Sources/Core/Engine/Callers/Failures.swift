@@ -65,7 +65,8 @@ extension RequestFailure {
         return RequestFailure(
             .notCommitted, .noMajority,
             "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; nothing happened. If those nodes are restarting, wait. "
-                + "Otherwise start them. If they are lost for good, run `holdfast cluster recover`.",
+                + "Otherwise start them. If they are lost for good, `holdfast cluster recover NODE…` shows which "
+                + "answered commands may be lost by going on without them.",
             retryAfterMilliseconds: 1_000)
     }
 

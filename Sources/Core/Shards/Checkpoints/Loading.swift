@@ -403,6 +403,6 @@ extension ShardMachine {
     /// The message for an entity in `quarantines`.
     public static func quarantineMessage(_ entity: String, of kind: String) -> String {
         "the replicas of “\(entity)” have computed different states from the same events, so none of them is shown. Has the kind's code changed without a new "
-            + "`version`? Run one program on all nodes, then `holdfast entity rebuild \(kind) \(entity)`"
+            + "`version`? Run one program on all nodes, then `holdfast entity rebuild \(kind) ID`"
     }
 }

@@ -53,12 +53,14 @@ extension NodeLoop {
             return Rejection(
                 .otherFile,
                 "node \(node) is known with another journal file: this folder is not the one that belongs to it. Start the one that "
-                    + "does; if it is lost, `holdfast node repair` sets this one aside and joins again")
+                    + "does; if it is lost, `holdfast node repair`, with the node's options and a --seed, sets "
+                    + "this one aside and joins again")
         case .otherStart:
             return Rejection(
                 .staleStart,
                 "this folder misses a later start of node \(node): it is an old copy, or a copy of one in use. "
-                    + "Start the newest one; if it is lost, `holdfast node repair` sets this one aside and joins again")
+                    + "Start the newest one; if it is lost, `holdfast node repair`, with the node's options and a "
+                    + "--seed, sets this one aside and joins again")
         }
     }
 

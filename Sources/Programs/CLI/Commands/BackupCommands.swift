@@ -10,6 +10,7 @@ import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
+import HoldfastShards
 
 struct ClusterBackup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -37,7 +38,7 @@ struct ClusterBackup: AsyncParsableCommand {
             BackupReport(manifest, messagesUnderWay: messages),
             text: "\(to): \(shards) of cluster \(manifest.cluster) with \(entries), verified; commands paused for "
                 + "\(manifest.heldMilliseconds) ms",
-            "Restore it with: \(Program.current.name) journal restore --from \(to) --data NEW-FOLDER")
+            "Restore it with: \(Program.current.name) journal restore --from \(to.shellWord) --data NEW-FOLDER")
         guard messages > 0, !output.json else { return }
         StandardError.line(
             "note: the backup has \(counted(messages, "message")) under way between entities, which a restored cluster "
@@ -289,8 +290,19 @@ struct JournalRestore: AsyncParsableCommand {
         }
         let effects = (paused ?? []).map { "The effects of \($0) stay paused until: \(program) effects resume \($0)" }
         return (absent.map { [$0] } ?? []) + effects + [
-            "The node is named node-1; --name does not change that.", "Start it with: \(program) node --data \(data)",
+            "The node is named node-1; --name does not change that.",
+            "Start it with: \(program) node --data \(data.shellWord)\(kindsOption(for: data))",
         ]
+    }
+
+    /// Empty unless the folder has kinds that this program runs only on request.
+    private static func kindsOption(for data: String) -> String {
+        let usual = Program.current.kinds.map { $0.kind }
+        let optional = KindRuntime.withForms(Program.current.allKinds.filter { !usual.contains($0.kind) })
+        guard !optional.isEmpty, let reader = try? JournalReader(directory: data) else { return "" }
+        defer { reader.close() }
+        guard let needed = try? reader.applicable(optional), !needed.isEmpty else { return "" }
+        return " --kinds " + (usual + needed.map(\.name)).joined(separator: ",")
     }
 }
 

@@ -19,6 +19,8 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
             Prints id, entity, message or effect, failed attempts, the reason if it is parked, and the last error, \
             separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
             webhook-id, begins with its id.
+
+            If a kind does not answer, the command lists the others and then fails.
             """)
 
     @Flag(help: "Only parked items, which need outbox retry or drop.")
@@ -31,19 +33,24 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let items = try await cluster.withCluster { cluster in
+        let (items, failure) = try await cluster.withCluster { cluster in
             var items: [WorkDocument] = []
+            var failure: Failure?
             let kinds =
                 if let kind { [kind] } else {
                     try await cluster.clusterMap(timeout: self.cluster.limit).kinds.map(\.name)
                 }
             for kind in kinds {
-                let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
-                items += try await questions.work(.outbox, isParkedOnly: parked).map {
-                    WorkDocument($0.shard, $0.work)
+                do throws(Failure) {
+                    let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
+                    let work = try await questions.work(.outbox, isParkedOnly: parked)
+                    items += work.map { WorkDocument($0.shard, $0.work) }
+                } catch {
+                    // A kind that does not answer is often why the others' messages wait.
+                    failure = failure ?? error
                 }
             }
-            return items
+            return (items, failure)
         }
         for item in items {
             let what = item.to.map { "\(item.command ?? "") to \($0.kind)/\($0.id)" } ?? item.name ?? item.type
@@ -53,6 +60,7 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
             ]
             output.show(item, text: cells.map { Printable.text($0) }.joined(separator: "\t"))
         }
+        if let failure { throw failure }
     }
 }
 

@@ -143,7 +143,8 @@ struct FolderChecks {
         case .failure(let error) where error.code == .corrupt:
             return .problem(
                 .journal, error.message,
-                "`holdfast node repair` replaces a damaged node from its peers; without peers, restore a backup.")
+                "`holdfast node repair`, with the node's options and a --seed, replaces a damaged node from its "
+                    + "peers; without peers, restore a backup.")
         case .failure(let error): return .problem(.journal, error.message, nil)
         case .success(let schema) where schema < JournalFile.newestSchema:
             return .ok(
