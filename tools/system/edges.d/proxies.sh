@@ -11,13 +11,8 @@ check_proxied() {
     grep -q '^id: 1$' events
 }
 
-case_behind_nginx() {
-    command -v nginx >/dev/null || skip "there is no nginx"
-    start_node data --http "127.0.0.1:${http:=$(free_port)}"
-    local plain kept
-    plain=$(free_port)
-    kept=$(free_port)
-    # As it is by default it speaks HTTP/1.0 to the node; the second server keeps connections.
+# Reads the content of the block `http`.
+start_nginx() {
     cat >nginx.conf <<END
 daemon off;
 master_process off;
@@ -31,12 +26,24 @@ http {
     fastcgi_temp_path $PWD/fastcgi;
     uwsgi_temp_path $PWD/uwsgi;
     scgi_temp_path $PWD/scgi;
-    upstream node { server 127.0.0.1:$http; keepalive 8; }
-    server { listen 127.0.0.1:$plain; location / { proxy_pass http://127.0.0.1:$http; } }
-    server { listen 127.0.0.1:$kept; location / { proxy_pass http://node; proxy_http_version 1.1; proxy_set_header Connection ""; } }
+$(cat)
 }
 END
     nginx -p "$PWD" -c "$PWD/nginx.conf" 2>nginx.log &
+}
+
+case_behind_nginx() {
+    command -v nginx >/dev/null || skip "there is no nginx"
+    start_node data --http "127.0.0.1:${http:=$(free_port)}"
+    local plain kept
+    plain=$(free_port)
+    kept=$(free_port)
+    # As it is by default it speaks HTTP/1.0 to the node; the second server keeps connections.
+    start_nginx <<END
+    upstream node { server 127.0.0.1:$http; keepalive 8; }
+    server { listen 127.0.0.1:$plain; location / { proxy_pass http://127.0.0.1:$http; } }
+    server { listen 127.0.0.1:$kept; location / { proxy_pass http://node; proxy_http_version 1.1; proxy_set_header Connection ""; } }
+END
     local proxy=$!
     check_proxied "$plain"
     check_proxied "$kept"
@@ -66,4 +73,68 @@ END
     check_proxied "$port"
     kill "$proxy"
     stop_node
+}
+
+# start_member NUMBER: a node of a secured cluster of three, on 127.0.0.NUMBER.
+start_member() {
+    holdfast node --data "data$1" --listen "127.0.0.$1:$port" --http "127.0.0.$1:$http" --found \
+        --seed "127.0.0.1:$port" --seed "127.0.0.2:$port" --seed "127.0.0.3:$port" --http-tokens tokens.json \
+        --tls-certificate "certificates/node$1.pem" --tls-key "certificates/node$1.key" >>"node$1.log" 2>&1 &
+    members[$1]=$!
+}
+
+# Starts the cluster of docs/operate/deploy.md on loopback, and makes its proxy's files.
+start_balanced_cluster() {
+    local n
+    port=$(free_port) http=$(free_port) front=$(free_port)
+    holdfast certificates ca
+    holdfast certificates client operator
+    holdfast token create admin --role operate >admin.token
+    for n in 1 2 3 9; do holdfast certificates node node$n --host 127.0.0.$n --host holdfast; done
+    cat certificates/node9.{pem,key} >proxy.pem
+    cp certificates/ca.pem .
+    export HOLDFAST_TLS_CA=ca.pem HOLDFAST_TLS_CERTIFICATE=certificates/operator.pem HOLDFAST_TLS_KEY=certificates/operator.key
+    export HOLDFAST_CONNECT=127.0.0.1:$port,127.0.0.2:$port,127.0.0.3:$port
+    for n in 1 2 3; do start_member $n; done
+    holdfast cluster wait 3 --settled
+}
+
+# documented LANGUAGE: the page's block, with this test's addresses and folder.
+documented() {
+    (cd "$root" && sed -n "/^\`\`\`$1/,/^\`\`\`\$/{/^\`\`\`/!p}" docs/operate/deploy.md) |
+        sed "s/10\.0\.0\./127.0.0./; s/:7480/:$http/; s/:443/:$front/; s,/etc/holdfast,$PWD,"
+}
+
+# Restarts each node twice while callers send through the proxy. They send no keys, and never try again.
+check_rolling_restart() {
+    local n
+    until curl --silent --fail --cacert ca.pem "https://127.0.0.9:$front/readyz" >/dev/null; do
+        kill -0 "$1"
+        sleep 0.1
+    done
+    python3 "$root/tools/system/edges.d/plain_callers.py" "127.0.0.9:$front" &
+    local callers=$!
+    for n in 1 2 3 1 2 3; do
+        kill "${members[n]}"
+        wait "${members[n]}"
+        start_member $n
+        holdfast cluster wait 3 --settled
+    done
+    touch stop
+    wait $callers
+}
+
+case_rolling_restart_behind_haproxy() {
+    command -v haproxy >/dev/null || skip "there is no haproxy"
+    start_balanced_cluster
+    documented haproxy >haproxy.cfg
+    haproxy -db -f haproxy.cfg &
+    check_rolling_restart $!
+}
+
+case_rolling_restart_behind_nginx() {
+    command -v nginx >/dev/null || skip "there is no nginx"
+    start_balanced_cluster
+    start_nginx <<<"$(documented nginx)"
+    check_rolling_restart $!
 }
