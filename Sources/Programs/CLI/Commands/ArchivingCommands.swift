@@ -1,4 +1,5 @@
 import ArgumentParser
+import HoldfastDirectory
 import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
