@@ -31,8 +31,9 @@ extension EndToEnd {
         @Test func `trimmed events are named, and an id of which only a key is left is erased`() async throws {
             try await Stage.run { stage in
                 let node = try await startTrimmedNode(stage)
-                let events = try await stage.run(["events", "list", "counter", "early"], at: node)
-                #expect(events.output.isEmpty && events.errors.contains("Revisions 1 to 1 are trimmed"), "\(events)")
+                let events = try await stage.run(["events", "list", "counter", "early", "--json"], at: node)
+                let note = #"{"note":"revisions 1 to 1 are trimmed."}"# + "\n"
+                #expect(events.output.isEmpty && events.errors == note, "\(events)")
                 let erased = try await stage.run(["entity", "erase", "counter", "--prefix", "ref", "--yes"], at: node)
                 #expect(erased.exit == .code(0) && erased.errors.contains("1 id without events"), "\(erased)")
             }

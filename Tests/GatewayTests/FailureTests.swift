@@ -38,6 +38,20 @@ import Testing
         #expect(unsaid.status == 503 && unsaid.fields["retry-after"] == "1", "\(unsaid)")
     }
 
+    @Test func `events that are all trimmed are a 410, not an empty list`() async throws {
+        let page = try JSON.encode(EventPage(events: [], through: .zero, isLast: true))
+        let state = Answered(group: GroupID(1), shard: 0, index: .zero, term: .zero, revision: 5, value: [])
+        let backend = ScriptedBackend { request in
+            if case .history = request { .document(page) } else { .answered(state) }
+        }
+        try await GatewayStage.run(backend) { address in
+            for (after, status) in [(0, 410), (4, 410), (5, 200), (6, 409)] {
+                let answer = try await HTTPAnswer.to("GET", "/v1/entities/counter/a/events?after=\(after)", at: address)
+                #expect(answer.status == status, "\(answer)")
+            }
+        }
+    }
+
     @Test func `an unknown outcome is a 504 with the caller's key`() async throws {
         let keyed = try await answer(
             .failed(RequestFailure(.unknown, .timedOut, "no answer")), ["Idempotency-Key: mine"])

@@ -83,6 +83,13 @@ import Testing
         #expect(await #expect(throws: Failure.self) { try await counter.state(at: 4) }?.code == .historyTrimmed)
     }
 
+    @Test(arguments: [[], [4, 5]] as [[UInt64]])
+    func `trimmed events are not taken for none`(kept: [UInt64]) async throws {
+        let counter = EntityCollection<Counter>(channel: TrimmedCounter(kept: kept), timeout: .seconds(1))["a"]
+        #expect(await #expect(throws: Failure.self) { try await collect(counter.events()) }?.code == .historyTrimmed)
+        #expect(try await collect(counter.events(after: 5 - UInt64(kept.count))).map(\.revision) == kept)
+    }
+
     @Test func `a sequence goes on after an empty page, and throws when it is cancelled`() async throws {
         let pages = PagedSequence(cursor: 0) { ($0 % 2 == 0 ? [] : [$0], $0 < 4 ? $0 + 1 : nil) }
         #expect(try await collect(pages) == [1, 3])

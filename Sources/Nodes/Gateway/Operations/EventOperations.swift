@@ -38,11 +38,9 @@ private func listEvents(_ request: APIRequest) async throws -> Answer {
         }
         after = revision
     }
-    let page = try await request.events(after: after, from: .zero, limit: request.limit(), request.consistency())
-    if page.events.isEmpty, after > 0 {
-        try await request.backend.checkRevision(
-            after, of: request.target.kind, request.target.id, timeout: request.timeout)
-    }
+    let history = try request.history(after: after, from: .zero, limit: request.limit(), request.consistency())
+    let (page, goneThrough) = try await request.backend.firstEvents(history, timeout: request.timeout)
+    if let goneThrough { throw Failure.trimmed(before: goneThrough &+ 1) }
     if request.wantsStream {
         return try EventStream.answer(request, with: EntityEvents(request: request, first: page, revision: after))
     }
@@ -53,10 +51,15 @@ extension APIRequest {
     /// A page of the events of the entity in the path.
     /// - Throws: 410 if the event after that revision is trimmed.
     func events(after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency) async throws -> EventPage {
-        let history = EntityHistory(
+        try await backend.events(history(after: after, from: from, limit: limit, consistency), timeout: timeout)
+    }
+
+    fileprivate func history(after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency)
+        -> EntityHistory
+    {
+        EntityHistory(
             kind: target.kind, entity: target.id, after: after, from: from, limit: UInt32(limit),
             consistency: consistency)
-        return try await backend.events(history, timeout: timeout)
     }
 }
 

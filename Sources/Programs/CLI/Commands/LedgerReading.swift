@@ -100,7 +100,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         try await cluster.withLedger(ledger.id) { _, cluster in
-            var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after)
+            var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after, output: output)
             if format.csv {
                 Spreadsheet.print(header: ["revision", "time", "event", "by", "balance", "why"])
             } else if !output.json {
@@ -109,7 +109,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
             var isLast = false
             while !isLast {
                 let events: [EntityEvent]
-                (events, isLast) = try await reader.nextNotingGaps(of: cluster, timeout: self.cluster.limit)
+                (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
                 try show(events)
             }
         }

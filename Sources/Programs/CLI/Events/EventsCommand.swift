@@ -33,10 +33,10 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         try await cluster.withCluster { cluster in
-            var reader = EventReader(kind: entity.kind, id: entity.id, after: after)
+            var reader = EventReader(kind: entity.kind, id: entity.id, after: after, output: output)
             var left = limit ?? .max
             while left > 0 {
-                let (events, isLast) = try await reader.nextNotingGaps(
+                let (events, isLast) = try await reader.next(
                     of: cluster, limit: min(left, Int(EntityHistory.limitMax)), timeout: self.cluster.limit)
                 output.show(events, kind: entity.kind, id: entity.id)
                 left -= events.count
@@ -46,7 +46,7 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
     }
 }
 
-/// Reads one entity's events in pages.
+/// Reads one entity's events in pages, and says on standard error which revisions are no longer there.
 struct EventReader {
     let kind: String
     let entity: [UInt8]
@@ -54,8 +54,10 @@ struct EventReader {
     private(set) var after: UInt64
     private var from = LogIndex.zero
     private var isFirst = true
+    private let output: OutputOptions
 
-    init(kind: String, id: String, after: UInt64) {
+    init(kind: String, id: String, after: UInt64, output: OutputOptions) {
+        self.output = output
         self.kind = kind
         entity = Array(id.utf8)
         self.after = after
@@ -68,36 +70,22 @@ struct EventReader {
         let history = EntityHistory(
             kind: kind, entity: entity, after: after, from: from, limit: UInt32(clamping: limit),
             consistency: .linearizable)
-        let page: EventPage = try await cluster.perform(.history(history), timeout: timeout).decoded()
-        if isFirst, page.events.isEmpty, after > 0 {
-            try await cluster.checkRevision(after, of: kind, entity, timeout: timeout)
+        let page: EventPage
+        var goneThrough: UInt64?
+        if isFirst {
+            (page, goneThrough) = try await cluster.firstEvents(history, timeout: timeout)
+            isFirst = false
+        } else {
+            page = try await cluster.perform(.history(history), timeout: timeout).decoded()
+            goneThrough = page.events.first.map { max($0.revision, 1) - 1 }
         }
-        isFirst = false
+        if let goneThrough, goneThrough > after {
+            StandardError.note("revisions \(after + 1) to \(goneThrough) are trimmed.", asJSON: output.json)
+            after = goneThrough
+        }
         if let last = page.events.last { after = last.revision }
         if page.isLast { from = page.through.next }
         return (page.events, page.isLast)
-    }
-
-    /// Like `next`, and says on standard error which revisions are no longer there.
-    mutating func nextNotingGaps(
-        of cluster: some ClusterAccess, limit: Int = Int(EntityHistory.limitMax), timeout: Duration
-    ) async throws -> (events: [EntityEvent], isLast: Bool) {
-        let before = after
-        var missingThrough = before
-        var page = try await next(of: cluster, limit: limit, timeout: timeout)
-        let query = EntityQuery(kind: kind, entity: entity, name: "", payload: [], consistency: .linearizable)
-        if page.events.isEmpty, page.isLast,
-            case .answered(let state) = await cluster.perform(.query(query), timeout: timeout)
-        {
-            missingThrough = state.revision
-            // Those revisions may have been written just now.
-            page = try await next(of: cluster, limit: limit, timeout: timeout)
-        }
-        if let first = page.events.first { missingThrough = max(first.revision, 1) - 1 }
-        if missingThrough > before {
-            StandardError.line("Revisions \(before + 1) to \(missingThrough) are trimmed or erased.")
-        }
-        return page
     }
 }
 

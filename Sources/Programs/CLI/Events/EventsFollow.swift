@@ -131,7 +131,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     }
 
     private func follow(_ id: String, _ cluster: Cluster, _ shown: OutputPosition) async throws {
-        var reader = EventReader(kind: kind, id: id, after: revision ?? 0)
+        var reader = EventReader(kind: kind, id: id, after: revision ?? 0, output: output)
         try await poll(every: .milliseconds(200)) {
             let (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
             let isShown = await shown.advance(to: "\(reader.after)") {

@@ -187,7 +187,7 @@ struct ShellInterpreter {
     }
 
     private func events(of id: String, kind: String) async throws {
-        var reader = EventReader(kind: kind, id: id, after: 0)
+        var reader = EventReader(kind: kind, id: id, after: 0, output: output)
         var last: [EntityEvent] = []
         while true {
             let (events, isLast) = try await reader.next(of: cluster, timeout: timeout)
