@@ -120,7 +120,7 @@ import Testing
         try await TestCluster.run(kinds: [Counter.self], shards: 3) { cluster in
             let real = try await cluster.entities(Counter.self)
             try await fill(real, (1...60).map { ("c\($0)", Int64($0)) })
-            // The first page of each shard ends at c3, and a node dies before the next ones.
+            // The first page of each shard ends at c3 at the latest, and a node dies before the next ones.
             let paged = counters(behind: real) { question in
                 guard case .entities(var selection) = question.topic else { return nil }
                 guard selection.after.isEmpty else {
@@ -130,7 +130,8 @@ import Testing
                 selection.condition = "id <= 'c3'" + selection.condition
                 let first = ShardQuestion(kind: question.kind, shard: question.shard, topic: .entities(selection))
                 var page: EntityPage? = try? await real.channel.perform(.shard(first), timeout: real.timeout).decoded()
-                page?.next = "c3"
+                // On a busy machine, the page has ended earlier by itself.
+                if page?.next == nil { page?.next = "c3" }
                 return .document((try? JSON.encode(page)) ?? [])
             }
             #expect(try await paged.sum(of: "balance") == 1_830)
