@@ -124,6 +124,8 @@ extension EndToEnd {
                 if isPiped {
                     #expect(await process.waitForExit(timeout: hangLimit) == .code(1), "nobody reads any more")
                     #expect(try done(stage).count == 5)
+                    let errors = try String(contentsOfFile: "\(stage.folder)/follow.err", encoding: .utf8)
+                    #expect(errors.hasPrefix(#"{"note":"in a pipe"#), "\(errors)")
                     process = try start()
                 }
                 try await wait("30 events", every: .milliseconds(50)) { try Set(done(stage)).count >= 30 }

@@ -64,6 +64,18 @@ extension EndToEnd {
             }
         }
 
+        @Test func `a load whose also is refused ends with 1, and says so in its JSON`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(arguments: ["--kinds", "counter,ledger"])
+                _ = try await stage.run(["cluster", "wait", "1", "--settled"], at: node)
+                let path = stage.folder + "/transfers.jsonl"
+                let line = #"{"id":"a","by":-1,"also":[{"id":"b","by":1,"hold":"unknown"}]}"#
+                try line.write(toFile: path, atomically: true, encoding: .utf8)
+                let load = try await stage.run(["entity", "load", "ledger", "add", path, "--json"], at: node)
+                #expect(load.exit == .code(1) && load.line.contains(#""undelivered":1"#), "\(load)")
+            }
+        }
+
         @Test func `a load that Ctrl-C has stopped is completed in a restored cluster`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()

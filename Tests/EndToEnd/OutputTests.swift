@@ -51,6 +51,25 @@ extension EndToEnd {
             return lines.joined(separator: "\n")
         }
 
+        @Test func `a ledger's statement and holds have CSV, and its refusals no control characters`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(arguments: ["--kinds", "counter,ledger"])
+                func ledger(_ words: String) async throws -> Stage.Result {
+                    try await stage.run(["ledger"] + words.split(separator: " ").map(String.init), at: node)
+                }
+                _ = try await stage.run(["cluster", "wait", "1", "--settled"], at: node)
+                _ = try await ledger("add a --by -5 --note =1+1")
+                let statement = try await ledger("statement a --csv")
+                #expect(statement.output.contains(#""by","balance","why""# + "\n1,"), "\(statement)")
+                #expect(statement.output.hasSuffix(#","added","-5","-5","=""=1+1""""# + "\n"), "\(statement)")
+                _ = try await ledger("reserve a 007 --by 3")
+                let holds = try await ledger("holds a --csv")
+                #expect(holds.output.contains(#""hold","estimate","until""# + "\n" + #""=""007""",3,"#), "\(holds)")
+                let refused = try await ledger(#"add a --by 1 --also {"id":"b\u009b2J","by":1,"hold":"none"}"#)
+                #expect(refused.exit == .code(1) && refused.errors.contains(#"b\u009b2J"#), "\(refused)")
+            }
+        }
+
         @Test func `the output of commands matches their transcripts`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()

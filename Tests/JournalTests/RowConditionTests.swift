@@ -1,3 +1,4 @@
+import CHoldfastSQLite
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -199,6 +200,19 @@ import Testing
     func `a single call that would take too long is refused before it runs`(expression: String, reason: String) {
         let error = #expect(throws: ConditionError.self) { try holds(expression) }
         #expect(error?.message.contains(reason) == true, "\(error?.message ?? "")")
+    }
+
+    @Test func `waiting for the machine is no work`() throws {
+        let connection = try Connection(path: ":memory:", access: .create)
+        let budget = try ExpressionBudget(for: connection.handle)
+        sqlite3_create_function_v2(
+            connection.handle, "pause", 0, SQLITE_UTF8, nil, { _, _, _ in sqlite3_sleep(600) }, nil, nil, nil)
+        let numbers = "WITH RECURSIVE numbers(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 1000)"
+        budget.begin(stateBytes: 0)
+        defer { withExtendedLifetime(budget) {} }
+        #expect(throws: Never.self) {
+            try connection.execute("\(numbers) SELECT count(iif(n = 500, pause(), n)) FROM numbers")
+        }
     }
 
     @Test func `a large state can be searched`() throws {
