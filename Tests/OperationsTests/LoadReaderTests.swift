@@ -149,7 +149,7 @@ extension CheckedFile {
         (String(repeating: #"{"id":"a","by":1,"key":"undefined"}"# + "\n", count: 2), "missing value"),
         ("id,by,key\na,1,1.23457E+17\n", "a spreadsheet has rounded"), ("id;by\n1,2E+11;1\n", "column 1 (id)"),
         ("id,by,key\na,100,k1\na,123", "line 3: the file ends after 2 of the header's 3 columns"),
-        ("id,by\nTotal,301\na,100\nb,200\n", "add --skip-line 2"), ("id,by\na,$1\nb,1 €\n", "an earlier line in $"),
+        ("id,by\nTotal,301\na,100\nb,200\n", "add --skip-totals"), ("id,by\na,$1\nb,1 €\n", "an earlier line in $"),
         ("day,id,by\nMon,a,1\nTue,a,2\nTotal,a,3\n", "spreadsheet's total"), ("id,by\n=\"007\",1\n", "formula"),
         ("id,x,by\na,1,2\nid,by,x\na,2,1\n", "line 3: it is a header with other columns"),
         ("by,id,note\n1,a,\n5,Smith, John,\n", "line 3: a “,” may be part of a value"),
@@ -169,6 +169,8 @@ extension CheckedFile {
         ("id,by\n合計,-3\na,-1\nb,-2\n", "Line 2 may be a total"),
         ("id,by\na,100\nb,200\nGesamtergebnis,301\n", "Line 4 may be a total"),
         ("id,by\na,1\nb,2\nNorth Total,3\nc,9\n", "Line 4 may be a total"),
+        ("id,by\na,1\nb,2\nTotal Nord,3\nc,9\n", "Line 4 may be a total"),
+        ("id,by\nTotal,50\nShell,70\n", "--skip-totals leaves such lines out"),
         ("id,by\na,12", "Line 2 has no line end"),
     ])
     func `what is skipped or assumed is noted`(text: String, expected: String) throws {
@@ -262,8 +264,8 @@ extension CheckedFile {
 
     @Test func `each reading of a doubtful file has its option`() throws {
         let cases: [(text: String, asWritten: Int, option: String, (inout FileLoad.Options) -> Void, lines: Int)] = [
-            ("id,by\na,1\nb,2\nTotal,3\n,\n\n", 3, "--skip-line last", { $0.skipsLastLine = true }, 2),
-            ("id,by\nTotal,3\na,1\nb,2\n", 3, "--skip-line 2", { $0.skippedLines = [2] }, 2),
+            ("id,by\na,1\nb,2\nTotal,3\n,\n\n", 3, "--skip-totals", { $0.skipsTotals = true }, 2),
+            ("id,by\nTotal,3\na,1\nb,2\n", 3, "--skip-totals", { $0.skipsTotals = true }, 2),
             ("id,by,key\na,1,k\na,12", 2, "--skip-line last", { $0.skipsLastLine = true }, 1),
             ("id,by,q\na,1,\"x\nb,2,y\nc,3,z\"\n", 1, "--no-quotes", { $0.hasQuotes = false }, 3),
             ("id,by,key\na,1,NULL\na,1,NULL\n", 1, "--key-from-line", { $0.makesKeyFromLine = true }, 2),
@@ -273,6 +275,49 @@ extension CheckedFile {
             #expect(found.contains(option) && found.contains("--as-written"), "\(found)")
             #expect(Set(try read(text) { $0.isAsWritten = true }).count == asWritten, "\(text)")
             #expect(Set(try read(text, options: change)).count == lines, "\(text)")
+        }
+    }
+
+    @Test func `labelled totals stop a load wherever they are, and can be skipped`() throws {
+        var random = RandomGenerator(seed: 1)
+        for _ in 0..<100 {
+            var rows: [(day: String, id: String, by: Int)] = []
+            var totals = rows
+            let label = ["Total", "SUBTOTAL", "Sum:", "Total: Account"].randomElement(using: &random)!
+            for id in ["a", "b", "c"].prefix(.random(in: 1...3, using: &random)) {
+                let amounts = (0..<Int.random(in: 1...4, using: &random)).map { _ in
+                    Int.random(in: 1...99, using: &random)
+                }
+                rows += amounts.map { ("Mon", id, $0) }
+                let sum = amounts.reduce(0, +)
+                totals.append(Bool.random(using: &random) ? (label, id, sum) : ("", label, sum))
+            }
+            if Bool.random(using: &random) { totals.append(("Grand Total", "all", rows.map(\.by).reduce(0, +))) }
+            let lines = (rows + totals).shuffled(using: &random)
+            let csv = "day,id,by\n" + lines.map { "\($0.day),\($0.id),\($0.by)\n" }.joined()
+            let json = lines.map { #"{"day":"\#($0.day)","id":"\#($0.id)","by":\#($0.by)}"# + "\n" }.joined()
+            for text in [csv, json] {
+                #expect(message { try read(text) }.contains("add --skip-totals"), "\(text)")
+                let expected = rows.map { #"\#($0.id)  {"by":\#($0.by)}"# }
+                #expect(try read(text) { $0.skipsTotals = true }.sorted() == expected.sorted(), "\(text)")
+            }
+        }
+    }
+
+    @Test(arguments: [
+        "id,by,shop\na,50,Total\na,70,Shell\n", "id,by,type\na,5,Total\nb,5,Total\n", "id,by\na:1,5\nTotal:1,5\n",
+        "id,by,shop\na,5,Shell\na,5,Total Wine\n",
+    ])
+    func `a label alone does not stop a load`(text: String) throws { #expect(try read(text).count == 2) }
+
+    @Test func `options that may not do what was meant are noted`() throws {
+        let cases: [(String, (inout FileLoad.Options) -> Void)] = [
+            ("names “ID” twice", { $0.columns = ["id=day", "ID=id"] }),
+            ("counts again in full", { $0.makesKeyFromLine = true }),
+        ]
+        for (expected, change) in cases {
+            let notes = try CheckedFile(bytes: Array("day,id,by\nMon,a,1\n".utf8), with: .with(change)).notes
+            #expect(notes.contains { $0.contains(expected) }, "\(notes)")
         }
     }
 
@@ -327,6 +372,8 @@ extension CheckedFile {
         #expect(message { try read(Self.clean) { $0.ignoredColumns = ["kye"] } }.contains("no column “kye”"))
         #expect(message { try read(Self.clean) { $0.ignoredColumns = ["by"] } }.contains("is needed"))
         #expect(message { try read(Self.clean) { $0.skippedLines = [9] } }.contains("no row begins there"))
+        #expect(try read(Self.clean) { $0.skippedLines = [2] }.count == 1)
+        #expect(try read(Self.clean + ",\n\n") { $0.skipsLastLine = true }.count == 1)
         #expect(try read("id,by,x\na,1,y\nb,2,\"cu") { $0.skipsLastLine = true }.count == 1)
         #expect(try read(#"{"id":"a","by":1}"#) { $0.ignoredColumns = ["error"] }.count == 1)
     }
@@ -345,7 +392,9 @@ extension CheckedFile {
         #expect(Set(try read(texts[0] + texts[0]) { $0.makesKeyFromLine = true }).count == 1)
         #expect(message { try read(texts[0] + "a,3,Mon\n") { $0.keyColumns = ["day"] } }.contains("same values"))
         #expect(message { try read(texts[0] + "a,3,\n") { $0.keyColumns = ["day"] } }.contains("no value"))
-        #expect(message { try read(texts[0] + "a,3,NULL\n") { $0.keyColumns = ["day"] } }.contains("no value"))
+        let namibia = try CheckedFile(
+            bytes: Array("id,by,land\na,3,NA\n".utf8), with: .with { $0.keyColumns = ["land"] })
+        #expect(namibia.notes[0].contains("may stand for a missing value"))
         #expect(message { try read(",id,by\n0,a,1\n") { $0.makesKeyFromLine = true } }.contains("--ignore ''"))
         #expect(Set(try read("id,by,n\na,1,200\nid,by,n\na,1,200.0\n") { $0.makesKeyFromLine = true }).count == 1)
     }

@@ -405,7 +405,23 @@ extension FileLoad.Options {
             let refused = try it.refusedText
             let message = try #require(await it.failure(of: refused)).message
             #expect(message.contains("--skip-line 2") && message.contains("--skip-line 3"))
-            #expect(refused.contains(",unused_key\n"))
+            #expect(refused.contains(",unused_key\n") && refused.contains("load the difference"))
+        }
+    }
+
+    @Test func `a refused line is noted if it goes to another entity`() async throws {
+        try await run { (it) async throws in
+            var options = FileLoad.Options(refusedPath: it.refusedPath)
+            options.columns = ["id=customer"]
+            try await it.load("id,customer,by,max\ncharge,1.10,9,5\n", "counter add", with: options)
+            let refused = try it.refusedText
+            for (text, columns, isNoted) in [
+                (refused, options.columns, false), (refused, [], true),
+                (refused.replacing("1.10", with: "1.1"), options.columns, true),
+            ] {
+                let notes = try it.prepare(text, "counter add", with: .with { $0.columns = columns }).file.notes
+                #expect(notes.contains { $0.contains("refused by another entity") } == isNoted, "\(notes)")
+            }
         }
     }
 

@@ -143,6 +143,7 @@ private struct Tally {
     private(set) var linesForEvidence: Int?
 
     private let seed: UInt64
+    private let makesKeyFromLine: Bool
     private var keys: LineKeys?
     private var values = ValueCheck()
     private var part = 0
@@ -150,6 +151,7 @@ private struct Tally {
 
     init(_ target: LoadTarget) {
         seed = Checksum.xxh64(Array("\(target.kind) \(target.command) \(target.options.label)".utf8))
+        makesKeyFromLine = target.options.makesKeyFromLine
         keys = LineKeys(target)
     }
 
@@ -190,10 +192,17 @@ private struct Tally {
     mutating func end(_ name: String, _ findings: inout Findings) {
         values.endPart(&findings)
         if count == 0 { findings.note("There are no lines to load in \(name).") }
+        if makesKeyFromLine {
+            findings.note(
+                "Keys are made from whole lines, so a row counts again in full if another export has changed it, as with "
+                    + "a day that was not over or a pending payment. Load such files with --key-from and the columns that "
+                    + "name a row, from the first one on.")
+        }
         guard let withoutKey else { return }
         let some = "\(counted(withoutKey.count, "line has", "lines have")) no key, first line \(withoutKey.first)"
         findings.note(
             "\(withoutKey.count == count ? "The lines have no keys" : some). If another file has such a line too, it "
-                + "counts again. Load exports that overlap with --key-from-line or --key-from, from the first one on.")
+                + "counts again. Load exports that overlap with --key-from, from the first one on; or with "
+                + "--key-from-line, if their rows never change.")
     }
 }

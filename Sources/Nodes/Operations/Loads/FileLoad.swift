@@ -28,13 +28,16 @@ public struct FileLoad: Sendable {
         public var skipsLastLine = false
         /// Whether to skip lines whose id or a required member is empty.
         public var skipsEmpty = false
+        /// Whether to skip lines with a cell such as `Total`, `Subtotal` or `Total: Account`.
+        public var skipsTotals = false
         /// If false, quotes in CSV are ordinary characters.
         public var hasQuotes = true
         /// Whether to load lines that only look like a mistake, with a note.
         public var isAsWritten = false
         /// Makes each line's key from these columns, so that it counts once in files that overlap.
         public var keyColumns: [String] = []
-        /// Makes the key from all columns that are not ignored. Equal lines within one file all count.
+        /// Makes the key from all columns that are not ignored. Equal lines within one file all count, and a line
+        /// counts again if a later file changes it.
         public var makesKeyFromLine = false
         /// Whether keys may be made from other columns than in all earlier loads, as for a new source.
         public var hasNewColumns = false

@@ -14,7 +14,7 @@ struct Findings {
     private var noteCounts: [Topic: Int] = [:]
 
     /// Many lines may give cause for such a note, so only the first ones get it.
-    enum Topic { case doubt, equalLines, fraction, placeholder, quotes, total, width }
+    enum Topic { case doubt, equalLines, fraction, otherEntity, placeholder, quotes, total, width }
 
     private static let flawsShown = 10
     private static let notesPerTopic = 3

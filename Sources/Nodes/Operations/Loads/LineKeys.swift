@@ -35,7 +35,7 @@ struct LineKeys {
                 "column \(cell.position ?? 1) has no header, and may number the rows differently in each file",
                 asWritten: "makes keys from it too", otherwise: "add --ignore ''")
         }
-        if !numbersEqualLines, cells.allSatisfy({ ValueCheck.isPlaceholder($0.text) }) {
+        if !numbersEqualLines, cells.isEmpty {
             findings.add(FileFlaw(line: number, reason: "it has no value for --key-from; name a further column"))
         } else if count > 1, numbersEqualLines {
             findings.note("Line \(number) equals an earlier line of this file, and both count.", on: .equalLines)

@@ -123,8 +123,10 @@ struct LineSender: Sendable {
                 case .failed(let failed) where failed.outcome != .invalid:
                     again.append(item)
                     trouble = failed.failure
+                case .failed(let failed) where failed.failure.code == .conflict && target.options.makesKeys:
+                    outcome.refused.append((item.index, item.line, warning + Self.revision))
                 case .failed(let failed) where Self.faultsOfLines.contains(failed.failure.code):
-                    let start = [.conflict, .erased].contains(failed.failure.code) ? warning : ""
+                    let start = failed.failure.code == .erased ? warning : ""
                     outcome.refused.append((item.index, item.line, start + failed.failure.message))
                 case .failed(let failed): outcome.failure = failed.failure
                 case .document: outcome.failure = .unexpectedAnswer
@@ -164,6 +166,10 @@ struct LineSender: Sendable {
 
     /// Unlike a line's own key, one that was made does not protect it in the file of refused lines.
     private var warning: String { target.options.makesKeys ? RefusedLines.warning : "" }
+
+    private static let revision =
+        "this row was sent before with other values, and the new ones have not counted. If it was revised, load the "
+        + "difference, once"
 
     /// Failures that concern one line, so that the load goes on.
     private static let faultsOfLines: Set<Failure.Code> = [

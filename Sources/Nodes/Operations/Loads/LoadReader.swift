@@ -25,7 +25,8 @@ struct LoadReader {
     /// What the options name, and the file has not had so far.
     private var unseenTitles: [String]
     private var unseenLines: Set<Int>
-    private var emptyLines: (count: Int, first: Int)?
+    /// The lines that options have left out for their cells, by the reason.
+    private var skipped: [String: (count: Int, first: Int)] = [:]
     /// The header's cells, with empty ones at its end.
     private var headerWidth = 0
     /// Since the last header: the narrowest row that has a cell for each column, and the widest with a second reading.
@@ -89,8 +90,12 @@ struct LoadReader {
         for title in unseenTitles where ignored.contains(title) { findings.note("No line has “\(title)” to ignore.") }
         unseenTitles.removeAll(where: ignored.contains)
         if !jsonColumns.isEmpty, findings.flawCount == 0, let flaw = unseenTitle { findings.add(flaw) }
-        if let (count, first) = emptyLines {
-            findings.note("Skipped \(counted(count, "line")) with an empty value, first line \(first).")
+        for (reason, lines) in skipped.sorted(by: { $0.key < $1.key }) {
+            findings.note("Skipped \(counted(lines.count, "line")) with \(reason), first line \(lines.first).")
+        }
+        let names = target.options.columns.map { String($0.prefix { $0 != "=" }) }
+        if let last = names.indices.last(where: { names[..<$0].hasTitle(names[$0]) }) {
+            findings.note("--column names “\(names[last])” twice, so only the last is read. Columns cannot be joined.")
         }
         if !unused.isEmpty { findings.note("Unused columns: \(unusedList)") }
         if !target.knowsMembers, csv != nil {
@@ -134,12 +139,15 @@ struct LoadReader {
         return true
     }
 
-    private mutating func skipsEmpty(_ cells: [LoadCell], number: Int) -> Bool {
-        guard target.options.skipsEmpty else { return false }
-        let filled = cells.count { $0.column.needsValue && !$0.text.isEmpty }
-        guard filled < target.columns.count(where: \.needsValue) else { return false }
-        emptyLines = ((emptyLines?.count ?? 0) + 1, emptyLines?.first ?? number)
+    private mutating func skips(_ cells: [LoadCell], number: Int) -> Bool {
+        let isTotal = target.options.skipsTotals && cells.contains(where: \.isTotalLabel)
+        guard isTotal || (target.options.skipsEmpty && lacksValue(cells)) else { return false }
+        skipped[isTotal ? "a total's label" : "an empty value", default: (0, number)].count += 1
         return true
+    }
+
+    private func lacksValue(_ cells: [LoadCell]) -> Bool {
+        cells.count { $0.column.needsValue && !$0.text.isEmpty } < target.columns.count(where: \.needsValue)
     }
 
     // MARK: The header
@@ -233,7 +241,8 @@ struct LoadReader {
         if cell.column.role == .note { hasMarks = true }
         let title = cell.column.title
         unseenTitles.removeAll { NearestName.folded($0) == NearestName.folded(title) }
-        if cell.column.role == .unused, !title.isEmpty, unused.count < Self.namesMax, !unused.contains(title) {
+        let isUnused = cell.column.role == .unused && !cell.column.isNamedKey
+        if isUnused, !title.isEmpty, unused.count < Self.namesMax, !unused.contains(title) {
             unused.append(title)
         }
     }
@@ -267,7 +276,7 @@ struct LoadReader {
         }
         if texts.count > 1 { checkQuotes(around: texts, of: csv, number: number) }
         let cells = cells(of: row)
-        if skipsEmpty(cells, number: number) { return nil }
+        if skips(cells, number: number) { return nil }
         var parsed: ParsedLine
         do throws(FileFlaw) { parsed = try ParsedLine(cells, number: number, of: csv, as: target) } catch {
             let titles = row.map { String(decoding: $0, as: UTF8.self) }
@@ -374,7 +383,7 @@ struct LoadReader {
         }
         let cells = try cells(of: members, under: "", number: number).sorted { $0.column.title < $1.column.title }
         try refuseDoubles(in: cells, number: number)
-        if skipsEmpty(cells, number: number) { return nil }
+        if skips(cells, number: number) { return nil }
         for column in target.columns where column.isRequired && column.role != .key {
             guard !cells.contains(where: { $0.column.isRequired && $0.column.name == column.name }) else { continue }
             throw FileFlaw(

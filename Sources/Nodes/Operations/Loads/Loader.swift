@@ -94,7 +94,8 @@ struct Loader {
         if let line = repeatedKeys.first {
             report.notes.append(
                 "\(counted(repeatedKeys.count, "line has", "lines have")) a key that the same entity had before, in this "
-                    + "file or elsewhere, and did not count again. The first is \(line.key.shown) in line \(line.number)."
+                    + "file, elsewhere, or in an attempt whose answer came too late, and did not count again. "
+                    + "The first is \(line.key.shown) in line \(line.number)."
             )
         }
         if options.makesKeys, report.applied == report.lines {
@@ -193,8 +194,8 @@ struct Loader {
             let last = items.last?.line.number ?? 0
             let advice =
                 options.makesKeys
-                ? "If the file shares no line with a load as old as \((oldest ?? record).time), say how far back it "
-                    + "reaches, as in --overlap 7d. Otherwise remove such lines first. "
+                ? "If the file shares no line with a load as old as \((oldest ?? record).time), give --overlap "
+                    + "a time that does not reach back to that load. Otherwise remove such lines first. "
                 : "Add --skip-doubtful --refused FILE to load the rest and get the lines in doubt with their keys. "
             throw OperationFailure(
                 .refused, "in-doubt",

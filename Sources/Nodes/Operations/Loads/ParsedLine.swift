@@ -165,7 +165,8 @@ struct ParsedLine {
         let needed = max(2, number.decimals)
         throw Unreadable(
             reason: "\(cell.text.shown) \(finding), and nothing is rounded; --decimals \(cell.column.name)=\(needed) "
-                + "counts in \(needed == 2 ? "hundredths, such as cents" : "units of 1e-\(needed)")")
+                + "counts in \(needed == 2 ? "hundredths, such as cents" : "units of 1e-\(needed), or round the file's numbers")"
+        )
     }
 
     private mutating func number(in cell: LoadCell, _ mark: Character?) throws(Unreadable) -> WrittenNumber {

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastNode
+import HoldfastPrimitives
 import HoldfastProcesses
 
 /// The file of `--refused`: the lines in the format of their source, each after a mark and the reason.
@@ -20,7 +21,7 @@ final class RefusedLines {
 
     private let file: Int32
     private let csv: CSV?
-    /// A mark is this and the line's index in the load.
+    /// A mark is this, the line's index in the load, and a hash of its id.
     private let markPrefix: String
     /// The source's `--decimals`, without which its amounts would be read in another unit.
     private let markSuffix: String
@@ -52,12 +53,20 @@ final class RefusedLines {
 
     deinit { if file >= 0 { close(file) } }
 
+    /// Whether the cell is the mark of a line that had another id. Marks of releases up to 0.5 do not tell.
+    static func isOfOtherEntity(_ cell: LoadCell, than id: [UInt8]) -> Bool {
+        let parts = cell.text.prefix { $0 != UInt8(ascii: " ") }.split(separator: UInt8(ascii: "-"))
+        return cell.column.title == markTitle && parts.count == 3 && !parts[2].elementsEqual(hash(of: id).utf8)
+    }
+
+    private static func hash(of id: [UInt8]) -> String { String(hexadecimal(Checksum.xxh64(id)).suffix(8)) }
+
     /// Durable on return.
     func append(_ lines: [(index: Int, line: LoadLine, reason: String)]) throws(OperationFailure) {
         guard !lines.isEmpty else { return }
         var bytes: [UInt8] = []
         for (index, line, reason) in lines {
-            let mark = markPrefix + "\(index + 1)" + markSuffix
+            let mark = markPrefix + "\(index + 1)-" + Self.hash(of: line.id) + markSuffix
             let error = "line \(line.number): \(reason)"
             if let csv {
                 bytes += csv.row([Array(mark.utf8), Array(error.utf8)]) + [csv.delimiter] + line.source

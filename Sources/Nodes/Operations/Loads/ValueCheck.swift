@@ -1,4 +1,5 @@
 import HoldfastJSON
+import HoldfastNode
 import HoldfastPrimitives
 
 /// Finds values that are well-formed, but may not mean what they say.
@@ -32,6 +33,11 @@ struct ValueCheck {
                 "it was sent before, and may have counted, been corrected or been erased: see its load_error",
                 asWritten: "counts it", otherwise: "add --skip-line \(line.number)")
         }
+        for cell in parsed.cells where cell.column.role == .note && RefusedLines.isOfOtherEntity(cell, than: line.id) {
+            findings.note(
+                "line \(line.number): it counts for \(line.id.shown), but was refused by another entity. If you have not "
+                    + "changed its id, a spreadsheet has, or the source's --column is missing.", on: .otherEntity)
+        }
         for (cell, number) in parsed.numbers {
             if cell.column.role == .member(.integer), number.lacksDigits {
                 Self.doubtRounded(cell, in: line, &findings)
@@ -43,7 +49,7 @@ struct ValueCheck {
                 line: line.number, place: cell.place, "it is in \(currency), and an earlier line in \(earlier)",
                 asWritten: "ignores the currencies", otherwise: "load a file for each")
         }
-        if isCSV { totals.add(parsed) }
+        totals.add(parsed)
     }
 
     /// Files that were joined are parts, each of which may have a total.
@@ -89,57 +95,81 @@ struct ValueCheck {
         "#ref!", "#value!", "#name?",
     ].map { Array($0.utf8) }
 
-    static func isPlaceholder(_ name: [UInt8]) -> Bool {
+    private static func isPlaceholder(_ name: [UInt8]) -> Bool {
         placeholders.contains { $0.count == name.count && $0.elementsEqual(name) { $0 == $1.lowercased } }
     }
 }
 
-/// Finds totals: a first or last row with the sum of the others, and rows that say so.
+extension LoadCell {
+    private static let totalLabels = Set(
+        ["Total", "Totals", "Subtotal", "Grand Total", "Sum"].flatMap { [Array($0.utf8), Array($0.uppercased().utf8)] })
+
+    /// Whether it labels its row as a total, as `Total` and `Total: Account` do. `Total:2026` is an id.
+    var isTotalLabel: Bool {
+        // For speed.
+        guard let first = bytes.first(where: { $0 != .quote }), "GST".utf8.contains(first), column.role != .ignored
+        else { return false }
+        let text = text
+        let word = text.prefix { $0 != UInt8(ascii: ":") }
+        return Self.totalLabels.contains(Array(word)) && ": ".utf8.starts(with: text[word.endIndex...].prefix(2))
+    }
+}
+
+/// Finds totals by their labels, and by their amounts.
 ///
-/// Such a row may be an entity's all the same, so it gets a note. Only a spreadsheet's own label makes it a doubt.
+/// Either sign alone may be chance, and gets a note. Labelled rows that amount to the others are a doubt.
 private struct Totals {
-    private typealias Row = (line: LoadLine, amount: Int128, firstCell: [UInt8])
+    private typealias Row = (line: LoadLine, amount: Int128)
 
     private var first: Row?
     private var last: Row?
     private var count = 0
     private var sum: Int128 = 0
+    private var labelled: (count: Int, sum: Int128, line: Int, label: [UInt8])?
+    /// Whether the last row is a spreadsheet's own total, whose amount may also be a mean or a count.
+    private var endsWithLabel = false
     private var firstNamed: LoadLine?
 
     private static let word = Array("total".utf8)
-    private static let labels = Set(
-        ["Total", "Totals", "Grand Total", "Sum"].flatMap { [Array($0.utf8), Array($0.uppercased().utf8)] })
 
     mutating func add(_ parsed: ParsedLine) {
         let amount = parsed.members.lazy.compactMap { JSONReader.int64(in: $0.json, after: "", before: "") }.first
-        let row = (line: parsed.line, amount: Int128(amount ?? 0), firstCell: parsed.cells[0].bytes)
+        let row = (line: parsed.line, amount: Int128(amount ?? 0))
         first = first ?? row
         last = row
         sum += row.amount
         count += 1
-        if firstNamed == nil, row.line.id.suffix(Self.word.count).elementsEqual(Self.word, by: { $0.lowercased == $1 })
-        {
-            firstNamed = row.line
+        let label = parsed.cells.first(where: \.isTotalLabel)
+        endsWithLabel = label?.column.role == .id && label?.isJSON == false
+        if let label {
+            var found = labelled ?? (count: 0, sum: 0, line: row.line.number, label: label.text)
+            found.count += 1
+            found.sum += row.amount
+            labelled = found
         }
+        if firstNamed == nil, row.line.id.map(\.lowercased).contains(Self.word) { firstNamed = row.line }
     }
 
     func end(_ findings: inout Findings) {
         guard let first, let last, count > 1 else { return }
-        var suspect = firstNamed.map { (line: $0, reason: "by its name") }
-        for (row, isLast) in [(first, false), (last, true)] {
-            // Reports round their rows, or leave out the smallest.
-            let isSum = row.amount != 0 && (sum - 2 * row.amount).magnitude <= row.amount.magnitude / 100
-            let label = isSum && Self.labels.contains(row.firstCell) ? row.firstCell : row.line.id
-            if Self.labels.contains(label), isSum || isLast {
-                findings.doubt(
-                    line: row.line.number, "\(label.shown) looks like a spreadsheet's total",
-                    asWritten: "counts it",
-                    otherwise: "add --skip-line \(isLast ? "last, or --skip-line " : "")\(row.line.number)")
-            } else if isSum, count > 2 {
-                suspect = (row.line, "as its amount is about the sum of the others")
+        if let labelled, labelled.count < count {
+            let rows = labelled.count == 1 ? "" : ", like \(counted(labelled.count - 1, "later line"))"
+            let finding = "\(labelled.label.shown) looks like a spreadsheet's total\(rows)"
+            // Reports round their rows, leave out the smallest, or have several totals of them.
+            let others = (sum - labelled.sum).magnitude
+            guard endsWithLabel || (labelled.sum != 0 && labelled.sum.magnitude >= others - others / 100) else {
+                return findings.note(
+                    "line \(labelled.line): \(finding), and counts. Before a file is loaded, --skip-totals leaves such "
+                        + "lines out; afterwards, correct their entities.", on: .total)
             }
+            return findings.doubt(
+                line: labelled.line, finding, asWritten: "counts such lines", otherwise: "add --skip-totals")
         }
-        guard let (line, reason) = suspect else { return }
+        let total = [last, first].first {
+            count > 2 && $0.amount != 0 && (sum - 2 * $0.amount).magnitude <= $0.amount.magnitude / 100
+        }
+        guard let line = total?.line ?? firstNamed else { return }
+        let reason = total == nil ? "by its name" : "as its amount is about the sum of the others"
         findings.note(
             "Line \(line.number) may be a total, \(reason). It counts for the entity \(line.id.shown). Before a file is "
                 + "loaded, --skip-line \(line.number) leaves it out; afterwards, correct that entity.", on: .total)

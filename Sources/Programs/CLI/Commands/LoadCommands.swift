@@ -78,6 +78,9 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Flag(help: "Skip lines whose id or a required value is empty.")
     var skipEmpty = false
 
+    @Flag(help: "Skip lines with a cell such as Total, Subtotal or “Total: Account”.")
+    var skipTotals = false
+
     @Flag(help: "Read quotes as ordinary characters.")
     var noQuotes = false
 
@@ -89,7 +92,7 @@ struct LoadOptions: ParsableArguments, Sendable {
             "For files that overlap: make each line's key from this column. Repeatable.", valueName: "header"))
     var keyFrom: [String] = []
 
-    @Flag(help: "Make the key from all columns. Equal lines within one file all count.")
+    @Flag(help: "Make the key from all columns, if rows never change. Equal lines within one file all count.")
     var keyFromLine = false
 
     @Flag(help: "Allow keys from other columns than in earlier loads, as for a new source.")
@@ -146,6 +149,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         }
         options.skipsLastLine = skipLine.contains("last")
         options.skipsEmpty = skipEmpty
+        options.skipsTotals = skipTotals
         options.hasQuotes = !noQuotes
         options.isAsWritten = asWritten
         options.keyColumns = keyFrom
