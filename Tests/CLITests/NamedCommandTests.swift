@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test func `each command in the advice for a problem or an alert is complete`() {
-        let named = Alert.all.flatMap { commands(in: $0.advice) }.filter { $0[0] != "archive" }
+        let named = Alert.all.flatMap { commands(in: $0.advice) }
         #expect(named.count > 20)
         for words in named {
             #expect(throws: Never.self, "holdfast \(words.joined(separator: " "))") {

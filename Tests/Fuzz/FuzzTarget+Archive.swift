@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastJournal
+import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastRaft
 
@@ -56,9 +57,13 @@ extension FuzzTarget {
         let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n").map(String.init)
         func names<Name: ObjectName>(_: Name.Type) -> [Name] { lines.compactMap { Name($0) }.sorted() }
         let (log, snapshots, ends) = (names(LogName.self), names(SnapshotName.self), names(EndName.self))
-        let history = History(id: 1, snapshots: snapshots, first: snapshots.first, log: log, end: ends.last)
-        _ = history.moments.map { $0.lowerBound.text + $0.upperBound.text }
-        for snapshot in snapshots { _ = history.missingRound(after: snapshot) }
+        func sizes<Name: ObjectName>(_ names: [Name]) -> [Name: Int64] { Dictionary(names.map { ($0, 1) }) { $1 } }
+        var contents = Contents()
+        (contents.log, contents.snapshots, contents.ends) = (sizes(log), sizes(snapshots), sizes(ends))
+        contents.starts = sizes(names(StartName.self))
+        let coverage = Coverage(contents)
+        _ = coverage.moments.map { $0.lowerBound.text + $0.upperBound.text }
+        for until in [nil] + log.prefix(3).map(\.time) { _ = try? coverage.plan(until: until) }
         let others: [[any ObjectName]] = [
             names(PartName.self), names(StartName.self), names(ErasuresName.self), names(SearchName.self),
             names(KeysName.self), names(AlteredName.self),

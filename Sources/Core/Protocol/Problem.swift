@@ -203,8 +203,9 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "objects of the archive are missing or altered",
                 "Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. "
-                    + "If `holdfast archive status` then lacks moments that you need, put the objects back from a copy. "
-                    + "Otherwise let pruning pass them; or move all objects away, and run `holdfast archive begin`."
+                    + "If `holdfast archive status --from ADDRESS` then lacks moments that you need, put the objects back "
+                    + "from a copy. Otherwise let pruning pass them; or move all objects away, and run `holdfast archive "
+                    + "begin`. The new archive lacks what the nodes have trimmed."
             )
         case .archiveSecondWriter:
             (

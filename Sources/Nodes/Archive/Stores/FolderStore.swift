@@ -208,6 +208,6 @@ package struct FolderStore: ObjectStore {
             .journal, failure,
             "\(name) cannot be written in the folder \(address): \(errorText(code)). The folder keeps what it had. "
                 + (failure == "full"
-                    ? "Free space there." : "Check its permissions and its disk; under systemd, also ReadWritePaths."))
+                    ? "Free space there." : "Check its permissions and its disk."))
     }
 }
