@@ -149,7 +149,7 @@ package struct ErrorCode: Sendable {
         ),
         ErrorCode("shard-count-fixed", 400, [64], "The kind has another number of shards."),
         ErrorCode("shard-count-out-of-range", 400, [64], "A kind cannot have so many shards."),
-        ErrorCode("shards-missing", nil, [65], "The backup lacks shards."),
+        ErrorCode("shards-missing", nil, [65], "The backup or export lacks shards, or entries that its messages need."),
         ErrorCode(
             "similar-load", nil, [65],
             "The file resembles one that was loaded, and may count twice: see `--grown` and `--label`."),

@@ -196,7 +196,7 @@ public enum Backups {
             replaying: options.checksStates ? kinds : [], progress: options.progress(of: .verifying))
         var restoration = try Restoration(
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) }, erasures: erasures,
-            shards: options.shards, withoutErasures: verified.withoutErasures,
+            shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
         if !options.isPartial { try restoration.requireAllShards() }
         if options.isDryRun { return restoration.summary }

@@ -45,7 +45,8 @@ package enum Exporter {
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
                     ExportLine.Header.Kind(
                         name: $0.name, shards: $0.shards, replication: $0.replication, formerShards: $0.formerShards)
-                }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects))
+                }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects,
+                source: try SourceFacts(of: reader, directory, shards)))
         var entries = 0
         func writeEntries(of shard: ShardStatus, from first: LogIndex, through last: LogIndex? = nil) throws {
             try reader.forEachBatch(of: shard, from: first, through: last) { read in
@@ -87,6 +88,8 @@ enum ExportLine {
         var kinds: [Kind]
         /// Nil if no handler is paused.
         var pausedEffects: [String]?
+        /// Nil from release 0.5 and earlier.
+        var source: SourceFacts?
 
         struct Kind: Codable {
             var name: String
@@ -102,7 +105,7 @@ enum ExportLine {
         }
 
         enum CodingKeys: String, CodingKey {
-            case holdfast, format, cluster, kinds
+            case holdfast, format, cluster, kinds, source
             case exportedAt = "exported_at"
             case pausedEffects = "paused_effects"
         }

@@ -20,6 +20,8 @@ package struct Importer {
         package var pausedEffects: [String]?
         /// As in a restore's summary.
         package var withoutStates: [String]?
+        package var cutBack: [String: UInt64]?
+        package var notes: [String]?
     }
 
     private let name: String
@@ -29,8 +31,14 @@ package struct Importer {
     private var done: Set<String> = []
     /// Whether the export's format allows entries before a checkpoint.
     private var hasRetained = false
+    private var facts = SourceFacts()
+    private let isPartial: Bool
 
-    package init(name: String) { self.name = name }
+    /// - Parameter isPartial: as in `RestoreOptions`.
+    package init(name: String, isPartial: Bool = false) {
+        self.name = name
+        self.isPartial = isPartial
+    }
 
     /// - Parameter folder: must not exist.
     package mutating func write(
@@ -48,6 +56,36 @@ package struct Importer {
             }
             try body(&lines, file, progress)
         }
+        if !facts.isOneMoment { try cutBack(folder, checkpoints, verifying) }
+    }
+
+    /// Restores the new journal from itself if it has half of a message. That shows only once all shards are read.
+    private mutating func cutBack(
+        _ folder: String, _ checkpoints: FirstCheckpoints, _ verifying: @escaping OperationProgress
+    ) throws {
+        let scratch = folder + "/uncut"
+        func move(from source: String, to target: String, _ names: [String]) throws {
+            for name in names { try DurableFile.rename("\(source)/\(name)", to: "\(target)/\(name)") }
+        }
+        let names = Paths.entries(in: folder)
+        try FileManager.default.createDirectory(atPath: scratch, withIntermediateDirectories: false)
+        try move(from: folder, to: scratch, names)
+        do {
+            let reader = try JournalReader(directory: scratch)
+            defer { reader.close() }
+            var restoration = try Restoration(imported: reader, facts)
+            if !isPartial { try restoration.requireAllShards() }
+            summary.notes = restoration.summary.notes
+            summary.cutBack = restoration.summary.cutBack
+            if summary.cutBack != nil {
+                try restoration.write(to: folder, checkpoints, verifying: verifying)
+                summary.cluster = restoration.summary.cluster
+                summary.entries = restoration.summary.entries
+                summary.withoutStates = restoration.summary.withoutStates
+            }
+        }
+        if summary.cutBack == nil { try move(from: scratch, to: folder, Paths.entries(in: scratch)) }
+        try FileManager.default.removeItem(atPath: scratch)
     }
 
     private mutating func body(_ lines: inout LineSource, _ file: JournalFile, _ progress: (Int64) -> Void) throws {
@@ -92,6 +130,7 @@ package struct Importer {
             var first: UInt32 = 1
             let header = try JSON.decode(ExportLine.Header.self, from: line)
             summary.pausedEffects = header.pausedEffects
+            facts = header.source ?? SourceFacts()
             return header.kinds.map { kind in
                 defer { first &+= UInt32(clamping: kind.shards) }
                 var record = KindRecord(

@@ -1,9 +1,10 @@
+import HoldfastDirectory
 import HoldfastEntities
 package import HoldfastJournal
 import HoldfastNode
 package import HoldfastPrimitives
 import HoldfastProtocol
-import HoldfastShards
+package import HoldfastShards
 
 /// Chooses where the logs of a journal end, so that no message between entities is lost or doubled.
 ///
@@ -12,6 +13,7 @@ import HoldfastShards
 /// - A message that is received is also sent.
 /// - A message that its sender would not send again is received. That includes those of a sender that was erased later.
 /// - A message to an entity that was erased later is received, as sending it again would create that entity.
+/// - A message whose answer the receiver has forgotten is completed.
 package struct MessageCut {
     private struct Log {
         var shard: ShardID?
@@ -23,7 +25,7 @@ package struct MessageCut {
 
     private struct Delivery {
         var sender: GroupID
-        var number: UInt64
+        var request: SessionRequest
         /// The receiver's entry.
         var index: LogIndex
         var isErased: Bool
@@ -38,6 +40,8 @@ package struct MessageCut {
     private var sentAtLast: [GroupID: SentMessages] = [:]
     /// For each sender, the highest number that is received within the ends.
     private var received: [GroupID: UInt64] = [:]
+    /// For each channel's client id, the number below which the receivers have forgotten their answers.
+    private var forgotten: [UInt64: UInt64] = [:]
     /// For each receiver, the deliveries after its end, in order.
     private var later: [GroupID: ArraySlice<Delivery>] = [:]
 
@@ -70,12 +74,40 @@ package struct MessageCut {
         }
     }
 
+    /// The messages that are open at the ends, by their receivers' groups. Call it after `completeMessages`.
+    package mutating func openMessages() throws -> [GroupID: [OpenMessage]] {
+        let shards = logs.compactMapValues(\.shard)
+        let groups = Dictionary(shards.map { ($0.value, $0.key) }) { first, _ in first }
+        let directory = try reader.replayDirectory()
+        var found: [GroupID: [OpenMessage]] = [:]
+        for (group, shard) in shards.sorted(by: { $0.key < $1.key }) {
+            if sent[group] == nil { try survey(group) }
+            for (number, message) in sent[group]?.open ?? [] {
+                let id = Array(message.id.utf8)
+                guard let kind = directory.kind(message.kind),
+                    let receiver = groups[ShardID(kind: kind.name, number: kind.shard(of: id))]
+                else { continue }
+                found[receiver, default: []].append(
+                    OpenMessage(to: id, client: message.client(from: shard), number: number))
+            }
+        }
+        return found
+    }
+
+    private mutating func noteReceived(_ request: SessionRequest, from sender: GroupID) {
+        received[sender] = max(received[sender] ?? 0, request.number)
+        forgotten[request.client] = max(forgotten[request.client] ?? 0, request.acknowledgedBelow)
+    }
+
     private mutating func survey(_ group: GroupID) throws {
         guard let log = logs[group] else { return }
         let checkpoint = log.base > .zero ? try reader.residentCheckpoint(of: group)?.state : nil
         for session in checkpoint?.sessions ?? [] where session.opened == SessionRequest.channelEpoch {
             if let sender = senders[session.client], let number = session.replies.last?.number {
-                received[sender] = max(received[sender] ?? 0, number)
+                let request = SessionRequest(
+                    client: session.client, opened: session.opened, number: number,
+                    acknowledgedBelow: session.acknowledgedBelow)
+                noteReceived(request, from: sender)
             }
         }
         var messages = try SentMessages(after: checkpoint)
@@ -85,15 +117,15 @@ package struct MessageCut {
             for entry in entries {
                 messages.follow(entry)
                 if entry.index == log.end { sent[group] = messages }
-                guard let (client, number) = SentMessages.received(by: entry), let sender = senders[client] else {
+                guard let request = SentMessages.received(by: entry), let sender = senders[request.client] else {
                     continue
                 }
                 if entry.index <= log.end {
-                    received[sender] = max(received[sender] ?? 0, number)
+                    noteReceived(request, from: sender)
                 } else {
                     later[group, default: []].append(
                         Delivery(
-                            sender: sender, number: number, index: entry.index,
+                            sender: sender, request: request, index: entry.index,
                             isErased: BlankRecord(entry.payload) != nil))
                 }
             }
@@ -108,8 +140,16 @@ package struct MessageCut {
         let needed = later[group]?.last(where: isNeeded)?.index ?? .zero
         // A recovery may have lost the sending for good.
         let number = received[group].flatMap { sentAtLast[group]?.hasSent($0) == true ? $0 : nil }
+        var unfinished: [UInt64] = []
+        for (open, message) in messages.open where sentAtLast[group]?.hasCompleted(open) == true {
+            let below = log.shard.flatMap { forgotten[message.client(from: $0)] } ?? 0
+            if open < below { unfinished.append(open) }
+        }
         var end = log.end
-        func isShort() -> Bool { end < needed || number.map(messages.hasSent) == false }
+        func isShort() -> Bool {
+            while let last = unfinished.last, messages.hasCompleted(last) { unfinished.removeLast() }
+            return end < needed || number.map(messages.hasSent) == false || !unfinished.isEmpty
+        }
         while isShort(), case let entries = try read(group, from: end.next, through: log.last), !entries.isEmpty {
             for entry in entries where isShort() {
                 messages.follow(entry)
@@ -117,7 +157,7 @@ package struct MessageCut {
             }
         }
         while let delivery = later[group]?.first, delivery.index <= end {
-            received[delivery.sender] = max(received[delivery.sender] ?? 0, delivery.number)
+            noteReceived(delivery.request, from: delivery.sender)
             later[group]?.removeFirst()
         }
         sent[group] = messages
@@ -127,7 +167,8 @@ package struct MessageCut {
 
     private func isNeeded(_ delivery: Delivery) -> Bool {
         guard let messages = sent[delivery.sender] else { return false }
-        return delivery.isErased ? messages.hasSent(delivery.number) : messages.hasCompleted(delivery.number)
+        let number = delivery.request.number
+        return delivery.isErased ? messages.hasSent(number) : messages.hasCompleted(number)
     }
 
     private func read(_ group: GroupID, from first: LogIndex, through last: LogIndex) throws -> [Entry] {

@@ -18,8 +18,13 @@ package struct Restoration {
     private let source: JournalReader
     private let old: DirectoryState
     private let replicas: [String: ShardStatus]
-    /// The end of each shard; empty without `--until`.
-    private var points: [GroupID: RestorePoint]
+    /// The last entry to restore of each shard.
+    private var ends: [GroupID: LogIndex] = [:]
+    /// By their receivers' groups; empty unless an entity may be erased after the ends.
+    private var openMessages: [GroupID: [OpenMessage]] = [:]
+    /// The shards that lack entries which the others cannot do without.
+    private var lacking: [String] = []
+    private let isImport: Bool
     package private(set) var summary = RestoreReport()
     private let erasures: ErasureList?
     private let withoutErasures: [GroupID: LogIndex]
@@ -32,12 +37,27 @@ package struct Restoration {
     /// - Parameters:
     ///   - shards: new numbers of shards, by kind.
     ///   - withoutErasures: as in `Verification`.
-    ///   - surveying: counts the shards in the passes that `until` and `shards` need before the copy.
+    ///   - isPartial: as in `RestoreOptions`.
+    ///   - surveying: counts the shards in the passes before the copy.
     package init(
         _ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil, shards: [String: Int] = [:],
-        withoutErasures: [GroupID: LogIndex] = [:],
+        withoutErasures: [GroupID: LogIndex] = [:], isPartial: Bool = false,
         surveying: @escaping OperationProgress = { _, _ in }
     ) throws {
+        try self.init(source, until, erasures, shards, withoutErasures, isPartial, imported: nil, surveying)
+    }
+
+    /// From the journal that an import has written.
+    init(imported source: JournalReader, _ facts: SourceFacts) throws {
+        try self.init(source, nil, nil, [:], [:], false, imported: facts) { _, _ in }
+    }
+
+    private init(
+        _ source: JournalReader, _ until: WallTime?, _ erasures: ErasureList?, _ shards: [String: Int],
+        _ withoutErasures: [GroupID: LogIndex], _ isPartial: Bool, imported: SourceFacts?,
+        _ surveying: @escaping OperationProgress
+    ) throws {
+        isImport = imported != nil
         self.surveying = surveying
         self.source = source
         self.erasures = erasures
@@ -54,24 +74,52 @@ package struct Restoration {
         for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
-        let sorted = replicas.values.sorted { $0.group < $1.group }
-        points = try until.map { try Self.points(of: sorted, in: source, until: $0, surveying) } ?? [:]
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
         if !pinned.isEmpty { summary.unpinned = pinned.map(\.name) }
-        guard let until else { return }
-        summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
-        try completeMessages(of: sorted, until: until)
-        let short = points.values.filter { $0.leftOut > 0 }
-        summary.leftOut = short.reduce(0) { $0 + $1.leftOut }
-        summary.leftOutShards = short.count
-        summary.leftOutFrom = short.compactMap(\.leftOutTimes?.lowerBound).min().map(Self.text)
-        summary.leftOutTo = short.compactMap(\.leftOutTimes?.upperBound).max().map(Self.text)
+        var sorted = replicas.values.sorted { $0.group < $1.group }
+        let facts: SourceFacts =
+            if let imported { imported } else { try SourceFacts(of: source, old, sorted, isPartial: isPartial) }
+        if !facts.isOneMoment { try cutBack(&sorted, facts) }
+        try chooseEnds(of: sorted, until: until)
     }
 
-    /// Moves the shards' ends forward where the moment would split a message.
-    private mutating func completeMessages(of shards: [ShardStatus], until: WallTime) throws {
+    /// Shortens the logs that have half of a message.
+    private mutating func cutBack(_ shards: inout [ShardStatus], _ facts: SourceFacts) throws {
+        // An export has no line of a shard that its node lacked.
+        let present = isImport ? shards.filter { $0.lastIndex > .zero } : shards
+        let cut = try MessageCutBack(present, in: source, old, facts, progress: surveying)
+        lacking = old.shards.filter { cut.lacking.contains($0.group) }.map(\.name)
+        var short: [String: UInt64] = [:]
+        var count = 0
+        var earliest: WallTime?
+        for (position, shard) in shards.enumerated() {
+            guard let end = cut.ends[shard.group], end < shard.lastIndex else { continue }
+            let rest = try RestorePoint(
+                of: shard, in: source, until: WallTime(milliseconds: .min), checkpoint: nil, keeping: end)
+            count += rest.leftOut
+            earliest = [earliest, rest.leftOutTimes?.lowerBound].compactMap { $0 }.min()
+            short[shard.shard] = end.rawValue
+            shards[position].lastIndex = end
+        }
+        if let earliest {
+            summary.cutBack = short
+            note(
+                "Left out, so that no message between entities is lost or doubled: \(counted(count, "record")) of "
+                    + "\(counted(short.count, "shard")), recorded from \(Self.text(earliest)) on. They may include "
+                    + "answered commands. The source was behind in other shards; another node may have more.")
+        }
+        if !lacking.isEmpty {
+            note("Messages to or from \(Problem.list(lacking)) may be lost or doubled: the source lacks entries there.")
+        }
+    }
+
+    private mutating func note(_ sentence: String) { summary.notes = (summary.notes ?? []) + [sentence] }
+
+    /// Ends the shards at the moment, or later where it would split a message.
+    private mutating func chooseEnds(of shards: [ShardStatus], until: WallTime?) throws {
+        var points = try until.map { try Self.points(of: shards, in: source, until: $0, surveying) } ?? [:]
         var cut = MessageCut(source)
         for shard in shards {
             let base = shard.firstIndex > LogIndex(1) ? shard.checkpointIndex : .zero
@@ -80,14 +128,23 @@ package struct Restoration {
         }
         let before = cut.ends
         try cut.completeMessages()
-        let after = cut.ends
+        ends = cut.ends
+        let isShort = replicas.values.contains { [ends] in ends[$0.group] != $0.lastIndex }
+        if isShort || erasures?.shards.isEmpty == false { openMessages = try cut.openMessages() }
+        guard let until else { return }
+        summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
         var added = 0
         for shard in shards {
-            guard let old = before[shard.group], let end = after[shard.group], end > old else { continue }
+            guard let old = before[shard.group], let end = ends[shard.group], end > old else { continue }
             added += end - old
             points[shard.group] = try RestorePoint(of: shard, in: source, until: until, checkpoint: nil, keeping: end)
         }
-        if added > 0 { summary.notes = [MessageCut.note(added: added)] }
+        if added > 0 { note(MessageCut.note(added: added)) }
+        let short = points.values.filter { $0.leftOut > 0 }
+        summary.leftOut = short.reduce(0) { $0 + $1.leftOut }
+        summary.leftOutShards = short.count
+        summary.leftOutFrom = short.compactMap(\.leftOutTimes?.lowerBound).min().map(Self.text)
+        summary.leftOutTo = short.compactMap(\.leftOutTimes?.upperBound).max().map(Self.text)
     }
 
     /// Refuses impossible numbers of shards at once, as verifying a large backup takes minutes.
@@ -95,9 +152,17 @@ package struct Restoration {
         if !shards.isEmpty { _ = try source.replayDirectory().kinds(multiplying: shards) }
     }
 
-    /// - Throws: `.refused` if the source lacks shards.
+    /// - Throws: `.refused` if the source lacks shards, or entries without which a message is lost or doubled.
     package func requireAllShards() throws(OperationFailure) {
-        if summary.missing.isEmpty { return }
+        if summary.missing.isEmpty {
+            if lacking.isEmpty { return }
+            throw OperationFailure(
+                .refused, "shards-missing",
+                "the source lacks entries of \(Problem.list(lacking)), so messages between entities may be lost or "
+                    + "doubled. Its node was behind there or had no replica, and the other shards cannot go back that "
+                    + "far. Nothing was made. Use another node's journal or a cluster's backup, or give --partial to "
+                    + "accept that.")
+        }
         throw OperationFailure(
             .refused, "shards-missing",
             "the backup lacks \(counted(summary.missing.count, "shard")) that had no replica on its node: "
@@ -143,7 +208,7 @@ package struct Restoration {
         summary.withoutStates = try NewCluster.make(in: folder, checkpoints, verifying: verifying) { file, cluster in
             summary.cluster = cluster.description
             let new = try NewCluster.write(
-                to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: old)
+                to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: isImport ? nil : old)
             for shard in old.shards {
                 var copies = try splitter.shards(from: shard.id).map { Copy(try new.shard(named: "\($0)")) }
                 // The states of several copies might not fit in memory together.
@@ -161,7 +226,7 @@ package struct Restoration {
     /// The kinds whose logs are replayed while they are copied, which saves reading them again.
     private func kindsToReplay(by checkpoints: FirstCheckpoints) throws -> [KindRuntime] {
         let entries = replicas.values.filter { $0.checkpointIndex == .zero }.reduce(0) {
-            $0 + ((points[$1.group]?.through ?? $1.lastIndex) - LogIndex.zero)
+            $0 + ((ends[$1.group] ?? $1.lastIndex) - LogIndex.zero)
         }
         return entries >= checkpoints.entriesMin ? try source.applicable(checkpoints.kinds) : []
     }
@@ -211,9 +276,15 @@ package struct Restoration {
             try begin(&copies, of: replica, shard.id, at: start, &eraser, file, progress)
         }
         try copy(replica, shard.id, to: &copies, checkpoint, &eraser, file, progress)
+        // Like any delivery, a receipt moves to the channel of its sender's new shard.
+        let receipts = eraser.receipts(of: openMessages[replica.group] ?? []).map {
+            Entry(term: .zero, index: .zero, type: .record, payload: $0, checksum: 0)
+        }
+        let split = splitter.split(receipts, of: shard.id)
         let records = eraser.records()
         for position in copies.indices {
-            try append(records, to: &copies[position], file)
+            let number = copies[position].shard.number
+            try append(split.map { $0.content(in: number).payload } + records, to: &copies[position], file)
             try copies[position].replay?.checkpoint()
         }
         if eraser.count > 0 { summary.erased? += eraser.count }
@@ -309,7 +380,7 @@ package struct Restoration {
     }
 
     private func survey(_ replica: ShardStatus, after start: LogIndex, with eraser: inout LogEraser) throws {
-        let end = points[replica.group]?.through ?? replica.lastIndex
+        let end = ends[replica.group] ?? replica.lastIndex
         try source.forEachBatch(of: replica, from: start.next) { entries in
             for entry in entries { eraser.survey(entry, isCopied: entry.index <= end) }
         }
@@ -319,6 +390,7 @@ package struct Restoration {
         guard !records.isEmpty else { return }
         let entries = records.map { copy.log.append(term: copy.log.term, .record, $0) }
         var batch = WriteBatch()
+        batch.hardState(copy.shard.group, term: copy.log.term, vote: nil)
         batch.append(copy.shard.group, entries)
         batch.commit(copy.shard.group, entries.last!.index)
         try file.writeCopy(batch)
@@ -329,8 +401,7 @@ package struct Restoration {
         _ replica: ShardStatus, _ shard: ShardID, to copies: inout [Copy], _ checkpoint: WholeCheckpoint?,
         _ eraser: inout LogEraser, _ file: JournalFile, _ progress: (Int64) -> Void
     ) throws {
-        try source.forEachBatch(of: replica, from: copies[0].log.next, through: points[replica.group]?.through) {
-            read in
+        try source.forEachBatch(of: replica, from: copies[0].log.next, through: ends[replica.group]) { read in
             var due: WholeCheckpoint?
             let passed = read.map { entry in
                 let payload = eraser.pass(entry)
@@ -375,7 +446,7 @@ package struct Restoration {
 }
 
 extension ShardRecord {
-    fileprivate var id: ShardID { ShardID(kind: kind, number: number) }
+    var id: ShardID { ShardID(kind: kind, number: number) }
 }
 
 extension Entry {

@@ -13,7 +13,8 @@ public struct RestoreOptions: Sendable {
     public var erasuresFile: String?
     /// The UUID of the only cluster whose copy is accepted; nil for any.
     public var cluster: String?
-    /// Whether to go on if a backup lacks shards, which then start empty, or an archive their newest entries.
+    /// Whether to go on if a backup lacks shards, which then start empty, or entries that its messages need, or if an
+    /// archive lacks some shards' newest entries.
     public var isPartial = false
     /// Whether to check the source and report what would be restored, without creating the folder.
     public var isDryRun = false
@@ -52,6 +53,8 @@ public struct RestoreReport: Encodable, Sendable {
     public internal(set) var missing: [String] = []
     /// What else the user should know about the result, as sentences; nil for nothing.
     public package(set) var notes: [String]?
+    /// The last restored entry of each shard that is cut back, as the source has only half of a message; nil for none.
+    public internal(set) var cutBack: [String: UInt64]?
     /// Nil for a backup.
     public package(set) var archive: ArchiveOrigin?
 

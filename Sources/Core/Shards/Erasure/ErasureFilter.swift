@@ -55,11 +55,37 @@ package struct ErasureFilter: Sendable {
 
     /// Records for the erasures after `end`, to append to a log that ends there. Without them, a replica would consider
     /// erased entries a gap.
-    /// - Parameter last: the payload of the log's last record, whose time they get.
-    package func records(after end: LogIndex, following last: [UInt8]?) -> [[UInt8]] {
+    /// - Parameters:
+    ///   - last: the payload of the log's last record, whose time they get.
+    ///   - open: the messages on their way to the shard. Those to these entities get `receipts`.
+    package func records(after end: LogIndex, following last: [UInt8]?, open: [OpenMessage] = [])
+        -> [[UInt8]]
+    {
+        let lost = open.filter { message in message.receiver.withUnsafeBytes { isErased($0, at: end) } }
         let later = erasures.filter { $0.before > end && $0.erasure.pepper == peppers.first }.enumerated()
         let sorted = later.sorted { ($0.element.before, $0.offset) < ($1.element.before, $1.offset) }
-        return Self.records(of: sorted.map { $0.element.erasure.limited(to: end) }, following: last)
+        return Self.receipts(of: lost, following: last)
+            + Self.records(of: sorted.map { $0.element.erasure.limited(to: end) }, following: last)
+    }
+
+    /// Blank records, as if each message had arrived before its receiver was erased. Its sender then gets an answer,
+    /// and does not create the entity again. If the message had arrived, the shard keeps its first answer.
+    static func receipts(of messages: [OpenMessage], following last: [UInt8]?) -> [[UInt8]] {
+        let blank = Self.blank(of: last)
+        return messages.compactMap { message in
+            let request = SessionRequest(
+                client: message.client, opened: SessionRequest.channelEpoch, number: message.number,
+                acknowledgedBelow: 0)
+            let record = EntryRecord(
+                entity: [], firstRevision: 0, events: RecordedOutcome.noEvents, request: .session(request),
+                fingerprint: 0, reply: [], recordedAt: blank?.recordedAt ?? .zero,
+                details: EntryRecord.Details(age: blank?.age ?? .zero, version: blank?.version ?? 1, salt: .zero))
+            return BlankRecord.payload(erasing: record.encoded(), answerBytes: 0, isRefusal: false, works: 0)
+        }
+    }
+
+    private static func blank(of payload: [UInt8]?) -> BlankRecord? {
+        payload.flatMap { BlankRecord($0) ?? BlankRecord.payload(erasing: $0).flatMap { BlankRecord($0) } }
     }
 
     static func records(of erasures: [Erasure], following last: [UInt8]?) -> [[UInt8]] {
@@ -67,7 +93,7 @@ package struct ErasureFilter: Sendable {
             var erasure = erasure
             return erasure.takeExcessKeys() + [Action.erase(erasure)]
         }
-        let blank = last.flatMap { BlankRecord($0) ?? BlankRecord.payload(erasing: $0).flatMap { BlankRecord($0) } }
+        let blank = Self.blank(of: last)
         return actions.compactMap { action in
             guard let json = try? Action.json(of: [action]) else { return nil }
             let details = EntryRecord.Details(

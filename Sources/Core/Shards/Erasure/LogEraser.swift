@@ -19,6 +19,8 @@ package struct LogEraser {
     /// Erasures in entries after the end of the copy.
     private var later: [Erasure] = []
     private var laterKeys: [UInt64] = []
+    /// The entries after the end of the copy that receive messages, by client id and number.
+    private var laterDeliveries: [UInt64: [UInt64: LogIndex]] = [:]
     /// The log's own erasures that its checkpoint, or the copy, does not include.
     private var filter = ErasureFilter()
     private var isTrimmed = false
@@ -104,6 +106,9 @@ package struct LogEraser {
         guard entry.type == .record else {
             if isCopied { work?.begin(epoch: entry.term.epoch) }
             return
+        }
+        if !isCopied, let request = SentMessages.received(by: entry) {
+            laterDeliveries[request.client, default: [:]][request.number] = entry.index
         }
         // Otherwise only erasures matter, and their records have no entity.
         if work == nil, entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.entity.isEmpty }) != true { return }
@@ -220,6 +225,29 @@ package struct LogEraser {
         if traces.keys.count > ShardMachine.Traces.keysMax { traces.keys.removeFirst() }
         found[record.entity] = traces
         return blank
+    }
+
+    /// Records to append before those of `records`, so that no message creates an erased entity again.
+    /// - Parameter open: the messages on their way to the shard at the end of the copy.
+    package func receipts(of open: [OpenMessage]) -> [[UInt8]] {
+        ErasureFilter.receipts(of: open.filter(precedesErasure), following: lastRecord)
+    }
+
+    /// False for a message to a new entity of that id.
+    private func precedesErasure(_ message: OpenMessage) -> Bool {
+        let entity = message.receiver
+        if let index = laterDeliveries[message.client]?[message.number],
+            entity.withUnsafeBytes({ filter.isErased($0, at: index) })
+        {
+            return true
+        }
+        // Otherwise only an erasure that the whole log lacks can follow it.
+        guard let listing = listing(of: entity),
+            !later.contains(where: { $0.revision >= listing.revision && $0.entity == Erasure.hash(entity, $0.pepper) })
+        else { return false }
+        guard lives[entity] == nil else { return isToBeErased(entity) }
+        // The message would be its first command.
+        return own.lastErasure(of: entity).map { $0.revision < listing.revision } ?? true
     }
 
     /// Records to append: without them a replica would consider erased entries a gap.

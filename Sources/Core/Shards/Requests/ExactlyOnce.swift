@@ -179,12 +179,12 @@ struct CommandFingerprint {
             literal = 0
             return
         }
-        literal = Self.hash(command, command.payload)
+        literal = Self.hash(command.name, to: command.entity, command.payload)
         guard case .key = request, let canonical = Self.canonical(command.payload) else {
             recorded = literal
             return
         }
-        recorded = canonical == command.payload ? literal : Self.hash(command, canonical)
+        recorded = canonical == command.payload ? literal : Self.hash(command.name, to: command.entity, canonical)
         isLookup = command.payload.isEmpty && command.name == StableName.keyLookup
     }
 
@@ -196,9 +196,9 @@ struct CommandFingerprint {
         try? JSON.canonical(payload.isEmpty ? Array("{}".utf8) : payload)
     }
 
-    private static func hash(_ command: CommandRequest, _ payload: [UInt8]) -> UInt64 {
-        var name = command.name
+    static func hash(_ name: String, to entity: [UInt8], _ payload: [UInt8]) -> UInt64 {
+        var name = name
         let seed = name.withUTF8 { Checksum.xxh64(UnsafeRawBufferPointer($0), seed: 0) }
-        return Checksum.xxh64(payload, seed: Checksum.xxh64(command.entity, seed: seed))
+        return Checksum.xxh64(payload, seed: Checksum.xxh64(entity, seed: seed))
     }
 }

@@ -1,25 +1,76 @@
 package import HoldfastEntities
+import HoldfastJSON
 package import HoldfastPrimitives
 
 /// Follows a shard's log, and knows which messages the shard has sent so far. It needs none of the kind's code.
 package struct SentMessages {
     private var work: WorkTable
+    /// The time of the newest record.
+    package private(set) var time = WallTime.zero
+
+    /// What an entry does to a message.
+    package enum Step {
+        case sent
+        /// The sender has acted on the receiver's answer.
+        case answered
+        /// An operator has dropped it, or its sender is erased.
+        case dropped
+    }
 
     /// - Parameter checkpoint: the one with which a trimmed log begins.
     package init(after checkpoint: ShardCheckpoint?) throws(MalformedBytes) {
         let meta = try ShardMeta(json: checkpoint?.meta ?? [])
         work = try WorkTable(meta.work, rows: checkpoint?.work ?? [], pepper: meta.tombstones.pepper)
+        time = meta.now
     }
 
-    package mutating func follow(_ entry: Entry) {
+    /// For entries before a checkpoint. It knows nothing of the messages before them.
+    package init(next: UInt64) throws(MalformedBytes) {
+        work = try WorkTable(StoredWork(next: next), rows: [], pepper: nil)
+    }
+
+    /// The number of the next message, timer or effect.
+    package var next: UInt64 { work.next }
+
+    /// The messages that the shard would send, or send again, by itself.
+    package var open: [(number: UInt64, message: EntityMessage)] {
+        work.items(.outbox).compactMap { item in
+            guard case .tell(let message) = item.order, item.parked == nil else { return nil }
+            return (item.id, message)
+        }
+    }
+
+    package mutating func follow(_ entry: Entry) { follow(entry) { _, _, _ in } }
+
+    /// - Parameter note: gets each message that the entry concerns, with its number.
+    package mutating func follow(_ entry: Entry, note: (Step, UInt64, EntityMessage) -> Void) {
         guard entry.type == .record else { return work.begin(epoch: entry.term.epoch) }
-        if let blank = BlankRecord(entry.payload) { return work.skip(Int(blank.works)) }
-        guard entry.payload.withUnsafeBytes({ BorrowedRecord($0)?.details?.actions.isEmpty }) == false,
-            let record = try? EntryRecord(encoded: entry.payload)
-        else { return }
+        if let blank = BlankRecord(entry.payload) {
+            time = blank.recordedAt
+            return work.skip(Int(blank.works))
+        }
+        let head = entry.payload.withUnsafeBytes { payload in
+            BorrowedRecord(payload).map { (time: $0.recordedAt, hasActions: $0.details?.actions.isEmpty == false) }
+        }
+        guard let head else { return }
+        time = WallTime(milliseconds: head.time)
+        guard head.hasActions, let record = try? EntryRecord(encoded: entry.payload) else { return }
+        func report(_ step: Step, _ item: WorkItem) {
+            if case .tell(let message) = item.order { note(step, item.id, message) }
+        }
         let actions = record.actions
-        for case .erase(let erasure) in actions { _ = work.removeAll(of: erasure) }
-        work.apply(actions, of: record.entity, in: entry.index, at: record.recordedAt, changed: { _ in }) { _ in }
+        let first = work.next
+        for case .erase(let erasure) in actions {
+            for item in work.removeAll(of: erasure) { report(.dropped, item) }
+        }
+        let dropped = actions.compactMap { action -> UInt64? in
+            if case .drop(let number) = action { number } else { nil }
+        }
+        work.apply(actions, of: record.entity, in: entry.index, at: record.recordedAt) { item in
+            if item.id >= first { report(.sent, item) }
+        } ended: { item in
+            report(dropped.contains(item.id) ? .dropped : .answered, item)
+        }
     }
 
     /// Whether the log has the decision that sent the message with this number.
@@ -37,18 +88,36 @@ package struct SentMessages {
         }
     }
 
-    /// The client id and number of the message that an entry receives, also if it is erased; nil for other entries.
-    package static func received(by entry: Entry) -> (client: UInt64, number: UInt64)? {
+    /// The request id of the message that an entry receives, also if it is erased; nil for other entries.
+    package static func received(by entry: Entry) -> SessionRequest? {
         guard entry.type == .record else { return nil }
-        if let blank = BlankRecord(entry.payload) {
-            return blank.session.flatMap { $0.isFromShard ? ($0.client, $0.number) : nil }
-        }
-        return entry.payload.withUnsafeBytes { payload in
-            guard
-                case .session(let client, SessionRequest.channelEpoch, let number, _)? = BorrowedRecord(payload)?
-                    .request
+        if let blank = BlankRecord(entry.payload) { return blank.session.flatMap { $0.isFromShard ? $0 : nil } }
+        return entry.payload.withUnsafeBytes { payload -> SessionRequest? in
+            guard case .session(let client, let opened, let number, let below)? = BorrowedRecord(payload)?.request,
+                opened == SessionRequest.channelEpoch
             else { return nil }
-            return (client, number)
+            return SessionRequest(client: client, opened: opened, number: number, acknowledgedBelow: below)
         }
+    }
+}
+
+extension EntityMessage {
+    /// The client id under which it is received.
+    package func client(from sender: ShardID) -> UInt64 { MessageChannel(of: self).client(of: sender) }
+
+    /// As in the entry that receives it.
+    package var fingerprint: UInt64 { CommandFingerprint.hash(command, to: Array(id.utf8), payload.bytes) }
+}
+
+/// A message that its sender would send, or send again, after a restore.
+package struct OpenMessage: Hashable, Sendable {
+    package var receiver: [UInt8]
+    package var client: UInt64
+    package var number: UInt64
+
+    package init(to receiver: [UInt8], client: UInt64, number: UInt64) {
+        self.receiver = receiver
+        self.client = client
+        self.number = number
     }
 }

@@ -169,7 +169,7 @@ struct JournalRestore: AsyncParsableCommand {
             valueName: "kind=count"))
     var shards: [String] = []
 
-    @Flag(help: "Restore even if a backup lacks shards, which then start empty, or an archive their newest entries.")
+    @Flag(help: "Restore even if a backup lacks shards, which then start empty, or some shards' newest entries.")
     var partial = false
 
     @Flag(help: "Check the backup and show what would be restored, without creating the folder.")
@@ -235,7 +235,7 @@ struct JournalRestore: AsyncParsableCommand {
 
     private static func leftOut(_ summary: RestoreReport) -> [String] {
         guard let count = summary.leftOut else { return [] }
-        var lines = ["Nothing is left out: all records are of that time or earlier."]
+        var lines = summary.cutBack == nil ? ["Nothing is left out: all records are of that time or earlier."] : []
         if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
             let shards = counted(summary.leftOutShards ?? 0, "shard")
             lines = ["Left out: \(counted(count, "record")) of \(shards), recorded from \(from) to \(to)."]

@@ -67,13 +67,16 @@ struct JournalImport: ParsableCommand {
     @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
+    @Flag(help: "Import even if the export lacks entries, so that messages between entities may be lost or doubled.")
+    var partial = false
+
     @OptionGroup var output: OutputOptions
 
     func run() throws {
         var lines = try LineSource(path: from)
         defer { lines.end() }
         let size = from.flatMap { try? FileManager.default.attributesOfItem(atPath: $0)[.size] as? Int }
-        var importer = Importer(name: from ?? "standard input")
+        var importer = Importer(name: from ?? "standard input", isPartial: partial)
         try NewFolder(data, for: "import").fill { folder in
             try output.withProgress("importing", .bytes) { bar in
                 try importer.write(
@@ -84,6 +87,7 @@ struct JournalImport: ParsableCommand {
             try folder.moveIntoPlace()
         }
         let summary = importer.summary
+        summary.notes?.forEach(StandardError.line)
         let entries = counted(summary.entries, "entry", "entries")
         output.show(
             summary,

@@ -111,6 +111,15 @@ extension JournalReader {
         return shards
     }
 
+    /// The groups in which the node was catching up, or had lost the owner. Release 0.5.0 does not record that.
+    package func groupsBehind() throws(JournalError) -> Set<GroupID> {
+        guard try connection.hasColumn("is_behind", in: "view_bounds") else { return [] }
+        let row = try connection.prepare("SELECT group_id FROM groups JOIN view_bounds USING (replica) WHERE is_behind")
+        var groups: Set<GroupID> = []
+        while try row.step() { groups.insert(GroupID(UInt32(truncatingIfNeeded: row.integer(0)))) }
+        return groups
+    }
+
     /// An upper bound of the number of entries, known without counting them. For progress bars.
     public func rowCountMax() throws(JournalError) -> Int64 {
         try connection.integer("SELECT max(position) - min(position) + 1 FROM journal") ?? 0
