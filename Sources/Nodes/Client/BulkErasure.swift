@@ -38,7 +38,7 @@ public struct BulkErasure: Sendable {
         public var unfinished: String?
         /// How many further ids were erased that had no events, as when all their commands were refused; nil for none.
         public var erasedWithoutEvents: Int?
-        /// Why such ids may be left; nil if all shards were searched for them.
+        /// Why such ids may be left, or a message may create an entity again; nil if all shards were searched.
         public var note: String?
     }
 
@@ -57,19 +57,28 @@ public struct BulkErasure: Sendable {
     package func erase(key: String? = nil, progress: (Int) -> Void = { _ in }, until reasonToStop: () -> String?) async
         -> Report
     {
-        var report = await erase(entities, key: key, progress: progress, until: reasonToStop)
-        report.note = note
+        var incoming = IncomingMessages()
+        let targets = Set((entities + withoutEvents).map { Array($0.id.utf8) })
+        do throws(Failure) {
+            if !targets.isEmpty { incoming = try await questions.awaitMessages(toAny: targets) }
+        } catch {
+            return Report(counted: count, remaining: count, unfinished: error.message)
+        }
+        var report = await erase(entities, key: key, incoming, progress: progress, until: reasonToStop)
+        let notes = [note, incoming.note].compactMap { $0 }
+        report.note = notes.isEmpty ? nil : notes.joined(separator: "; ")
         guard report.unknown + report.remaining == 0 else { return report }
-        let others = await erase(withoutEvents, key: key, progress: { _ in }, until: reasonToStop)
+        let others = await erase(withoutEvents, key: key, incoming, progress: { _ in }, until: reasonToStop)
         if others.erased > 0 { report.erasedWithoutEvents = others.erased }
         // One that has changed is a new entity, which was not counted.
         if others.unknown + others.remaining > 0 { report.unfinished = others.unfinished }
         return report
     }
 
-    private func erase(_ entities: [Target], key: String?, progress: (Int) -> Void, until reasonToStop: () -> String?)
-        async -> Report
-    {
+    private func erase(
+        _ entities: [Target], key: String?, _ incoming: IncomingMessages, progress: (Int) -> Void,
+        until reasonToStop: () -> String?
+    ) async -> Report {
         var report = Report(counted: entities.count, remaining: entities.count)
         var firstFailure: String?
         for start in stride(from: 0, to: entities.count, by: Self.erasuresAtOnce) {
@@ -77,8 +86,9 @@ public struct BulkErasure: Sendable {
             report.unfinished = Task.isCancelled ? "the task was cancelled" : reasonToStop()
             guard report.unfinished == nil else { return report }
             let group = Array(entities[start...].prefix(Self.erasuresAtOnce))
-            let results = await questions.concurrently(group) { (entity) async throws(Failure) in
-                try await questions.erase(
+            let results = await questions.concurrently(group) { (entity) async throws(Failure) -> ErasureReceipt in
+                if let refusal = incoming.refusal(toErase: entity.id) { throw refusal }
+                return try await questions.erase(
                     Array(entity.id.utf8), in: entity.shard, traces: traces[entity.shard] ?? [], key: key,
                     ifRevision: entity.revision)
             }

@@ -125,15 +125,18 @@ public struct EntityReference<E: Entity>: Sendable {
     /// Erases the entity on all nodes: its state, its events, its id. A new entity of the same id continues its
     /// revisions.
     ///
+    /// It first waits for the messages on their way to the entity, which would create it again.
     /// On return the erasure is committed. Each node removes the data from its journal within a second, or when it is
     /// back. Earlier backups keep it.
     /// - Returns: the erasure's revision, one more than the last event's.
-    /// - Throws: `.notFound` if it does not exist; `.overloaded` while it has undelivered messages; `outcome-unknown` if
-    ///   it may have been erased.
+    /// - Throws: `.notFound` if it does not exist; `.overloaded` while messages from or to it do not arrive;
+    ///   `outcome-unknown` if it may have been erased.
     @discardableResult
     public func erase() async throws(Failure) -> UInt64 {
         let questions = try await channel.questions(about: E.kind, timeout: timeout)
-        return try await questions.erase(String(decoding: bytes, as: UTF8.self)).receipt.revision
+        let id = String(decoding: bytes, as: UTF8.self)
+        try await questions.awaitMessages(to: id)
+        return try await questions.erase(id).receipt.revision
     }
 
     private func read(

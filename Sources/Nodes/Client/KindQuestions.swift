@@ -10,7 +10,7 @@ package struct KindQuestions: Sendable {
     package let cluster: UniqueID
     /// The number of shards, which never changes.
     package let shards: Int
-    private let ask: @Sendable (Request) async -> Response
+    let ask: @Sendable (Request) async -> Response
 
     /// - Throws: `.unknownKind` if the coordinator does not know it; other nodes may learn of a kind later.
     package init(_ kind: String, ask: @escaping @Sendable (Request) async -> Response) async throws(Failure) {

@@ -75,6 +75,7 @@ extension ClusterOperator {
         -> ErasureDocument
     {
         let questions = try await questions(about: kind)
+        let incoming = try await questions.awaitMessages(to: entity)
         let (shard, receipt) = try await questions.erase(entity, key: key, ifRevision: ifRevision)
         await audit("erase", "entry \(receipt.index) of \(shard)")
         let progress: ErasureProgress
@@ -87,7 +88,8 @@ extension ClusterOperator {
         }
         return ErasureDocument(
             receipt: .init(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision),
-            clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node })
+            clean: progress.clean.sorted(), pending: progress.pending.sorted { $0.node < $1.node },
+            note: incoming.note)
     }
 
     /// Erases the entities that were counted. The act is recorded first, as the process may not live to its end.

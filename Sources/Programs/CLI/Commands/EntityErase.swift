@@ -82,8 +82,9 @@ struct EntityErase: AsyncParsableCommand {
         let (receipt, nodes) = (document.receipt, document.clean.listed)
         let summary =
             "erased at revision \(receipt.revision), by entry \(receipt.index) of \(receipt.shard)"
-            + (nodes.isEmpty ? "" : "; nothing is left on \(nodes)")
+            + (nodes.isEmpty ? "" : "; \(document.note == nil ? "nothing is left" : "its data is gone") on \(nodes)")
         output.show(document, lines: [summary] + document.pending.map { "node \($0.node): \($0.reason)" })
+        if !output.json, let note = document.note { StandardError.line("Note: \(note).") }
         guard !wait || document.pending.isEmpty else {
             throw CommandFailure(
                 .unavailable, "timed-out",

@@ -1,0 +1,102 @@
+internal import HoldfastDirectory
+package import HoldfastEntities
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+/// The messages that are on their way to entities which are about to be erased, and would create them again.
+///
+/// Only their senders' shards know of them, so the receiver's owner cannot wait for them.
+package struct IncomingMessages: Sendable {
+    /// The number of those that do not arrive, by their receivers' ids.
+    fileprivate var stuck: [[UInt8]: Int] = [:]
+    /// The shards that could not be asked.
+    fileprivate var silent: [ShardID] = []
+
+    /// They are stuck if none has arrived for so long, which is several failovers.
+    fileprivate static let patience = Duration.seconds(5)
+    fileprivate static let shardsAtOnce = 256
+
+    init() {}
+
+    /// What an erasure cannot promise; nil if all shards have answered.
+    package var note: String? {
+        guard !silent.isEmpty else { return nil }
+        return "\(Problem.list(silent.map(\.description))) could not be asked for messages on their way; "
+            + "one that arrives later creates its receiver again"
+    }
+
+    /// Why an entity is not erased; nil if nothing is on its way to it.
+    func refusal(toErase entity: String) -> Failure? {
+        guard let count = stuck[Array(entity.utf8)] else { return nil }
+        return Failure(
+            .overloaded,
+            "“\(entity)” would be created again by \(counted(count, "message")) still under way to it; this request "
+                + "erased nothing. Try again when `outbox list` no longer shows any",
+            retryAfterMilliseconds: 200)
+    }
+}
+
+extension KindQuestions {
+    /// Waits for the messages that are on their way to an entity now.
+    /// - Throws: `.overloaded` if they do not arrive.
+    @discardableResult
+    package func awaitMessages(to entity: String) async throws(Failure) -> IncomingMessages {
+        let incoming = try await awaitMessages(toAny: [try EntityID(entity).bytes])
+        if let refusal = incoming.refusal(toErase: entity) { throw refusal }
+        return incoming
+    }
+
+    /// The same for several entities. It does not wait for messages that are sent meanwhile, so it ends under any load.
+    /// - Complexity: reads the outbox of every shard of every kind.
+    func awaitMessages(toAny entities: Set<[UInt8]>) async throws(Failure) -> IncomingMessages {
+        let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
+        var incoming = IncomingMessages()
+        var senders: [ShardID] = []
+        for kind in map.kinds where !SystemKinds.all.contains(where: { $0.kind == kind.name }) {
+            for number in 0..<kind.shards {
+                let shard = ShardID(kind: kind.name, number: number)
+                // A kind that no program runs has no owners, and must not delay every erasure.
+                let owner = map.owners.dropFirst(max(0, Int(kind.firstGroup.rawValue) - 1 + number)).first ?? 0
+                if owner == 0 { incoming.silent.append(shard) } else { senders.append(shard) }
+            }
+        }
+        var open: [ShardID: [ShardWork]] = [:]
+        for (shard, result) in await messages(in: senders, to: entities) {
+            if let messages = try? result.get() { open[shard] = messages } else { incoming.silent.append(shard) }
+        }
+        var lastArrival = ContinuousClock.now
+        while true {
+            open = open.filter { !$0.value.isEmpty }
+            guard !open.isEmpty, lastArrival.duration(to: .now) < IncomingMessages.patience, !Task.isCancelled else {
+                break
+            }
+            try? await Task.sleep(for: .milliseconds(20))
+            for (shard, result) in await messages(in: Array(open.keys), to: entities) {
+                guard let messages = try? result.get(), let awaited = open[shard], let last = awaited.last?.number
+                else { continue }
+                let rest = messages.filter { $0.number <= last }
+                if rest.count < awaited.count { lastArrival = .now }
+                open[shard] = rest
+            }
+        }
+        for message in open.values.joined() { incoming.stuck[Array((message.toEntity ?? "").utf8), default: 0] += 1 }
+        return incoming
+    }
+
+    private func messages(in shards: [ShardID], to entities: Set<[UInt8]>) async
+        -> [(ShardID, Result<[ShardWork], Failure>)]
+    {
+        // A parked message has been answered.
+        @Sendable func isIncoming(_ work: ShardWork) -> Bool {
+            work.toKind == kind && work.parked == nil && entities.contains(Array((work.toEntity ?? "").utf8))
+        }
+        var results: [Result<[ShardWork], Failure>] = []
+        for start in stride(from: 0, to: shards.count, by: IncomingMessages.shardsAtOnce) {
+            let some = Array(shards[start...].prefix(IncomingMessages.shardsAtOnce))
+            results += await concurrently(some) { (shard) async throws(Failure) -> [ShardWork] in
+                try await ShardWork.list(in: shard, .outbox, where: isIncoming, ask: ask)
+            }
+        }
+        return Array(zip(shards, results))
+    }
+}
