@@ -7,6 +7,8 @@ struct CommitPace {
     var hasNews = false
     /// For the simulator: wait as long as after this many, at least.
     var countMin: Int64 = 0
+    /// The groups whose commit indexes have advanced since they were last stored, so that a batch need not visit the others.
+    fileprivate var advanced: [GroupID] = []
     fileprivate var storedAt: Instant
     fileprivate var storedCount: Int64 = 0
 
@@ -35,16 +37,20 @@ extension Engine {
         let waited = now - commitPace.storedAt
         if isStopping || (commitPace.hasNews && disk.isQuiet(now: now)) {
             commitPace.hasNews = false
-            storeCommits()
+            storeCommits(besides: activeReplicas)
             announceCommits()
         } else if waited >= settings.commitFlushInterval || (isBatchReady && waited >= commitPace.pause) {
-            storeCommits()
+            storeCommits(besides: disk.after.points.compactMap { replica($0.0) })
         } else if isBatchReady {
             for (group, _) in disk.after.points {
                 guard let replica = replica(group), replica.commitOnceDurable > replica.raft.commit else { continue }
                 storeCommit(of: replica)
             }
         }
+    }
+
+    func noteCommit(of replica: Replica) {
+        if !exchange(&replica.hasNewCommit, with: true) { commitPace.advanced.append(replica.group) }
     }
 
     /// Tells the journal whether the replica may lack committed entries. Shards catch up separately, so without this a
@@ -83,9 +89,16 @@ extension Engine {
         disk.batch.isBehind[replica.group] = isBehind
     }
 
-    private func storeCommits() {
+    /// - Parameter others: at least the sole voters with entries in the batch.
+    private func storeCommits(besides others: [Replica]) {
         let before = disk.batch.operations.count
-        for replica in activeReplicas { storeCommit(of: replica) }
+        for group in commitPace.advanced {
+            guard let replica = replica(group) else { continue }
+            replica.hasNewCommit = false
+            storeCommit(of: replica)
+        }
+        commitPace.advanced.removeAll(keepingCapacity: true)
+        for replica in others { storeCommit(of: replica) }
         commitPace.storedAt = now
         commitPace.storedCount = Int64(disk.batch.operations.count - before)
     }

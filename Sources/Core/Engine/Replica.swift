@@ -40,6 +40,8 @@ final class Replica {
     var campaigns = 0
     /// The commit index that the journal has been given.
     var journaledCommit: LogIndex
+    /// Whether `CommitPace` lists the group.
+    var hasNewCommit = false
     /// The newest one that this node has sent ahead of a heartbeat, if it led.
     var announcedCommit = LogIndex.zero
     /// The commit index that the leader has sent with entries or a checkpoint; nil once it has had no leader.

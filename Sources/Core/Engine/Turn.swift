@@ -195,6 +195,7 @@ extension Engine {
 /// Applies what is committed, and answers those who waited for it.
 extension Engine {
     func applyCommitted(_ replica: Replica) {
+        noteCommit(of: replica)
         var directoryMoved = false
         while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
             guard let outcome = apply(entry, to: replica) else { return }
