@@ -76,11 +76,13 @@ WHERE j.type = 2 AND j.log_index > g.commit_index AND g.kind != ''
 CREATE VIEW journal_status AS
 WITH replicas AS MATERIALIZED (
   SELECT
-    g.replica, g.group_id, c.log_index AS checkpoint_index, coalesce(b.first_position, 0) AS first_position,
+    g.replica, g.group_id, g.kind || '/' || g.number AS shard, g.commit_index, c.log_index AS checkpoint_index,
+    coalesce(b.first_position, 0) AS first_position,
     max(c.log_index, coalesce(b.erased_through, 0)) AS erased_through,
     g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AND b.is_behind IS NOT 1 AS is_whole,
     g.first_index > 1 AND g.group_id != 0 AND b.has_gaps IS NOT 1 AS is_trimmed,
-    CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.now') END AS checkpoint_time
+    CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.now') END AS checkpoint_time,
+    coalesce(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.nextWork') END, 1) AS next_work
   FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica),
 since_checkpoints AS MATERIALIZED (
   SELECT
@@ -111,8 +113,41 @@ shards AS MATERIALIZED (
     FROM directory_events CROSS JOIN json_each(coalesce(
       json_extract(event, '$.configurationsReported.configurations'), json_extract(event, '$.recovered.recovery.takeovers'))) AS s)
   WHERE group_id != 0 GROUP BY group_id),
+-- The actions since the checkpoints. An erased entry has none, but its third and fourth bytes from the end count its work.
+actions AS MATERIALIZED (
+  SELECT
+    r.shard, j.log_index, a.key AS place, j.term / 1000000000 AS epoch, r.next_work, t.key AS name, t.value,
+    CASE
+      WHEN t.key IN ('tell', 'timer', 'perform') THEN 1
+      WHEN t.key = 'lineage' THEN 1 << 32
+      WHEN t.key = 'erased' THEN (
+        SELECT sum(instr('123456789ABCDEF', substr(hex(substr(j.events, -4, 2)), key + 1, 1)) * value) FROM json_each('[16,1,4096,256]'))
+      ELSE 0 END AS numbers
+  FROM journal AS j CROSS JOIN replicas AS r ON r.replica = j.replica
+  CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'blob' THEN '[{"erased":0}]' WHEN json_valid(j.actions) THEN j.actions ELSE '[]' END) AS a
+  CROSS JOIN json_each(CASE a.type WHEN 'object' THEN a.value ELSE '{}' END) AS t
+  WHERE j.position >= (SELECT min(first_position) FROM replicas) AND j.type = 2 AND (j.actions NOT NULL OR typeof(j.events) = 'blob')
+    AND r.group_id != 0 AND j.log_index > r.checkpoint_index AND j.log_index <= r.commit_index),
+-- Each step of a message. Later actions name it by its number, which follows from counting as a shard does.
+message_steps AS (
+  SELECT shard, json_extract(item, '$.id') AS id, 0 AS log_index, 1 AS is_sent, json_type(item, '$.parked') IS NULL AS is_open
+  FROM open_work WHERE instr(item, '"tell":') AND json_type(item, '$.order.tell') NOT NULL
+  UNION ALL
+  SELECT shard, id, log_index, 1, 1
+  FROM (
+    SELECT
+      shard, log_index, name,
+      max(next_work, epoch << 40) - 1 + sum(numbers) OVER (PARTITION BY shard, epoch ORDER BY log_index, place) AS id
+    FROM actions WHERE numbers > 0 AND EXISTS (SELECT 1 FROM actions WHERE name = 'tell'))
+  WHERE name = 'tell'
+  UNION ALL
+  SELECT a.shard, n.value, a.log_index, 0, a.name = 'retry'
+  FROM actions AS a CROSS JOIN json_each(iif(a.name = 'park', json_extract(a.value, '$.work'), a.value)) AS n
+  WHERE a.name IN ('done', 'park', 'retry', 'drop')),
 facts AS MATERIALIZED (
   SELECT
+    (SELECT count(*) FROM (SELECT sum(is_sent) AS sent, is_open, max(log_index) FROM message_steps GROUP BY shard, id)
+     WHERE sent AND is_open) AS messages,
     (SELECT count(*) FROM unconfirmed_events) AS unconfirmed,
     erasures + (SELECT count(*) FROM scrubs WHERE replica IN (SELECT replica FROM replicas)) AS erasures,
     -- A replica that does not vote is still being copied, or has been left behind. A backup has the highest node number.
@@ -125,12 +160,13 @@ facts AS MATERIALIZED (
     nullif(max(coalesce(newest, 0), (SELECT coalesce(max(checkpoint_time), 0) FROM replicas)), 0) AS newest
   FROM since_checkpoints)
 SELECT
-  (SELECT CAST(unconfirmed = 0 AND erasures = 0 AND missing IS 0 AS INTEGER) UNION ALL SELECT id FROM file) AS complete,
+  (SELECT CAST(unconfirmed = 0 AND erasures = 0 AND missing IS 0 AND messages = 0 AS INTEGER) UNION ALL SELECT id FROM file) AS complete,
   (SELECT CAST(unconfirmed AS INTEGER) UNION ALL SELECT id FROM file) AS unconfirmed_events,
   (SELECT CAST(erasures AS INTEGER) UNION ALL SELECT id FROM file) AS erasures_under_way,
   (SELECT CAST(missing AS INTEGER) UNION ALL SELECT id FROM file) AS shards_missing,
   CAST(strftime('%Y-%m-%dT%H:%M:%S', newest / 1000, 'unixepoch') || printf('.%03dZ', newest % 1000) AS TEXT) AS newest_entry_at,
-  (SELECT CAST(trimmed AS INTEGER) UNION ALL SELECT id FROM file) AS shards_trimmed
+  (SELECT CAST(trimmed AS INTEGER) UNION ALL SELECT id FROM file) AS shards_trimmed,
+  (SELECT CAST(messages AS INTEGER) UNION ALL SELECT id FROM file) AS messages_under_way
 FROM facts;
 
 -- The rows of `events`, found through the index for `WHERE entity = …`. Rows after the last complete run are scanned.

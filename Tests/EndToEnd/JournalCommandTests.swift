@@ -80,6 +80,16 @@ extension EndToEnd {
                     let json = try await stage.run(["journal"] + command + data + ["--json"])
                     #expect((json.output + json.errors).contains(#""unconfirmedEvents":1"#), "\(json)")
                 }
+
+                // As in a node that catches up.
+                let again = try JournalFile.openRecovered(directory: node.launch.data)
+                try again.connection.execute(
+                    "UPDATE view_bounds SET is_behind = 1 WHERE replica = \(shard.replica ?? 0)")
+                try again.close()
+                let export = try await stage.run(["journal", "export"] + data)
+                #expect(export.errors.contains("1 shard missing or behind"), "\(export)")
+                let json = try await stage.run(["journal", "export", "--to", stage.folder + "/e", "--json"] + data)
+                #expect(json.output.contains(#""shardsMissing":1"#), "\(json)")
             }
         }
 

@@ -55,6 +55,10 @@ import Testing
         try kill(after: change)
         try removeWAL()
         #expect(try problems().contains { $0.contains("journal.db-wal was removed") })
+        #expect(try JournalStatus(ofFile: folder.file).loss?.contains("journal.db-wal was removed") == true)
+        let reader = try JournalReader(directory: folder.path)
+        #expect(journalError { _ = try reader.backup(to: folder.path + "/copy.db") }?.code == .corrupt)
+        reader.close()
         // A refusal leaves the note in place.
         for _ in 0..<2 { #expect(journalError { _ = try JournalFile.open(directory: folder.path) }?.code == .corrupt) }
     }
@@ -80,6 +84,14 @@ import Testing
         try JournalFile.opened(folder).0.close()
         #expect(Data(folder.bytes("journal.db") ?? []).range(of: trace) == nil)
         #expect(try problems() == [])
+    }
+
+    @Test func `a backup is not put beside another file's WAL`() throws {
+        try kill(after: .entry)
+        try FileManager.default.copyItem(atPath: folder.file + "-wal", toPath: folder.path + "/copy.db-wal")
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close() }
+        #expect(journalError { _ = try reader.backup(to: folder.path + "/copy.db") }?.message.contains("-wal") == true)
     }
 
     @Test func `the note does not concern a new file in the same folder`() throws {

@@ -280,7 +280,7 @@ import Testing
                 "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
             "open_work": "shard,kind,item", "unconfirmed_events": events,
             "journal_status":
-                "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed",
+                "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed,messages_under_way",
             "ledger_balances": "entity,balance,held,available,revision",
             "ledger_holds": "entity,hold,estimate,expires_at",
             "messages": "shard,id,kind,entity,to_kind,to_entity,command,payload,sent_at,parked",

@@ -179,6 +179,37 @@ import Testing
         }
     }
 
+    @Test(arguments: [nil, 60] as [Int?])
+    func `the status counts the messages that a shard would send`(retaining: Int?) async throws {
+        // A timer and an erased entry take numbers too.
+        let (node, ledgers) = try await start("one")
+        for id in payers { try await ledgers[id].send(Ledger.Reserve(hold: "h", by: -1, releaseIn: 86_400)) }
+        try await transfer(ledgers, rounds: 2)
+        try await drain(node)
+        try await ledgers[payers[0]].erase()
+        await node.stop()
+        let shards = try await run(retaining: retaining)
+        var generator = RandomGenerator(seed: firstSeed)
+        for round in 0..<8 {
+            let name = "\(round)"
+            try copy(
+                to: name, through: round == 0 ? [:] : randomEnds(shards, &generator), SourceFacts(isOneMoment: true))
+            var expected: Int64 = 0
+            try reading(name) { reader in
+                for shard in try reader.shards() where shard.group != .directory {
+                    let checkpoint = try reader.residentCheckpoint(of: shard.group)
+                    var messages = try SentMessages(after: checkpoint?.state)
+                    try reader.forEachBatch(of: shard, from: shard.checkpointIndex.next) { entries in
+                        for entry in entries { messages.follow(entry) }
+                    }
+                    expected += Int64(messages.open.count)
+                }
+            }
+            let status = try JournalStatus(ofFile: "\(folder)/\(name)/journal.db")
+            #expect(status.messagesUnderWay == expected && status.complete == (expected == 0), "seed \(firstSeed)")
+        }
+    }
+
     @Test func `a loss that the cluster has lived with cuts nothing back`() async throws {
         let shards = try await run()
         let ends = [shards[0].shard: UInt64(2)]

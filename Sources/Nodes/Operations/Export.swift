@@ -15,6 +15,7 @@ package enum Exporter {
     package static func write(
         _ reader: JournalReader, progress: OperationProgress = { _, _ in }, line: ([UInt8]) throws -> Void
     ) throws -> Int {
+        try reader.requireNoLoss()
         guard try reader.shards().contains(where: { $0.firstIndex > LogIndex(1) }) else {
             return try writeLines(reader, progress, line)
         }

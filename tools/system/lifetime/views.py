@@ -17,6 +17,7 @@ _SHARD = "g.kind || '/' || g.number"
 _QUERIES = {
     "node": ("node", "FROM file"),
     "status": ("complete, unconfirmed_events, erasures_under_way, shards_missing", "FROM journal_status"),
+    "messages": ("messages_under_way", "FROM journal_status"),
     "shards": ("shard, first_index, commit_index, checkpoint_index, checkpoint_configuration", "FROM shard_status"),
     "events": ('shard, "index", entity, revision, request_id', "FROM events WHERE kind != 'directory'"),
     "unconfirmed": ('shard, "index", entity, revision', "FROM unconfirmed_events"),
@@ -41,6 +42,7 @@ class Views:
         self.path = path
         self.node: int = self.rows["node"][0][0]
         self.status: tuple[int, int, int, int | None] = self.rows["status"][0]
+        self.messages: int = self.rows["messages"][0][0]
         self.first: dict[str, int] = {row[0]: row[1] for row in self.rows["shards"]}
         self.committed: dict[str, int] = {row[0]: row[2] for row in self.rows["shards"]}
         self._events = {row[:4] for row in self.rows["events"]}
@@ -154,14 +156,15 @@ def check_stopped(life: Life) -> None:
     shards = {shard for views in journals for shard in views.committed}
     for views in journals:
         missing = len(shards - set(views.committed))
-        is_right = views.status == (missing == 0, 0, 0, missing)
+        is_right = views.status == (missing == views.messages == 0, 0, 0, missing)
         life.judge.expect("views-of-nodes", is_right, f"{views.path} lacks {missing} shards, and says {views.status}")
 
 
 def check_copy(life: Life, path: str, cut: Cut, erased_too: Collection[Entity] = ()) -> None:
     """A backup, a restored journal or a whole fetch. The customers have their answers."""
     views, model = Views(path), life.model
-    problems = [None if views.status[0] else f"{path} is called incomplete: {views.status}"]
+    is_right = views.status == (views.messages == 0, 0, 0, 0)
+    problems = [None if is_right else f"{path} has {views.messages} messages under way, and says {views.status}"]
     for entity in model.entities("counter") + model.entities("ledger"):
         # An erasure may take effect before the entry in its receipt.
         is_doubtful = any(

@@ -19,8 +19,8 @@ struct ClusterBackup: AsyncParsableCommand {
             Commands pause for a few milliseconds. The backup has every command answered before that moment, and none \
             sent after it. The entries are copied while the cluster runs, from followers if possible.
 
-            The folder contains manifest.json and shards.db, a journal that `holdfast journal` and sqlite3 can read. \
-            `holdfast journal restore` creates a new cluster from it.
+            The folder contains manifest.json and shards.db, a journal that sqlite3 can read. `holdfast journal \
+            verify` checks it, and `holdfast journal restore` creates a new cluster from it.
             """)
 
     @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)

@@ -39,9 +39,16 @@ struct JournalExport: ParsableCommand {
             try Exporter.write(reader, progress: $0.show, line: sink.write)
         }
         try sink.finish()
+        // An export has the unconfirmed events and the erasures, so of all that a file may lack only shards matter.
+        let status = try JournalStatus(ofFile: reader.path)
+        if let missing = status.shardsMissing, missing > 0, !output.json || to == nil {
+            StandardError.line(
+                "note: the export is incomplete, with \(counted(missing, "shard")) missing or behind. For all of them, "
+                    + "export a `holdfast cluster backup`.")
+        }
         guard let to else { return }
         output.show(
-            Exported(path: to, entries: entries, lines: sink.lines),
+            Exported(path: to, entries: entries, lines: sink.lines, journalStatus: status),
             text: "\(to): \(counted(entries, "entry", "entries")) in \(sink.lines) lines")
     }
 
@@ -49,6 +56,7 @@ struct JournalExport: ParsableCommand {
         var path: String
         var entries: Int
         var lines: Int
+        var journalStatus: JournalStatus
     }
 }
 

@@ -409,7 +409,8 @@ extension OutputOptions {
         guard !json, !status.complete else { return }
         StandardError.line(
             "note: this file's views are \(status.text). For complete numbers, ask the cluster, or read a new "
-                + "`holdfast cluster backup`.")
+                + "`holdfast cluster backup`\(status.messagesUnderWay > 0 ? ", taken while `outbox list` is empty" : "")."
+        )
     }
 }
 
@@ -428,6 +429,8 @@ extension JournalStatus {
         if shardsMissing != 0 {
             reasons.append("\(shardsMissing.map { counted($0, "shard") } ?? "the directory") missing or behind")
         }
+        if messagesUnderWay > 0 { reasons.append("\(counted(messagesUnderWay, "message")) under way between entities") }
+        if let loss { reasons.append("the file is damaged: \(loss)") }
         return "incomplete: " + reasons.joined(separator: ", ")
     }
 }

@@ -10,7 +10,7 @@ extension JournalReader {
     ///
     /// The node may write meanwhile. The copy gets its final name only when it is complete, verified and flushed; after
     /// a failure it is removed.
-    /// - Throws: `.cannotWrite` if the file exists.
+    /// - Throws: `.cannotWrite` if the file exists; `.corrupt` if the journal has lost acknowledged changes.
     /// - SeeAlso: https://www.sqlite.org/backup.html
     /// - Parameters:
     ///   - draft: the file's name until it is complete; generated if nil.
@@ -25,6 +25,10 @@ extension JournalReader {
         guard files.size(file) == nil else {
             throw .cannotWrite(file, "there is a file of that name already; a backup never overwrites one")
         }
+        guard files.size(file + "-wal") ?? 0 == 0 else {
+            throw .cannotWrite(file, "SQLite would apply \(file)-wal, which is left from another file, to the backup")
+        }
+        try requireNoLoss()
         let draft = draft ?? file + ".backup-\(UniqueID.random())"
         var isDone = false
         defer { if !isDone { files.removeDatabase(draft) } }

@@ -11,7 +11,7 @@ extension JournalReader {
     ///
     /// - Parameters:
     ///   - from: skips entries below this index.
-    ///   - committed: the commit index, if the caller knows it; the file's own is up to a second old.
+    ///   - committed: the commit index, if the caller knows it; the file's own may lag.
     ///   - bytesMax: stops adding events when they have this many bytes.
     ///   - isWanted: polled between segments; the walk ends with what it has when it returns false.
     /// - Throws: `.corrupt` if an entry's checksum is wrong, so that no client sees damaged data.

@@ -214,7 +214,7 @@ public struct ShardStatus: Hashable, Sendable {
     public var vote: NodeID?
     public var firstIndex: LogIndex
     public var lastIndex: LogIndex
-    /// Up to a second old while the node runs.
+    /// A member of a cluster stores it a moment after the entries.
     public var commitIndex: LogIndex
     public var checkpointIndex: LogIndex
     /// The members as of the checkpoint, as JSON.

@@ -12,11 +12,18 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
     package let newestEntryAt: String?
     /// Their older events are gone, which changes no balance.
     package let shardsTrimmed: Int64
+    /// An amount that one of them carries may be in neither entity's balance.
+    package let messagesUnderWay: Int64
+    /// How the node's lock file shows that acknowledged changes are gone, which no view can know; nil if it does not.
+    package let loss: String?
 
     /// Uses this program's views, as temporary ones, so it also reads the files of earlier releases.
     /// - Complexity: reads the rows after the oldest checkpoint; in those files, all rows.
     package init(ofFile path: String) throws(JournalError) {
         let options = JournalOptions()
+        let reader = try JournalReader(path: path, index: nil)
+        defer { reader.close() }
+        loss = reader.losses().first
         let connection = try Connection(path: path, access: Connection.readingAccess(path, options.files))
         defer { connection.close() }
         sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
@@ -28,17 +35,19 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
         let row = try connection.prepare("SELECT * FROM journal_status")
         guard try row.step() else { throw .corrupt(path, "the view `journal_status` has no row") }
         defer { row.reset() }
-        complete = row.integer(0) != 0
+        complete = row.integer(0) != 0 && loss == nil
         unconfirmedEvents = row.integer(1)
         erasuresUnderWay = row.integer(2)
         shardsMissing = row.isNull(3) ? nil : row.integer(3)
         newestEntryAt = row.isNull(4) ? nil : row.text(4)
         shardsTrimmed = row.integer(5)
+        messagesUnderWay = row.integer(6)
     }
 
     /// What the view reads and an older file may lack.
     private static let additions = [
         ("view_bounds", "replica", "TABLE " + ViewBounds.table),
+        ("work", "replica", "TABLE work (replica, item)"),
         ("scrubs", "replica", "TABLE scrubs (replica)"),
         ("journal", "actions", "VIEW journal AS SELECT *, NULL AS actions FROM main.journal"),
     ]

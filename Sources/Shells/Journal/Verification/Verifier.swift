@@ -33,16 +33,31 @@ extension JournalReader {
         var found = try Verifier(self, replaying: kinds, progress: progress).run()
         thread.stop()
         for problem in try structure.withLock({ $0 }).get() { found.note(problem) }
-        let note = FolderLock.note(in: LocalFileSystem.parent(of: path))
-        if let problem = WALNote.problem(wal: path + "-wal", note, options.files) { found.note(problem) }
+        for problem in losses() { found.note(problem) }
+        return found
+    }
+
+    /// How the notes in the lock file show that acknowledged changes are gone. The file itself then looks sound, and older.
+    func losses() -> [String] {
+        let folder = LocalFileSystem.parent(of: path)
+        var problems = [WALNote.problem(wal: path + "-wal", FolderLock.note(in: folder), options.files)]
         // The note is not about a copy in the same folder. It is read first, as a node may write meanwhile.
         if path.split(separator: "/").last.map(String.init) == JournalFile.fileName {
-            let content = FolderLock.content(in: LocalFileSystem.parent(of: path))
-            // Damaged rows are reported above.
-            let problem = try? reading { () throws(JournalError) in try ContentNote.problem(content, connection) }
-            if let problem { found.note(problem) }
+            let content = FolderLock.content(in: folder)
+            // Damaged rows are reported by whoever reads them.
+            problems.append(try? reading { () throws(JournalError) in try ContentNote.problem(content, connection) })
         }
-        return found
+        return problems.compactMap { $0 }
+    }
+
+    /// Call it before making a copy, which has no lock file and so could never tell.
+    /// - Throws: `.corrupt` if acknowledged changes are gone.
+    package func requireNoLoss() throws(JournalError) {
+        guard let loss = losses().first else { return }
+        throw JournalError(
+            .corrupt,
+            "\(path) is damaged: \(loss). Nothing was made. Use another node or a backup. To save what is left, copy "
+                + "the folder without its file `lock`, and use that copy.")
     }
 
     /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.
