@@ -81,6 +81,25 @@ import Testing
         #expect(found.sorted() == expected.sorted(), "\(path), seed \(firstSeed)")
     }
 
+    @Test mutating func `an idle node's journal has every command without its WAL`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var generator = RandomGenerator(seed: firstSeed)
+        let node = try await start("one")
+        for id in Self.ids[..<3] { try await change(id, on: node, &generator) }
+        let folder = folder
+        try await wait("the copy of the WAL") {
+            // Closing a descriptor of the file in this process would release the node's locks.
+            let copy = try Process.run(
+                URL(fileURLWithPath: "/bin/cp"), arguments: ["\(folder)/one/journal.db", folder])
+            copy.waitUntilExit()
+            let connection = try? Connection(path: "\(folder)/journal.db", access: .readWrite)
+            defer { connection?.close() }
+            return (try? connection?.integer("SELECT count(*) FROM counters")) == 3
+        }
+        try expectModel(in: "journal.db")
+        await node.stop()
+    }
+
     @Test(arguments: [nil, 4] as [Int?])
     mutating func `the views have each answer at once, and copies have no erased id`(retaining: Int?) async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
