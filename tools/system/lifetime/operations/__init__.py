@@ -19,7 +19,7 @@ OPERATIONS: dict[Operation, int] = {
     members.recover: 3,
     copies.back_up: 9,
     copies.restore: 7,
-    copies.restore_a_journal: 1,
+    copies.restore_a_journal: 4,
     copies.export_and_import: 2,
     archives.restore_from_the_archive: 5,
     archives.erase_from_the_archive: 2,

@@ -203,10 +203,74 @@ def _whole_node(life: Life) -> Node | None:
     return life.dice.choice(whole) if whole else None
 
 
+def _copy_any_node(life: Life) -> str:
+    """Under load, and often while the node catches up, so that its shards are at different moments."""
+    node, path = life.dice.choice(life.cluster.nodes), f"copy{life.customers.number()}"
+    time.sleep(life.dice.uniform(0.3, 1))
+    with node.lock:
+        if life.dice.random() < 0.7:
+            node.send(signal.SIGSTOP)
+            time.sleep(life.dice.uniform(0.2, 1.5))
+            node.send(signal.SIGCONT)
+            time.sleep(life.dice.uniform(0, 0.1))
+        if life.dice.random() < 0.4:
+            life.cluster.operate_on_files("journal backup", "--data", node.folder, "--to", path, is_done=exists(path))
+            return path
+        node.send(signal.SIGSTOP)
+        shell(life.judge, f"cp -a {node.folder} {path}")
+        node.send(signal.SIGCONT)
+    return f"{path}/journal.db"
+
+
+def _has_replaced_entries(life: Life, path: str) -> bool:
+    """The model places commands by their receipts, so it cannot follow entries that the cluster has dropped."""
+    rows = "SELECT group_id, log_index, j.term FROM journal AS j JOIN groups USING (replica) WHERE log_index"
+    kept = {row for node in life.cluster.nodes for row in query(node.journal, f"{rows} <= commit_index")}
+    return not kept.issuperset(query(path, f"{rows} > commit_index"))
+
+
+def _restorable_cut(life: Life, path: str, before: Moment, ended: float) -> Cut | None:
+    """What a restore of the copy keeps; None if it is refused, or if the model cannot follow it."""
+    result = life.cluster.run("journal restore", "--from", path, "--data", "nowhere", "--dry-run", "--json")
+    extents = query(path, "SELECT shard, first_index, last_index FROM shard_status WHERE shard != 'directory'")
+    lacks_shards = len(extents) < len(life.cluster.log_ends()) - 1
+    may_refuse = lacks_shards or any(first > 1 for _, first, _ in extents)
+    is_right = result.code == 0 or (result.error_code == "shards-missing" and may_refuse)
+    life.judge.expect("backup-complete", is_right, str(result))
+    if result.code or lacks_shards or not all(last for *_, last in extents) or _has_replaced_entries(life, path):
+        return None
+    ends = {shard: last for shard, _, last in extents} | result.json.get("cutBack", {})
+    has_moment = all(ends.get(shard, 0) >= entry for shard, entry in before.cut.entries.items())
+    return Cut(ends, before.cut.began, ended) if has_moment else None
+
+
+def _go_on_with_copy(life: Life, path: str, cut: Cut) -> None:
+    node, erased = life.cluster.new_node(), list[Entity]()
+    if life.dice.random() < 0.3:
+        export = f"export{life.customers.number()}.jsonl"
+        life.cluster.operate_on_files("journal export", "--from", path, "--to", export, is_done=exists(export))
+        said = make(life, node, "journal import", ["--from", export])
+    else:
+        words = ["--from", path]
+        if life.dice.random() < 0.5:
+            life.cluster.operate("cluster erasures", "--to", "erasures.json")
+            words += ["--erasures", "erasures.json"]
+            erased = erased_between(life, cut, None)
+        said = make(life, node, "journal restore", words)
+    # The copy has the entries that were retained at its own end.
+    life.cluster.note_beginnings([node])
+    go_on_with(life, node, cut, erased, was_paused=life.is_paused, said=said)
+
+
 def restore_a_journal(life: Life) -> None:
-    """From the copy of one node."""
+    """From the copy of any node at any moment; if that cannot be used, of a whole node at rest."""
+    before = life.moments[-1] if life.moments and life.cluster.is_upgraded else None
+    early = _copy_any_node(life) if before else None
+    ended = time.monotonic()
     moment = rest(life)
-    if source := _whole_node(life):
+    if before and early and (cut := _restorable_cut(life, early, before, ended)):
+        _go_on_with_copy(life, early, cut)
+    elif source := _whole_node(life):
         path, node = f"journal{life.customers.number()}.db", life.cluster.new_node()
         life.cluster.operate_on_files("journal backup", "--data", source.folder, "--to", path, is_done=exists(path))
         _check_copy(life, path, moment.cut, life.cluster.trimmable(life.cluster.log_ends()))
