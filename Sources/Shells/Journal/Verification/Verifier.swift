@@ -44,7 +44,7 @@ extension JournalReader {
         // The note is not about a copy in the same folder. It is read first, as a node may write meanwhile.
         if path.split(separator: "/").last.map(String.init) == JournalFile.fileName {
             let content = FolderLock.content(in: folder)
-            // Damaged rows are reported by whoever reads them.
+            // Damaged rows are reported where they are read.
             problems.append(try? reading { () throws(JournalError) in try ContentNote.problem(content, connection) })
         }
         return problems.compactMap { $0 }
