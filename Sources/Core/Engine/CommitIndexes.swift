@@ -39,7 +39,9 @@ extension Engine {
             commitPace.hasNews = false
             storeCommits(besides: activeReplicas)
             announceCommits()
-        } else if waited >= settings.commitFlushInterval || (isBatchReady && waited >= commitPace.pause) {
+        } else if waited >= settings.commitFlushInterval {
+            storeCommits(besides: activeReplicas)
+        } else if isBatchReady, waited >= commitPace.pause {
             storeCommits(besides: disk.after.points.compactMap { replica($0.0) })
         } else if isBatchReady {
             for (group, _) in disk.after.points {
