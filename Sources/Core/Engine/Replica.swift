@@ -42,6 +42,8 @@ final class Replica {
     var lastRecord = LogIndex.zero
     /// The commit index that the journal has been given.
     var journaledCommit: LogIndex
+    /// Whether `CommitPace` lists the group.
+    var hasNewCommit = false
     /// The newest one that this node has sent ahead of a heartbeat, if it led.
     var announcedCommit = LogIndex.zero
     /// The commit index that the leader has sent with entries or a checkpoint; nil once it has had no leader.

@@ -15,6 +15,7 @@ package enum Exporter {
     package static func write(
         _ reader: JournalReader, progress: OperationProgress = { _, _ in }, line: ([UInt8]) throws -> Void
     ) throws -> Int {
+        try reader.requireNoLoss()
         guard try reader.shards().contains(where: { $0.firstIndex > LogIndex(1) }) else {
             return try writeLines(reader, progress, line)
         }
@@ -45,7 +46,8 @@ package enum Exporter {
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
                     ExportLine.Header.Kind(
                         name: $0.name, shards: $0.shards, replication: $0.replication, formerShards: $0.formerShards)
-                }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects))
+                }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects,
+                source: try SourceFacts(of: reader, directory, shards)))
         var entries = 0
         func writeEntries(of shard: ShardStatus, from first: LogIndex, through last: LogIndex? = nil) throws {
             try reader.forEachBatch(of: shard, from: first, through: last) { read in
@@ -87,6 +89,8 @@ enum ExportLine {
         var kinds: [Kind]
         /// Nil if no handler is paused.
         var pausedEffects: [String]?
+        /// Nil from release 0.5 and earlier.
+        var source: SourceFacts?
 
         struct Kind: Codable {
             var name: String
@@ -102,7 +106,7 @@ enum ExportLine {
         }
 
         enum CodingKeys: String, CodingKey {
-            case holdfast, format, cluster, kinds
+            case holdfast, format, cluster, kinds, source
             case exportedAt = "exported_at"
             case pausedEffects = "paused_effects"
         }

@@ -20,8 +20,8 @@ struct ClusterBackup: AsyncParsableCommand {
             Commands pause for a few milliseconds. The backup has every command answered before that moment, and none \
             sent after it. The entries are copied while the cluster runs, from followers if possible.
 
-            The folder contains manifest.json and shards.db, a journal that `holdfast journal` and sqlite3 can read. \
-            `holdfast journal restore` creates a new cluster from it.
+            The folder contains manifest.json and shards.db, a journal that sqlite3 can read. `holdfast journal \
+            verify` checks it, and `holdfast journal restore` creates a new cluster from it.
             """)
 
     @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
@@ -170,7 +170,7 @@ struct JournalRestore: AsyncParsableCommand {
             valueName: "kind=count"))
     var shards: [String] = []
 
-    @Flag(help: "Restore even if a backup lacks shards, which then start empty, or an archive their newest entries.")
+    @Flag(help: "Restore even if a backup lacks shards, which then start empty, or some shards' newest entries.")
     var partial = false
 
     @Flag(help: "Check the backup and show what would be restored, without creating the folder.")
@@ -236,7 +236,7 @@ struct JournalRestore: AsyncParsableCommand {
 
     private static func leftOut(_ summary: RestoreReport) -> [String] {
         guard let count = summary.leftOut else { return [] }
-        var lines = ["Nothing is left out: all records are of that time or earlier."]
+        var lines = summary.cutBack == nil ? ["Nothing is left out: all records are of that time or earlier."] : []
         if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
             let shards = counted(summary.leftOutShards ?? 0, "shard")
             lines = ["Left out: \(counted(count, "record")) of \(shards), recorded from \(from) to \(to)."]

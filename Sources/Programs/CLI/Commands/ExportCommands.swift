@@ -39,9 +39,16 @@ struct JournalExport: ParsableCommand {
             try Exporter.write(reader, progress: $0.show, line: sink.write)
         }
         try sink.finish()
+        // An export has the unconfirmed events and the erasures, so of all that a file may lack only shards matter.
+        let status = try JournalStatus(ofFile: reader.path)
+        if let missing = status.shardsMissing, missing > 0, !output.json || to == nil {
+            StandardError.line(
+                "note: the export is incomplete, with \(counted(missing, "shard")) missing or behind. For all of them, "
+                    + "export a `holdfast cluster backup`.")
+        }
         guard let to else { return }
         output.show(
-            Exported(path: to, entries: entries, lines: sink.lines),
+            Exported(path: to, entries: entries, lines: sink.lines, journalStatus: status),
             text: "\(to): \(counted(entries, "entry", "entries")) in \(sink.lines) lines")
     }
 
@@ -49,6 +56,7 @@ struct JournalExport: ParsableCommand {
         var path: String
         var entries: Int
         var lines: Int
+        var journalStatus: JournalStatus
     }
 }
 
@@ -67,13 +75,16 @@ struct JournalImport: ParsableCommand {
     @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
+    @Flag(help: "Import even if the export lacks entries, so that messages between entities may be lost or doubled.")
+    var partial = false
+
     @OptionGroup var output: OutputOptions
 
     func run() throws {
         var lines = try LineSource(path: from)
         defer { lines.end() }
         let size = from.flatMap { try? FileManager.default.attributesOfItem(atPath: $0)[.size] as? Int }
-        var importer = Importer(name: from ?? "standard input")
+        var importer = Importer(name: from ?? "standard input", isPartial: partial)
         try NewFolder(data, for: "import").fill { folder in
             try output.withProgress("importing", .bytes) { bar in
                 try importer.write(
@@ -84,6 +95,7 @@ struct JournalImport: ParsableCommand {
             try folder.moveIntoPlace()
         }
         let summary = importer.summary
+        summary.notes?.forEach(StandardError.line)
         let entries = counted(summary.entries, "entry", "entries")
         output.show(
             summary,
