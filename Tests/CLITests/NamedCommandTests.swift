@@ -10,6 +10,7 @@ import Testing
 @Suite(.queued) struct NamedCommandTests {
     private static let values = [
         "KIND": "counter", "ID": "alice", "NAME": "billing", "NODE": "2", "NODE…": "2", "TIME": "5m", "FOLDER": "copy",
+        "ADDRESS": "archive",
     ]
 
     /// Commands and options that cannot be undone, and the words with which advice must say what they cost.
