@@ -57,8 +57,10 @@ extension Archive {
             }
             try FileManager.default.removeItem(atPath: scratch)
             if !options.isDryRun { try target.moveIntoPlace() }
-            report.archive = journal.origin
-            report.notes = journal.notes.isEmpty ? nil : journal.notes
+            let ends = journal.origin.ends.merging(report.cutBack ?? [:], uniquingKeysWith: min)
+            report.archive = RestoreReport.ArchiveOrigin(asOf: journal.origin.asOf, ends: ends)
+            let notes = journal.notes + (report.notes ?? [])
+            report.notes = notes.isEmpty ? nil : notes
             return report
         } catch {
             throw target.explaining(error)
@@ -169,7 +171,7 @@ private struct PlanCopy {
         if until == nil, counts.leftOut > 0 {
             notes.append(
                 "Left out: \(counted(counts.leftOut, "later entry", "later entries")), as not all shards are archived "
-                    + "that far. --partial restores them too, but may lose or double messages between entities.")
+                    + "that far. --partial restores those that split no message between entities.")
         }
         try file.close()
         let origin = RestoreReport.ArchiveOrigin(asOf: (until ?? min(moment.time, plan.through)).text, ends: kept)

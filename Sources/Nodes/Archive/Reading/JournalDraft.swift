@@ -91,6 +91,8 @@ struct JournalDraft {
             cut.add(group, name: log.name, base: log.base, end: before[group] ?? log.base, last: log.last)
         }
         if hasMessages { try cut.completeMessages() }
+        let isErasedLater = cut.ends.contains { filters[$0]?.records(after: $1, following: nil).isEmpty == false }
+        let open = isErasedLater ? try cut.openMessages() : [:]
         var batch = WriteBatch()
         var counts = (added: 0, leftOut: 0)
         var ends: [String: UInt64] = [:]
@@ -101,7 +103,9 @@ struct JournalDraft {
                 counts = (counts.added + (end - (before[group] ?? end)), counts.leftOut + (log.last - end))
             }
             if end < log.last { batch.truncate(group, from: end.next) }
-            let erasures = try filters[group].map { try entries(of: $0, in: group, after: end, reader) } ?? []
+            let erasures =
+                try filters[group].map { try entries(of: $0, open[group] ?? [], in: group, after: end, reader) } ?? []
+            if let last = erasures.last, last.term > log.term { batch.hardState(group, term: last.term, vote: nil) }
             batch.append(group, erasures)
             batch.commit(group, erasures.last?.index ?? end)
         }
@@ -109,11 +113,13 @@ struct JournalDraft {
         return (ends, counts)
     }
 
-    /// The erasures that the log lacks if it ends at `end`.
-    private func entries(of filter: ErasureFilter, in group: GroupID, after end: LogIndex, _ reader: JournalReader)
+    /// The erasures that the log lacks if it ends at `end`, and receipts of the open messages to their entities.
+    private func entries(
+        of filter: ErasureFilter, _ open: [OpenMessage], in group: GroupID, after end: LogIndex, _ reader: JournalReader
+    )
         throws -> [Entry]
     {
-        guard end > .zero, !filter.records(after: end, following: nil).isEmpty else { return [] }
+        guard end > .zero || !open.isEmpty, !filter.records(after: end, following: nil).isEmpty else { return [] }
         var (place, record): (LogPlace?, [UInt8]?) = (nil, nil)
         var index = end
         while record == nil, index > .zero,
@@ -123,11 +129,11 @@ struct JournalDraft {
             if entry.type == .record { record = entry.payload }
             index = index.previous
         }
-        if place == nil, let point = try reader.residentCheckpoint(of: group)?.point {
+        if place == nil, end > .zero, let point = try reader.residentCheckpoint(of: group)?.point {
             place = LogPlace(index: point.index, term: point.term, checksum: point.checksum)
         }
-        guard var place else { return [] }
-        return filter.records(after: end, following: record).map { payload in
+        guard var place = end == .zero ? LogPlace(term: Term(1)) : place else { return [] }
+        return filter.records(after: end, following: record, open: open).map { payload in
             let entry = Entry(
                 following: place.checksum, term: place.term, index: place.index.next, type: .record, payload: payload)
             place = LogPlace(of: entry)
