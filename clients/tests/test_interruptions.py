@@ -204,6 +204,32 @@ def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer) -> 
     assert [each.summary for each in script.seen] == ["reserve a", *["settle a"] * 3]
 
 
+def test_closing_waits_for_the_settlement_of_another_thread() -> None:
+    closing = threading.Event()
+    script = Script([ok, after(lambda: closing.wait(mocks.WAIT_SECONDS), hang_up), ok])
+    with mocks.running(["mock"], script) as urls:
+        client = Client(urls)
+        hold = client.open_reservation({"a": {"by": -100}})
+        # As the threads of http.server are, which the end of the process stops.
+        threading.Thread(target=hold.settle, daemon=True).start()
+        script.wait_for(2)
+        closing.set()
+        client.close()
+        assert hold.state == "settled"
+
+
+def test_a_signal_handler_can_close_the_client_during_a_settlement() -> None:
+    caller = threading.get_ident()
+    script = Script([ok, after(lambda: signal.pthread_kill(caller, signal.SIGUSR1), hang_up), ok])
+    with mocks.running(["mock"], script) as urls:
+        client = Client(urls)
+        before = signal.signal(signal.SIGUSR1, lambda *_: client.close())
+        with client.reserve({"a": {"by": -100}}) as hold:
+            pass
+        signal.signal(signal.SIGUSR1, before)
+    assert hold.state == "settled"
+
+
 @pytest.mark.parametrize(("last", "state"), [(ok, "settled"), (DOWN, "settling")])
 def test_javascript_need_not_await_a_settlement(last: Answer, state: str) -> None:
     program = f"""

@@ -187,6 +187,8 @@ class _Resources:
     def __init__(self, caller: _Caller) -> None:
         self.pools = {node.url: _Pool(node.url, caller._context) for node in caller._nodes}
         self.queues = {node.url: _Queue(caller._connections_max) for node in caller._nodes}
+        # The settlements and releases that callers are sending, with each caller's thread.
+        self.endings: dict[threading.Event, int] = {}
         # They finish the settlements and releases whose callers were interrupted.
         self.threads: set[threading.Thread] = set()
 
@@ -218,7 +220,11 @@ class Cluster(_Caller):
         return vars(self) | {"_by_process": {}}
 
     def _close(self) -> None:
-        """Waits for interrupted settlements and releases, and closes the connections. A later call opens new ones."""
+        """Waits for settlements and releases, and closes the connections. A later call opens new ones."""
+        for has_ended, caller in self._own.endings.copy().items():
+            # A signal handler would wait for the call that it has interrupted.
+            if caller != threading.get_ident():
+                has_ended.wait()
         for thread in list(self._own.threads):
             if thread.is_alive():
                 thread.join()
@@ -255,13 +261,18 @@ class Cluster(_Caller):
             finally:
                 self._own.threads.discard(thread)
 
+        has_ended = threading.Event()
         try:
+            self._own.endings[has_ended] = threading.get_ident()
             return _result_of(step())
         except builtins.BaseException:
             thread = threading.Thread(target=repeat, name="holdfast-reservation", daemon=False)
             self._own.threads.add(thread)
             thread.start()
             raise
+        finally:
+            has_ended.set()
+            self._own.endings.pop(has_ended, None)
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
         if _is_http_replaced():
