@@ -70,6 +70,16 @@ def test_python_takes_whole_numbers_of_any_type(five: Any) -> None:
     assert b'"by": -5,' in script.seen[1].text
 
 
+@pytest.mark.parametrize("five", [Decimal(5), Fraction(5), 5.0])
+def test_a_node_takes_them_as_amounts_and_limits(url: str, five: Any) -> None:
+    id = str(uuid.uuid4())
+    with Client(url) as client:
+        assert client.counter(id).add({"by": five, "max": five}).reply == 5
+        with client.reserve({id: {"by": -five, "min": -five}}, release_in=100 * five, strict=True):
+            pass
+        assert client.ledger(id).balance()["balance"] == -5
+
+
 def test_python_takes_numbers_and_uuids_as_ids() -> None:
     script = mocks.Script([mocks.ok])
     id = uuid.uuid4()
@@ -110,6 +120,26 @@ def test_javascript_reads_integers_exactly_if_asked(url: str) -> None:
           break;
         }"""
     assert javascript(program, url) == ""
+
+
+def test_javascript_keeps_a_framework_from_caching_its_reads() -> None:
+    program = """
+        const send = fetch;
+        globalThis.fetch = (target, options) => (console.log(options.cache), send(target, options));
+        await client.counter("a").balance();"""
+    with mocks.running(["mock"], mocks.Script([mocks.ok])) as [url]:
+        assert javascript(program, url) == "no-store\n"
+
+
+def test_no_logger_of_javascript_finds_the_token_in_an_object() -> None:
+    program = """
+        const secured = new Client(url, { token: "secret" });
+        for (const each of [secured, secured.counter("a"), await secured.openReservation({ a: { by: -1 } })]) {
+          console.dir(each, { depth: null });
+          console.log(JSON.stringify(each));
+        }"""
+    with mocks.running(["mock"], mocks.Script([mocks.ok])) as [url]:
+        assert "secret" not in javascript(program, url)
 
 
 def test_no_error_shows_a_token() -> None:

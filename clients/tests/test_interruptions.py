@@ -193,7 +193,7 @@ def alarm() -> Iterator[Answer]:
     signal.signal(signal.SIGUSR1, before)
 
 
-def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer) -> None:
+def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer, caplog: pytest.LogCaptureFixture) -> None:
     script = Script([ok, alarm, hang_up, ok])
     with mocks.running(["mock"], script) as urls:
         client = Client(urls)
@@ -202,6 +202,8 @@ def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer) -> 
         client.close()
         assert hold.state == "settled"
     assert [each.summary for each in script.seen] == ["reserve a", *["settle a"] * 3]
+    # The process may end before the thread does.
+    assert "TimeoutError has interrupted it" in caplog.text
 
 
 def test_closing_waits_for_the_settlement_of_another_thread() -> None:

@@ -1,5 +1,7 @@
 """One table of a reservation's states and events, for which all clients must do the same."""
 
+import pickle
+import uuid
 from collections import Counter
 from collections.abc import Generator, Sequence
 from typing import Any
@@ -68,7 +70,7 @@ def perform(driver: Driver, answers: Sequence[Answer], calls: Sequence[Call]) ->
 def test_state(
     clients: Clients, state: str, events: list[Call], result: str | None, sent: list[str], next_state: str
 ) -> None:
-    way, answers, outcomes = WAYS[state]
+    way, answers, ends = WAYS[state]
 
     def test(driver: Driver) -> None:
         calls = [
@@ -80,7 +82,7 @@ def test_state(
             hold("status"),
         ]
         found, seen = perform(driver, [ok, *answers, ok], calls)
-        assert found == [None, None, *outcomes, state, *[result] * len(events), next_state]
+        assert found == [None, None, *ends, state, *[result] * len(events), next_state]
         assert len(seen) == 1 + len(answers) + len(sent)
         assert [each.summary for each in seen[1 + len(answers) :]] == sent
         settlements = [each for each in seen if each.summary == "settle a"]
@@ -132,6 +134,75 @@ def test_a_key_that_cannot_be_looked_up(clients: Clients, lookup: Answer, result
         assert (found, [each.summary for each in seen]) == ([result], ["reserve a", "look up a", *more])
 
     clients.each(test)
+
+
+def outcomes(*found: str) -> Answer:
+    """A node's answer to the lookup of keys."""
+    each = [{"status": 200, "body": {"outcome": outcome}} for outcome in found]
+    return lambda exchange: exchange.send(200, {"results": each})
+
+
+@pytest.mark.parametrize(
+    ("lookup", "first", "second", "state"),
+    [
+        (outcomes("accepted"), None, None, "duplicate"),
+        (results("malformed"), None, None, "duplicate"),
+        (outcomes("unused"), "NotCommitted 409 request-id-conflict", None, "settled"),
+        (DOWN, "NotCommitted 503 no-majority", None, "settled"),
+        (outcomes("refused"), *["HoldfastError 409 request-id-conflict"] * 2, "failed"),
+    ],
+    ids=["it has paid", "a node of 0.5", "it was lost", "an outage", "it was refused"],
+)
+def test_another_settlement_under_the_key_counts_only_once_it_is_accepted(
+    clients: Clients, lookup: Answer, first: str | None, second: str | None, state: str
+) -> None:
+    def test(driver: Driver) -> None:
+        answers = [ok, outcomes("unused"), error(409, "request-id-conflict"), lookup, ok]
+        found, _ = perform(driver, answers, [reserve("a", key="call"), SETTLE, SETTLE, hold("status")])
+        assert found == [None, first, second, state]
+
+    clients.each(test)
+
+
+def test_javascript_keeps_the_key_that_a_call_began_with() -> None:
+    program = """
+        const [shared, late] = [{}, {}];
+        const call = (options, work = () => {}) => client.reserve({ a: { by: -1 } }, work, options);
+        await Promise.all(["one", "two"].map((key) => call(Object.assign(shared, { key }))));
+        await call(late, () => { late.key = "three"; });"""
+    script = mocks.Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        javascript(program, url)
+    assert {each.key for each in script.seen if each.key} == {"settle:one", "settle:two", "settle:three"}
+
+
+def test_python_takes_numbers_and_uuids_as_the_key_and_in_also() -> None:
+    script = mocks.Script([ok, outcomes("unused"), ok])
+    user: Any = uuid.uuid4()
+    options: Any = {"key": 42, "wait": None}
+    with mocks.running(["mock"], script) as urls, Client(urls).reserve({"a": {"by": -1}}, **options) as held:
+        held.also.append({"id": user, "by": 1})
+    assert (script.seen[-1].key, script.seen[-1].body["also"]) == ("settle:42", [{"id": str(user), "by": 1}])
+
+
+def test_a_reservation_that_is_dropped_while_it_is_open_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    program = """
+        (await import("node:v8")).setFlagsFromString("--expose-gc");
+        const collect = (await import("node:vm")).runInNewContext("gc");
+        const open = (id) => client.openReservation({ [id]: { by: -1 } });
+        await open("ended").then((hold) => hold.settle());
+        await open("dropped").then(() => {});
+        const warn = console.warn;
+        const timer = setInterval(collect, 10);
+        console.warn = (text) => (warn(text), clearInterval(timer));"""
+    with mocks.running(["mock"], mocks.Script([ok])) as [url], Client(url) as own:
+        logged = javascript(program, url)
+        own.open_reservation({"ended": {"by": -1}}).settle()
+        # Another process may settle the copy.
+        pickle.dumps(own.open_reservation({"copied": {"by": -1}}))
+        own.open_reservation({"dropped": {"by": -1}})
+    for text in (logged, caplog.text):
+        assert text.count("the reservation") == text.count("on dropped is left in the state open") == 1
 
 
 def test_a_cost_that_a_closed_generator_drops_is_logged(caplog: pytest.LogCaptureFixture) -> None:

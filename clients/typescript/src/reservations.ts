@@ -59,6 +59,10 @@ const tooLate =
   "does, use openReservation() and settle()";
 // How many refusing ledgers a client remembers.
 const refusingMax = 10_000;
+const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
+// Has a warning for each open reservation. Some runtimes lack it.
+const openReservations =
+  globalThis.FinalizationRegistry && new globalThis.FinalizationRegistry<string>((warning) => console.warn(warning));
 
 /** Copies, as the caller may change its objects before the settlement. */
 function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerEstimate> {
@@ -143,6 +147,7 @@ export class LedgerReservation {
   receipt?: Receipt<LedgerSettleReply> = undefined;
   private readonly _id = newKey().slice(0, 20);
   private readonly _firstAlso = this.also;
+  private readonly _firstKey: string | undefined;
   /** Whether changes are refused. */
   private _hasEnded = false;
   private _isInBlock = false;
@@ -159,6 +164,7 @@ export class LedgerReservation {
     private readonly _options: LedgerReservationOptions,
   ) {
     this.note = _options.note;
+    this._firstKey = _options.key;
     // By this name, a ledger knows the attempts of one call.
     const call = _options.key && digest([_options.key, ...[..._estimates.keys()].map(digest).sort()].join(" "));
     this.name = call ? `attempt~${call}~${this._id}` : this._id;
@@ -179,10 +185,17 @@ export class LedgerReservation {
       const reserving = hold._releaseIfFails(async () => {
         await hold._reserve().finally(stopListening);
         if (signal?.aborted) throw signal.reason;
+        const warning = hold._warning("it was dropped without settle() or release()");
+        if (hold._state === "open") openReservations?.register(hold, warning, hold._mayBeHeld);
         resolve(guarded);
       });
       hold._complete(reserving.catch(reject));
     });
+  }
+
+  /** A caller may use its options again for another call, or set the key only during the work. */
+  private _key(): string | undefined {
+    return this._firstKey ?? this._options.key;
   }
 
   private _read(name: string | symbol): unknown {
@@ -275,6 +288,7 @@ export class LedgerReservation {
 
   /** Lets `close` wait for the step. Its failure is logged, so it need not end the process if nobody awaits it. */
   private _complete(step: Promise<void>): Promise<void> {
+    openReservations?.unregister(this._mayBeHeld);
     const { endings } = this._cluster._caller;
     const forget = () => endings.delete(step);
     endings.add(step);
@@ -283,8 +297,12 @@ export class LedgerReservation {
   }
 
   private _warn(error: unknown): void {
+    console.warn(this._warning(error));
+  }
+
+  private _warning(error: unknown): string {
     const ledgers = [...this._estimates.keys()].join(", ");
-    console.warn(`holdfast: the reservation ${this.name} on ${ledgers} is left in the state ${this._state}: ${error}`);
+    return `holdfast: the reservation ${this.name} on ${ledgers} is left in the state ${this._state}: ${error}`;
   }
 
   /** What each ledger is charged, with the sign of its estimate. */
@@ -328,9 +346,9 @@ export class LedgerReservation {
   }
 
   /** Asks all ledgers, as an earlier attempt may have had another one first. */
-  private async _isPaid(): Promise<boolean> {
-    const { key } = this._options;
-    if (key === undefined) return false;
+  private async _isPaid(ifUnknown = false): Promise<boolean> {
+    const key = this._key();
+    if (key === undefined) return ifUnknown;
     const requests = [...this._estimates.keys()].map((id) => ({
       _text: encoded({ kind: "ledger", id, outcomeOf: `settle:${key}` }),
       _result: (answer: object) => (answer as { outcome: string }).outcome,
@@ -347,7 +365,7 @@ export class LedgerReservation {
     }
     const error = results.find((each) => each instanceof HoldfastError && each.code !== "malformed");
     if (error) throw error;
-    return false;
+    return ifUnknown && outcomes.includes("malformed");
   }
 
   private _releaseIn(id: string): number | undefined {
@@ -420,14 +438,26 @@ export class LedgerReservation {
       this._state = "settled";
       if (this.receipt.unfinished) this._warn(this.receipt.unfinished);
     } catch (error) {
-      if (!(error instanceof Refused) || this._estimates.size === 1) throw error;
-      // An attempt with another first ledger may have paid, and so ended this one's holds.
-      const isPaid = await this._isPaid().catch((other) =>
-        Promise.reject(other instanceof NotCommitted ? other : error),
-      );
-      if (!isPaid) throw error;
-      this._noteDuplicate();
+      if (!(error instanceof HoldfastError && (await this._hasAnotherPaid(error)))) throw error;
+      // Otherwise a call at the same time has got the answer.
+      if (this._state !== "settling") return;
+      this._state = "duplicate";
+      this._warn("another attempt has paid for its key, so this one's work is not charged");
     }
+  }
+
+  /** Whether a settlement has got this error because another reservation has paid for the key. */
+  private async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
+    // A node says so as soon as another settlement is under way, which may yet be lost or refused.
+    if (error.code === "request-id-conflict") {
+      if (await this._isPaid(true)) return true;
+      throw new NotCommitted(error.status, { code: error.code, message: otherAttemptFailed });
+    }
+    // An attempt with another first ledger may have paid, and so ended this one's holds.
+    if (error instanceof Refused && this._estimates.size > 1) {
+      return this._isPaid().catch((other) => Promise.reject(other instanceof NotCommitted ? other : error));
+    }
+    return error.code === "erased";
   }
 
   /** A copy, as each repetition must send the same bytes. */
@@ -436,7 +466,7 @@ export class LedgerReservation {
     if (!first) throw new RangeError("a reservation needs a ledger");
     const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also].map(plainCopy);
     const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : 0;
-    const options = { key: `settle:${this._options.key ?? this._id}`, waitSeconds: wait > 0 ? wait : undefined };
+    const options = { key: `settle:${this._key() ?? this._id}`, waitSeconds: wait > 0 ? wait : undefined };
     const body = {
       hold: this.name,
       by: first.by,
@@ -448,17 +478,7 @@ export class LedgerReservation {
     return { id: first.id, body, options };
   }
 
-  private _noteDuplicate(): void {
-    this._state = "duplicate";
-    this._warn("another attempt has paid for its key, so this one's work is not charged");
-  }
-
   private _noteFailure(error: unknown): void {
-    // Only another reservation's settlement can have used the key.
-    if (error instanceof HoldfastError && ["request-id-conflict", "erased"].includes(error.code)) {
-      this._noteDuplicate();
-      return;
-    }
     if (!(error instanceof OutcomeUnknown || error instanceof NotCommitted)) {
       this._state = "failed";
       this._failure = error;

@@ -193,6 +193,8 @@ export class _Caller {
       throw new RangeError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters");
     }
     this.fields = { "Content-Type": "application/json", ...tokenField(options.token) };
+    // Loggers and JSON would show the token with each object that leads here.
+    Object.defineProperty(this, "fields", { enumerable: false });
     this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
     this.hasDefaultTimeout = options.timeoutMilliseconds === undefined;
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);

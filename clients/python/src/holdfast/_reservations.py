@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+import collections.abc
 import contextlib
 import json
 import math
@@ -10,7 +11,7 @@ import operator
 import os
 import re
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, Literal, NotRequired, TypedDict
 
 from ._arguments import _encoded, _id_text, _log, _require, _whole_number
@@ -34,6 +35,7 @@ _RELEASE_IN_MAX = 366 * 86_400
 _DELIVERY_SECONDS = 60
 # How many refusing ledgers a client remembers.
 _REFUSING_MAX = 10_000
+_OTHER_ATTEMPT_FAILED = "another attempt was settling under this key, but has not paid: call settle() again"
 
 _ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
 
@@ -66,6 +68,7 @@ class LedgerReservation:
         "_failure",
         "_has_ended",
         "_id",
+        "_is_copied",
         "_is_strict",
         "_key",
         "_may_be_held",
@@ -91,6 +94,8 @@ class LedgerReservation:
         _require("the number of ledgers", len(estimates), 1, _LEDGERS_MAX)
         if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
             raise ValueError(f"an estimate has only by, min and max, not {', '.join(sorted(unknown))}")
+        wait = 10 if wait is None else wait
+        key = None if key is None else _id_text(key)
         # The node would refuse these only after the work is done.
         if wait not in range(61):
             raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
@@ -120,6 +125,17 @@ class LedgerReservation:
         self._may_be_held: list[str] = []
         self._settlement: dict[str, Any] = {}
         self._failure: Exception | None = None
+        self._is_copied = False
+
+    def __getstate__(self) -> object:
+        """Any of the copies may end it, so none knows that it was dropped."""
+        self._is_copied = True
+        return super().__getstate__()
+
+    def __del__(self) -> None:
+        # The member is missing if the arguments were refused.
+        if not getattr(self, "_is_copied", True) and self._state == "open" and self._may_be_held:
+            self._warn("it was dropped without settle() or release()")
 
     @property
     def state(self) -> _ReservationState:
@@ -196,7 +212,8 @@ class LedgerReservation:
         self._end()
         try:
             (_, by), *others = self._amounts({} if self._cost is None else self._cost).items()
-            also = [*({"id": id, "by": amount, "hold": self.name} for id, amount in others), *self._also]
+            also = [{"id": id, "by": amount, "hold": self.name} for id, amount in others]
+            also += [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
             # A copy, as each repetition must send the same bytes.
             self._settlement = json.loads(_encoded({"hold": self.name, "by": by, "note": self._note, "also": also}))
             if self._is_strict:
@@ -249,10 +266,10 @@ class LedgerReservation:
         await self._release()
         return None
 
-    async def _is_paid(self) -> bool:
+    async def _is_paid(self, if_unknown: bool = False) -> bool:
         """Asks all ledgers, as an earlier attempt may have had another one first."""
         if not self._key:
-            return False
+            return if_unknown
         lookups = [{"kind": "ledger", "id": id, "outcomeOf": f"settle:{self._key}"} for id in self._estimates]
         requests: list[Prepared[str]] = [
             Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups
@@ -269,7 +286,7 @@ class LedgerReservation:
         for each in results:
             if isinstance(each, HoldfastError) and each.code != "malformed":
                 raise each
-        return False
+        return if_unknown and "malformed" in outcomes
 
     async def _reserve_on_all(self) -> HoldfastError | None:
         """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
@@ -322,19 +339,23 @@ class LedgerReservation:
             self._state = "settled"
             if self.receipt.unfinished:
                 self._warn(self.receipt.unfinished)
-        except Refused as refused:
-            return self._note_failure(await self._unless_paid(refused))
         except HoldfastError as error:
-            # Only another reservation's settlement can have used the key.
-            return self._note_failure(None if error.code in ("request-id-conflict", "erased") else error)
+            return self._note_failure(await self._unless_paid(error))
         return None
 
-    async def _unless_paid(self, refused: Refused) -> HoldfastError | None:
-        """An attempt with another first ledger may have paid, and so ended this one's holds."""
+    async def _unless_paid(self, error: HoldfastError) -> HoldfastError | None:
+        """What a settlement's error comes to; None if another reservation has paid for the key."""
+        if error.code == "erased":
+            return None
         try:
-            return None if len(self._estimates) > 1 and await self._is_paid() else refused
-        except HoldfastError as error:
-            return error if isinstance(error, NotCommitted) else refused
+            # A node says so as soon as another settlement is under way, which may yet be lost or refused.
+            if error.code == "request-id-conflict":
+                lost = NotCommitted(error.status, {"code": error.code, "message": _OTHER_ATTEMPT_FAILED})
+                return None if await self._is_paid(if_unknown=True) else lost
+            # An attempt with another first ledger may have paid, and so ended this one's holds.
+            return None if isinstance(error, Refused) and len(self._estimates) > 1 and await self._is_paid() else error
+        except HoldfastError as failure:
+            return error if isinstance(error, Refused) and not isinstance(failure, NotCommitted) else failure
 
     def _note_failure(self, error: HoldfastError | None) -> HoldfastError | None:
         """None stands for a call that is paid already. Returns the error if the settlement can be repeated."""
@@ -380,15 +401,23 @@ class BlockingLedgerReservation(LedgerReservation):
     def settle(self) -> None:
         """Charges `cost`, once. After OutcomeUnknown or NotCommitted, call it again."""
         self._begin_settling()
-        if error := self._caller._complete(self._settle):
+        if error := self._complete(self._settle):
             raise error
 
     def release(self) -> None:
         """Ends the holds without a charge. After an error, call it again, or let them run out."""
         self._begin_releasing()
         self._end()
-        if error := self._caller._complete(self._release):
+        if error := self._complete(self._release):
             raise error
+
+    def _complete(self, step: Callable[[], collections.abc.Coroutine[Any, Any, Exception | None]]) -> Exception | None:
+        try:
+            return self._caller._complete(step)
+        except builtins.BaseException as cause:
+            # A worker that ends with os._exit, as RQ's does, would stop the thread in silence.
+            self._warn(f"{type(cause).__name__} has interrupted it. A thread goes on, and close() waits for that")
+            raise
 
     def __enter__(self) -> BlockingLedgerReservation:
         return self
@@ -396,7 +425,7 @@ class BlockingLedgerReservation(LedgerReservation):
     def __exit__(self, error_type: object, error: object, _: object) -> None:
         if error_type and self._state == "open":
             self._abandon(error)
-            self._caller._complete(self._release)
+            self._complete(self._release)
         elif not error_type and self._state in ("open", "settling"):
             self.settle()
 
