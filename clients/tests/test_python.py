@@ -184,13 +184,18 @@ def test_a_client_goes_to_a_worker_and_its_refusal_comes_back() -> None:
     assert isinstance(error, Refused) and error.refusal == {"balance": 7}
 
 
-@pytest.mark.holdfast(nodes=2, arguments=["--shards", "1"])
-def test_a_cluster_keeps_its_data_when_all_nodes_restart(holdfast_cluster: LocalCluster) -> None:
+@pytest.mark.parametrize(
+    "nodes",
+    [pytest.param(count, marks=pytest.mark.holdfast(nodes=count, arguments=["--shards", "1"])) for count in (2, 5)],
+)
+def test_a_cluster_keeps_its_data_when_all_nodes_restart(holdfast_cluster: LocalCluster, nodes: int) -> None:
+    assert len(holdfast_cluster.nodes) == nodes
     with Client(holdfast_cluster.urls) as client:
         assert client.counter("a").add({"by": 3}).shard == "counter/0"
         for node in holdfast_cluster.nodes:
             node.kill()
-        for node in holdfast_cluster.nodes:
+        # The first nodes are likely to have the shard.
+        for node in reversed(holdfast_cluster.nodes):
             node.restart()
         assert client.counter("a").balance() == 3
 

@@ -81,11 +81,13 @@ class LocalNode:
         self._is_paused = False
 
     def restart(self) -> None:
-        """Kills the node if it runs, and starts it. If most nodes run then, it waits until they are ready."""
+        """Kills the node if it runs, and starts it. If each shard has a majority then, it waits until that serves."""
         self.kill()
         self._start()
         running = [node for node in self._cluster.nodes if node._process and not node._is_paused]
-        if 2 * len(running) > len(self._cluster.nodes):
+        away = len(self._cluster.nodes) - len(running)
+        # Also in a larger cluster, a shard has only three replicas.
+        if away <= 1 and away < len(running):
             for node in running:
                 node._wait_until_ready()
 
