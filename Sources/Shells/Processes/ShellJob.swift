@@ -3,7 +3,8 @@ internal import Foundation
 /// A shell command, with everything that it starts. Nothing of it outlives this process; see `Lifeline`.
 ///
 /// Programs such as `timeout` and daemons leave the process group. On Linux they are found by a mark that they inherit
-/// even without their environment: a random limit on file locks, which the kernel no longer enforces.
+/// even without their environment: a random limit on file locks, which the kernel no longer enforces. `su` resets
+/// that limit, so the descendants of marked processes count too.
 package struct ShellJob: Sendable {
     private let shell: ChildProcess
     private let mark = UInt64.random(in: 1 << 60..<1 << 62)
@@ -57,13 +58,30 @@ package struct ShellJob: Sendable {
     }
 
     private func markedProcesses() -> [pid_t] {
-        let all = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-        return all.compactMap { pid_t($0) }.filter { pid in
-            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/limits") else { return false }
+        func read(_ name: String, of pid: pid_t) -> Data {
+            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/\(name)") else { return Data() }
             defer { try? file.close() }
-            let isMarked = (try? file.read(upToCount: 1 << 12))?.range(of: Data(" \(mark) ".utf8)) != nil
-            // A process that has ended keeps its limits until it is reaped, but not its program.
-            return isMarked && (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\(pid)/exe")) != nil
+            return (try? file.read(upToCount: 1 << 12)) ?? Data()
         }
+        var found: [pid_t] = []
+        var unmarkedByParent: [pid_t: [pid_t]] = [:]
+        for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
+            guard let pid = pid_t(name) else { continue }
+            if read("limits", of: pid).range(of: Data(" \(mark) ".utf8)) != nil {
+                found.append(pid)
+                continue
+            }
+            // As in `17 (a name) S 1 …`: the state and the parent follow the last bracket.
+            let rest = String(decoding: read("stat", of: pid), as: UTF8.self).split(separator: ")").last ?? ""
+            guard let parent = rest.split(separator: " ").dropFirst().first.flatMap({ pid_t($0) }) else { continue }
+            unmarkedByParent[parent, default: []].append(pid)
+        }
+        var next = 0
+        while next < found.count {
+            found += unmarkedByParent.removeValue(forKey: found[next]) ?? []
+            next += 1
+        }
+        // A process that has ended keeps its limits until it is reaped, but not its program.
+        return found.filter { (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\($0)/exe")) != nil }
     }
 }
