@@ -95,9 +95,23 @@ import Testing
         #expect(attempt("new", at: 34) == nil && attempt("a", at: 35) == nil)
     }
 
+    @Test func `a busy entity does not hide that a quiet one lacks answers of withhold`() {
+        var faults = AnswerFaults(seed: 1)
+        for id in ["quiet", "quiet", "quiet", "once"] { _ = faults.choose(for: add(to: id, key: "k"), at: 0) }
+        for round in 0..<3 {
+            #expect(faults.partlyWithheld == ["add on counter `quiet`"])
+            faults.heal()
+            faults.mode = .withholding(round: round)
+            for number in 0..<9 { _ = faults.choose(for: add(to: "busy", key: "k\(number)"), at: 0) }
+            _ = faults.choose(for: add(to: "quiet", key: "k"), at: 0)
+        }
+        #expect(faults.partlyWithheld.isEmpty)
+    }
+
     @Test func `a fault that stops a caller can take any of a call's first four commands`() {
         var faults = AnswerFaults(seed: 1)
-        for mode in [AnswerFaults.Mode.withholding(round: 0), .stalling(afterCommit: true)] {
+        let stalls = [true, false].map { AnswerFaults.Mode.stalling(afterCommit: $0) }
+        for mode in stalls + [.withholding(round: 0)] {
             let taken = (0..<40).compactMap { _ in
                 faults.heal()
                 faults.mode = mode
@@ -124,7 +138,7 @@ import Testing
             Set(UnansweredReport(unanswered, folders: []).lines) == [
                 "2 commands \(start) were committed without an answer, and never repeated under their key",
                 "  12:00:00.123Z add, key a", "  12:00:00.123Z add, key b",
-                "1 command \(start) was committed without an answer, and given up after retries",
+                "1 command \(start) was committed without an answer, and no retry succeeded",
                 "  12:00:00.123Z add, key c, 2 attempts",
             ])
         for number in 0..<UnansweredCommands.entriesMax { fail("\(number)", .unknown) }

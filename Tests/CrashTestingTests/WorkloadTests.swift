@@ -87,6 +87,14 @@ import Testing
         }
     }
 
+    @Test func `default faults may be missed, but not all of them`() {
+        func fails(struck: Set<Fault>) -> Bool? {
+            Coverage().missed(of: [.errors, .kill], struck: struck, areRequired: false) { _ in nil }?.areRequired
+        }
+        #expect(fails(struck: [.errors]) == true)
+        #expect(fails(struck: [.errors, .kill]) == false)
+    }
+
     @Test func `a long run has no more intervals, and silence at its end is a gap`() {
         var report = CrashTestReport(seed: 1, nodes: 3)
         let second: Int64 = 1_000_000_000

@@ -77,15 +77,16 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
         (f"--test '{ENDLESS}' --serve 'sleep 600 &' --check false", ["server"], "must stay in the foreground"),
         ("--test 'holdfast counter increment a' --faults withhold,answers", ["coverage"], "s longer"),
         (f"--test '{until_after('kill')}' --faults kill,lag", ["coverage"], "takes three nodes"),
+        (f"--test '{ADD}; {ADD}; true'", ["coverage"], "s longer"),
         (f"--test '{until_after('killall')}'", [], "passed: test and journals; not tested: "),
         (f"--test '{until_after('trap')}' --faults trap --check 'holdfast ledger balance a'", [], "and check</h1>"),
     ],
 )
 def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list[str], words: str) -> None:
     nodes = ONE_NODE.replace("--nodes 1", "--nodes 3") if "--faults trap" in options else ONE_NODE
-    report = shell.run(f"{nodes} {options} --report page.html 2>progress.log")
+    report = shell.run(f"{nodes} {options} --folder run --report run/page.html 2>progress.log")
     assert report["failed"] == failed, report
-    assert words in (shell.folder / "page.html").read_text()
+    assert words in (shell.folder / "run/page.html").read_text()
     assert eventually(lambda: not shell.leftovers())
 
 
@@ -98,11 +99,35 @@ def test_a_fault_outlasts_a_test_whose_server_has_work_left(shell: Shell) -> Non
     assert report["failed"] == ["coverage"] and report["missed"]["faults"] == ["withhold (504 without a commit, 503)"]
 
 
+def test_a_fault_waits_for_a_test_that_is_silent_after_its_first_command(shell: Shell) -> None:
+    test = f"until {ADD}; do :; done; sleep 10; {until_after('kill')}"
+    shell.run(f"{ONE_NODE} --faults errors,kill --test '{test}' 2>progress.log")
+    assert re.findall(r"Z (\w+)", (shell.folder / "progress.log").read_text())[:2] == ["errors", "kill"]
+
+
 def test_the_server_is_also_killed_after_an_answer(shell: Shell) -> None:
     server = f"mv working hit; while :; do {ADD} -m 600 && touch working && sleep 0.5 && rm working; done"
     test = f"until [ -e hit ]; do sleep 0.2; done; {until_after('workload')}"
     report = shell.run(f"{ONE_NODE} --faults workload --serve '{server}' --test '{test}' 2>progress.log")
     assert report["passed"], report
+
+
+def test_a_server_that_waits_for_each_answer_is_also_killed_before_a_commit(shell: Shell) -> None:
+    job = f"{ADD} -m 600; sleep 0.2"
+    test = until_after("workload").replace(ADD, "true")
+    report = shell.run(f"{ONE_NODE} --faults workload --serve 'while :; do {job}; done' --test '{test}' 2>progress.log")
+    assert report["workload"]["failedOnPurpose"] == {"broken after a commit": 1, "broken without a commit": 1}, report
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, only the process group is killed")
+def test_a_server_is_killed_although_it_resets_its_limits_as_su_does(shell: Shell) -> None:
+    (shell.folder / "worker.sh").write_text("echo $$ >>workers; exec sleep 600")
+    server = "prlimit --locks=unlimited setsid --wait sh worker.sh"
+    check = 'test "$(ps -o stat= -p "$(paste -sd, workers)" | grep -vc Z)" = 1'
+    options = f"--serve '{server}' --test '{until_after('workload')}' --check '{check}'"
+    report = shell.run(f"{ONE_NODE} --faults workload {options} 2>progress.log")
+    assert report["workload"]["check"]["passed"], report
+    assert eventually(lambda: not shell.leftovers())
 
 
 def test_the_relay_really_cuts_a_node_off(shell: Shell) -> None:

@@ -307,6 +307,8 @@ struct CrashTestCommand: AsyncParsableCommand {
     }
 
     private func runAndReport() async throws {
+        // First, as the page may go into it.
+        if let folder { try DurableFile.makeFolder(folder, otherwise: "Name another one with --folder.") }
         // Nobody should wait for the run to learn that its page cannot be written. And an old one must not pass for it.
         if let report { try write("", to: report) }
         let temporary =
@@ -317,7 +319,6 @@ struct CrashTestCommand: AsyncParsableCommand {
         // One of the two exists.
         let path = folder ?? temporary!.path
         let settings = try settings(in: path)
-        try DurableFile.makeFolder(path, otherwise: "Name another one with --folder.")
         var counters = CounterLoad()
         var workload = ShellLoad()
         var result: CrashTestReport

@@ -39,6 +39,9 @@ extension Nemesis {
         report.missed = coverage.missed(
             of: settings.faults, struck: await workload.faultsMet(), areRequired: workload.settings.requiresAllFaults,
             skipNote: skipNote)
+        if coverage.lacking(.withhold).isEmpty {
+            report.partlyWithheld = fleet.proxy?.changeFaults { $0.partlyWithheld } ?? []
+        }
     }
 
     private func injected(since before: [AnswerFault: Int]) -> [AnswerFault] {
@@ -58,12 +61,17 @@ extension Nemesis {
     /// Puts the proxy into a mode, from now until `time` after it has first failed a command.
     /// - Returns: whether it has failed one.
     private func inject(_ mode: AnswerFaults.Mode, for time: Duration) async throws -> Bool {
-        guard let proxy = fleet.proxy else { return false }
+        guard let proxy = fleet.proxy, let workload = test.workload else { return false }
         let before = proxy.injected
         proxy.changeFaults { $0.mode = mode }
         // Each command that the mode lets pass may take as long to come.
         for _ in 0...AnswerFaults.passedMax {
             let calls = proxy.callCount
+            let activity = await workload.activity()
+            // Only now, as a caller whose command has failed may send no other.
+            if proxy.injected != before { break }
+            // Silence must not use up the fault's turn, as while a server starts after the test's first command.
+            await workload.waitUntilActive(since: activity, within: settings.duration)
             try await wait(Self.patience) { proxy.injected != before }
             if proxy.callCount == calls { break }
         }
@@ -102,21 +110,20 @@ extension Nemesis {
 
     // MARK: Processes and nodes
 
-    /// A server is idle at most moments, so it is killed at two chosen ones.
+    /// A server is idle at most moments, so it is killed at three chosen ones.
     func killWorkload(_ step: PlannedFault) async throws {
         guard let workload = test.workload else { return }
         guard settings.isTest else { return record.hasHappened = try await killAndStart(workload, step) }
         // While it acts on an answer.
         await workload.waitUntilActive(since: workload.activity(), within: Self.patience)
         record.hasHappened = try await killAndStart(workload, step)
-        await workload.waitUntilActive(within: settings.duration)
-        if await workload.isOver { return record.isWhole = false }
-        // With commands that are committed and not answered, and, if it goes on without their answers, with others
-        // that never arrive.
-        _ = try await inject(.stalling(afterCommit: true), for: .milliseconds(500))
-        fleet.proxy?.changeFaults { $0.mode = .stalling(afterCommit: false) }
-        try await wait(.seconds(1))
-        record.isWhole = try await killAndStart(workload, step)
+        // While it waits for one. Each stall needs its own kill, as a caller that waits meets only the first.
+        for afterCommit in [true, false] {
+            await workload.waitUntilActive(within: settings.duration)
+            if await workload.isOver { return record.isWhole = false }
+            _ = try await inject(.stalling(afterCommit: afterCommit), for: .seconds(1))
+            record.isWhole = try await killAndStart(workload, step)
+        }
     }
 
     /// - Returns: false if it was too late for that.

@@ -4,7 +4,7 @@ struct MissedFaults: Encodable, Sendable {
     var faults: [String]
     /// Why, and what to do.
     var reason: String
-    /// Whether the user has named them, so that the run fails.
+    /// Whether the run fails for them: the user has named them, or the test has met no fault at all.
     var areRequired: Bool
 
     var names: String { faults.joined(separator: ", ") }
@@ -24,7 +24,7 @@ struct Coverage {
             switch fault {
             case .errors: AnswerFault.allCases
             case .withhold: AnswerFaults.withholdings
-            case .workload where usesHTTP: [.brokenAfterCommit]
+            case .workload where usesHTTP: [.brokenAfterCommit, .brokenBeforeCommit]
             default: []
             }
         return promised.filter { given[fault]?.contains($0) != true }
@@ -62,6 +62,8 @@ struct Coverage {
             reasons.append("\(list): the test must send for about \(seconds) s longer")
         }
         guard !names.isEmpty else { return nil }
-        return MissedFaults(faults: names, reason: reasons.joined(separator: "; "), areRequired: areRequired)
+        let isNoneMet = names.count == Set(faults).count
+        return MissedFaults(
+            faults: names, reason: reasons.joined(separator: "; "), areRequired: areRequired || isNoneMet)
     }
 }

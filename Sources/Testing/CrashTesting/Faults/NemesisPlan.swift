@@ -146,7 +146,7 @@ struct NemesisPlan {
     static func secondsNeeded(for fault: Fault) -> Int64 {
         switch fault {
         case .away: 1
-        case .workload: 7
+        case .workload: 10
         default: (down(fault).upperBound + 999) / 1_000 + 2
         }
     }

@@ -38,7 +38,10 @@ struct AnswerFaults: Sendable {
 
         /// Whether it begins a fault that takes only one command of each caller.
         var stopsCallers: Bool {
-            if case .withholding = self { true } else { self == .stalling(afterCommit: true) }
+            switch self {
+            case .withholding, .stalling: true
+            case .none, .dropping, .errors: false
+            }
         }
     }
 
@@ -53,6 +56,8 @@ struct AnswerFaults: Sendable {
     static let withholdings: [AnswerFault] = [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
     /// For how many entities one fault withholds commands, or fails a read.
     private static let entitiesMax = 32
+    /// For how many commands of entities it knows what `withhold` has given them.
+    private static let subjectsMax = 1_000
     static let passedMax = 3
 
     var mode = Mode.none {
@@ -70,12 +75,21 @@ struct AnswerFaults: Sendable {
     /// Varies the first error, as many entities get only one command.
     private var errorsStarted = 0
     private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64)] = [:]
+    /// By command without its key, for the whole run.
+    private var subjects: [ProxiedCommand: (attempts: Int, withholdings: Set<AnswerFault>)] = [:]
     private var generator: RandomGenerator
 
     init(seed: UInt64) { generator = RandomGenerator(seed: seed) }
 
     /// When the last withheld command can get its answer, on the run's clock.
     var withheldUntil: Int64? { withheld.values.map(\.until).max() }
+
+    /// The commands of entities that were sent often enough for each answer of `withhold`, and lack one.
+    var partlyWithheld: [String] {
+        let all = Self.withholdings.count
+        let partly = subjects.filter { $0.value.attempts >= all && $0.value.withholdings.count < all }
+        return partly.keys.map { "\($0.name) on \($0.kind) `\($0.id)`" }.sorted()
+    }
 
     var isStalling: Bool { if case .stalling = mode { true } else { false } }
 
@@ -90,16 +104,19 @@ struct AnswerFaults: Sendable {
             guard mode == .errors, failedReads.count < Self.entitiesMax else { return [:] }
             return failedReads.insert(request.message.path).inserted ? [0: .unavailable] : [:]
         }
+        let commands = request.commands.sorted { $0.key < $1.key }
+        guard var subject = commands.first?.value else { return [:] }
+        subject.key = nil
+        if subjects[subject] != nil || subjects.count < Self.subjectsMax {
+            subjects[subject, default: (attempts: 0, withholdings: [])].attempts += 1
+        }
         let retries = request.commands.compactMapValues { withheld[$0] }.filter { now < $0.value.until }
         guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }
-        let commands = request.commands.sorted { $0.key < $1.key }
         guard let (position, command) = commands.randomElement(using: &generator) else { return [:] }
         guard toPass == 0 else {
             toPass -= 1
             return [:]
         }
-        var subject = commands[0].value
-        subject.key = nil
         switch mode {
         case .none, .dropping: return [:]
         case .stalling(let afterCommit): return [position: afterCommit ? .brokenAfterCommit : .brokenBeforeCommit]
@@ -112,6 +129,7 @@ struct AnswerFaults: Sendable {
             guard turn < Self.withholdings.count, turn > 0 || turns.count < Self.entitiesMax else { return [:] }
             turns[subject] = turn + 1
             let fault = Self.withholdings[(round + turn) % Self.withholdings.count]
+            subjects[subject]?.withholdings.insert(fault)
             if command.key != nil { withheld[command] = (fault, now + Self.withholdTime.nanoseconds) }
             return [position: fault]
         }

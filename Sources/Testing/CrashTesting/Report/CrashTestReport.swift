@@ -26,6 +26,8 @@ package struct CrashTestReport: Encodable, Sendable {
     /// With a workload, what has failed: `test` or `workload`, `server`, `journals`, `check`, `tool` or `coverage`.
     package private(set) var failed: [String]?
     var missed: MissedFaults?
+    /// If the test has met `withhold`: the commands of entities that have not got each of its answers.
+    var partlyWithheld: [String] = []
     /// Why the crash test itself could not go on.
     package var toolFailure: String?
     var isInterrupted = false
@@ -68,7 +70,8 @@ package struct CrashTestReport: Encodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
-        case answersDropped, longestGapMilliseconds, workload, failed, missed, toolFailure, isInterrupted
+        case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, toolFailure
+        case isInterrupted
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
             folder
@@ -191,7 +194,7 @@ struct FaultRecord: Sendable {
     var endedAt: Int64 = 0
     /// False if it found nothing to strike, such as an answer to drop.
     var hasHappened = true
-    /// False if the test ended between the two kills of its server.
+    /// False if the test ended between the kills of its server.
     var isWhole = true
     /// How long each started node took from its start to `ready`.
     var startTimes: [Duration] = []

@@ -64,7 +64,7 @@ struct UnansweredReport: Encodable, Sendable {
             case .notCommitted: "\(isPlural ? "were" : "was") turned away without a commit"
             }
         if entry.key == nil { return "\(outcome), and had no key" }
-        if entry.attempts > 1 { return "\(outcome), and given up after retries" }
+        if entry.attempts > 1 { return "\(outcome), and no retry succeeded" }
         return "\(outcome), and never repeated under \(isPlural ? "their" : "its") key"
     }
 

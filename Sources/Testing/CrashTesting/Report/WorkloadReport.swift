@@ -49,7 +49,7 @@ extension CrashTestReport {
         if workload.commands == 0 {
             return "no command took effect. The \(workload.name) must use HOLDFAST_URLS or HOLDFAST_CONNECT"
         }
-        if let missed, missed.areRequired || !workload.hasMetFault { return missed.reason }
+        if let missed, missed.areRequired { return missed.reason }
         if faults.isEmpty { return "no fault happened. Let the workload run longer, or raise --pace or --seconds" }
         return workload.hasMetFault
             ? nil : "the workload sent nothing once the faults had begun. Let it send for longer"
@@ -78,6 +78,10 @@ extension CrashTestReport {
             texts.append("not judged: the workload, which was cut off. Use --test to judge it")
         }
         if let missed { texts.append("not tested: \(missed.names)") }
+        if let first = partlyWithheld.first {
+            let more = partlyWithheld.count > 1 ? " and \(partlyWithheld.count - 1) more" : ""
+            texts.append("not fully tested: withhold for \(first)\(more)")
+        }
         // No fault but `withhold` and `away` explains so long a silence; a server that hangs does.
         if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
             texts.append("no HTTP request was answered in the last \(seconds) s")
@@ -115,6 +119,11 @@ extension CrashTestReport {
         }
         if !passed { lines += labelled("unanswered", workload.unanswered?.lines ?? []) }
         if let missed { lines += labelled("not tested", [run.passed ? missed.reason : missed.names]) }
+        if !partlyWithheld.isEmpty {
+            let more = partlyWithheld.count > 8 ? ["and \(partlyWithheld.count - 8) more"] : []
+            let advice = "these lack some answers of withhold. Give each three callers at once, or run three rounds:"
+            lines += labelled("in part", [advice] + (partlyWithheld.prefix(8) + more).map { "  " + $0 })
+        }
         return lines
     }
 
