@@ -193,7 +193,7 @@ def alarm() -> Iterator[Answer]:
     signal.signal(signal.SIGUSR1, before)
 
 
-def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer) -> None:
+def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer, caplog: pytest.LogCaptureFixture) -> None:
     script = Script([ok, alarm, hang_up, ok])
     with mocks.running(["mock"], script) as urls:
         client = Client(urls)
@@ -202,6 +202,34 @@ def test_an_alarm_ends_a_blocking_call_but_not_its_settlement(alarm: Answer) -> 
         client.close()
         assert hold.state == "settled"
     assert [each.summary for each in script.seen] == ["reserve a", *["settle a"] * 3]
+    # The process may end before the thread does.
+    assert "TimeoutError has interrupted it" in caplog.text
+
+
+def test_closing_waits_for_the_settlement_of_another_thread() -> None:
+    closing = threading.Event()
+    script = Script([ok, after(lambda: closing.wait(mocks.WAIT_SECONDS), hang_up), ok])
+    with mocks.running(["mock"], script) as urls:
+        client = Client(urls)
+        hold = client.open_reservation({"a": {"by": -100}})
+        # As the threads of http.server are, which the end of the process stops.
+        threading.Thread(target=hold.settle, daemon=True).start()
+        script.wait_for(2)
+        closing.set()
+        client.close()
+        assert hold.state == "settled"
+
+
+def test_a_signal_handler_can_close_the_client_during_a_settlement() -> None:
+    caller = threading.get_ident()
+    script = Script([ok, after(lambda: signal.pthread_kill(caller, signal.SIGUSR1), hang_up), ok])
+    with mocks.running(["mock"], script) as urls:
+        client = Client(urls)
+        before = signal.signal(signal.SIGUSR1, lambda *_: client.close())
+        with client.reserve({"a": {"by": -100}}) as hold:
+            pass
+        signal.signal(signal.SIGUSR1, before)
+    assert hold.state == "settled"
 
 
 @pytest.mark.parametrize(("last", "state"), [(ok, "settled"), (DOWN, "settling")])
