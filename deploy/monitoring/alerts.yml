@@ -92,7 +92,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'objects of the archive are missing or altered'
-          runbook: 'Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. If `holdfast archive status` then lacks moments that you need, put the objects back from a copy. Otherwise begin a new archive, or let pruning pass them.'
+          runbook: 'Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. If `holdfast archive status --from ADDRESS` then lacks moments that you need, put the objects back from a copy. Otherwise let pruning pass them; or move all objects away, and run `holdfast archive begin`. The new archive lacks what the nodes have trimmed.'
       - alert: HoldfastArchiveSecondWriter
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-second-writer"})'
         for: 2m
@@ -106,7 +106,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'the archive is more than 15 seconds behind, and nodes keep all entries that it lacks'
-          runbook: 'Repair the store or its credentials, or start an archiver. The archive then catches up by itself. To give it up, run `holdfast archive stop`.'
+          runbook: 'Repair the store or its credentials, or start an archiver. The archive then catches up by itself. If it is lost, `holdfast archive begin` begins a new one in the empty place. To do without one, end all archivers, and run `holdfast archive stop`.'
       - alert: HoldfastArchiveErasureOverdue
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-erasure-overdue"})'
         for: 2m
