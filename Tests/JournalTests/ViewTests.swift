@@ -296,7 +296,7 @@ import Testing
         let numbers = """
             position index term revision balance held available estimate as_of_index entries_behind group_id vote id \
             first_index last_index commit_index checkpoint_index every_milliseconds complete unconfirmed_events \
-            erasures_under_way shards_missing shards_trimmed
+            erasures_under_way shards_missing shards_trimmed messages_under_way
             """.split(separator: " ").map(String.init)
         for view in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
             // Such a table declares the affinities of the view's columns.
