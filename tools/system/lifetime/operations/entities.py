@@ -42,10 +42,16 @@ def rebuild(life: Life) -> None:
     )
     words = [kind, *(entity.id for entity in one)]
     if life.settings.retain is None:
-        first = life.cluster.attempt("entity rebuild", *words, *life.cluster.connection(), "--json")
         # An entity that is erased, or has had only refusals, has no state.
         may_lack_state = any(life.model.last_erasure(each) or not life.model.history(each) for each in one)
-        if first.code != 0 and not (first.error_code == "not-found" and may_lack_state):
+
+        def problem() -> str | None:
+            result = life.cluster.attempt("entity rebuild", *words, *life.cluster.connection(), "--json")
+            return None if result.code == 0 or result.error_code == "not-found" else str(result)
+
+        if may_lack_state:
+            life.judge.eventually("operations-succeed", problem)
+        else:
             life.cluster.operate("entity rebuild", *words)
     else:
         # It may refuse, as events are trimmed. The states must be right in any case.
