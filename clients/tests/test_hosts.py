@@ -158,6 +158,15 @@ def test_a_burst_counts_within_the_usual_limit_of_files(url: str, runtime: str, 
         assert client.counter(program).balance() == count
 
 
+@pytest.mark.parametrize(
+    ("runtime", "program"), [(sys.executable, "first_work.py"), ("node", "first_work.cjs")], ids=["asyncio", "node"]
+)
+def test_a_hold_does_not_wait_for_the_rest_of_a_burst(url: str, runtime: str, program: str) -> None:
+    """It could run out meanwhile, so that its credit is reserved again."""
+    subprocess.check_call([runtime, HOSTS / program], timeout=600)
+    assert 1 <= figures(url, program)[1] < 50
+
+
 def test_node_can_require_the_package_without_loading_es_modules() -> None:
     option = "--no-experimental-require-module"
     options = [option] if "require-module" in subprocess.check_output(["node", "--help"], text=True) else []

@@ -21,7 +21,7 @@ export async function performBatch<Result>(
   caller: _Caller,
   requests: Iterable<Prepared<Result>>,
   signal?: _CallOptions["signal"],
-  isEnding = false,
+  isUrgent = false,
 ): Promise<Array<Result | HoldfastError>> {
   const items = [...requests].map((prepared): _Item => {
     if (typeof prepared?._text !== "string") {
@@ -40,7 +40,7 @@ export async function performBatch<Result>(
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
     const part = takePart(waiting, caller.countMax, bytesMax);
     const attempts = new _Attempts(caller, signal);
-    const tooLarge = await performPart(caller, attempts, part, isEnding);
+    const tooLarge = await performPart(caller, attempts, part, isUrgent);
     if (signal?.aborted) throw signal.reason;
     if (tooLarge.length > 0) {
       bytesMax = byteCount(batchBody(tooLarge)) / 2;
@@ -58,10 +58,10 @@ export async function performBatch<Result>(
 }
 
 /** Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts. */
-async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[], isEnding: boolean): Promise<_Item[]> {
+async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[], isUrgent: boolean): Promise<_Item[]> {
   const mismatch = new _Failure(0, { message: "HTTP status 200, not from a node: the results do not match the batch" });
   for (;;) {
-    const request = { method: "POST", path: "/v1/batch", member: "results", body: batchBody(items), isEnding };
+    const request = { method: "POST", path: "/v1/batch", member: "results", body: batchBody(items), isUrgent };
     const commands = items.map((item) => item.command);
     const answer = await attempts.make<_Results>(request, commands);
     const hasFailed = answer instanceof _Failure;

@@ -103,7 +103,7 @@ export class Entity<State> {
     name: string,
     body: unknown,
     options: SendOptions,
-    isEnding = false,
+    isUrgent = false,
   ): Promise<Receipt<Reply>> {
     const command = this._command(name, options);
     checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
@@ -120,7 +120,7 @@ export class Entity<State> {
       fields,
       waitMilliseconds,
       isQuick: waitMilliseconds === 0,
-      isEnding,
+      isUrgent,
       signal: options.signal,
     };
     return receiptOf(await this._caller.perform<_Replied>(request, command));

@@ -6,8 +6,8 @@ import { now, onAbort } from "./transport.js";
 // A timer with a longer delay would fire at once.
 const delayMillisecondsMax = 2 ** 31 - 1;
 
-// Settlements and releases go first, as their work is done. A call is slow once it has had to make room for others.
-const priorities = ["ending", "slow", "normal"] as const;
+// Reservations that hold credit go first, as their holds run out. A call is slow once it has made room for others.
+const priorities = ["urgent", "slow", "normal"] as const;
 type _Priority = (typeof priorities)[number];
 
 /** A request's place in a queue. */
@@ -23,8 +23,8 @@ export class _Place {
 
   /** Whether it should be given up if its answer is slow. */
   get isWanted(): boolean {
-    const { ending, normal } = this.queue;
-    return this.priority !== "slow" && this.isAdmitted && ending.waiting.size + normal.waiting.size > 0;
+    const { urgent, normal } = this.queue;
+    return this.priority !== "slow" && this.isAdmitted && urgent.waiting.size + normal.waiting.size > 0;
   }
 
   /** Waits until it is admitted, the time is up or the signal is aborted. It keeps its position for a further wait. */
@@ -61,14 +61,14 @@ const noPlaces = () => ({
 
 /** Slow calls get at most half of the places, so that those to a failed shard leave room for others. */
 export class _Queue {
-  readonly ending = noPlaces();
+  readonly urgent = noPlaces();
   readonly slow = noPlaces();
   readonly normal = noPlaces();
 
   constructor(readonly size: number) {}
 
   count(which: "admitted" | "waiting"): number {
-    return this.ending[which].size + this.slow[which].size + this.normal[which].size;
+    return this.urgent[which].size + this.slow[which].size + this.normal[which].size;
   }
 
   admit(): void {

@@ -353,7 +353,7 @@ export class LedgerReservation {
       _text: encoded({ kind: "ledger", id, outcomeOf: `settle:${key}` }),
       _result: (answer: object) => (answer as { outcome: string }).outcome,
     }));
-    const results = await performBatch(this._cluster._caller, requests);
+    const results = await performBatch(this._cluster._caller, requests, undefined, true);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
     if (outcomes.some((each) => ["accepted", "request-id-conflict", "erased"].includes(each))) return true;
     if (outcomes[0] === "refused") {
@@ -390,7 +390,7 @@ export class LedgerReservation {
       const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note: this.note };
       return this._ledger(id).prepare("reserve", body, this._id);
     });
-    const results = await performBatch(this._cluster._caller, requests);
+    const results = await performBatch(this._cluster._caller, requests, undefined, this._mayBeHeld.size > 0);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
       const result = results[place];

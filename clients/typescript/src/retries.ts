@@ -62,7 +62,7 @@ export class _Attempts {
     for (;;) {
       const node = this.caller.choose(this.untried, request.isLocal);
       const wasDown = node.isDown(patience);
-      const place = new _Place(node.queue, this.isSlow ? "slow" : request.isEnding ? "ending" : "normal");
+      const place = new _Place(node.queue, this.isSlow ? "slow" : request.isUrgent ? "urgent" : "normal");
       try {
         await this.awaitTurn(place, millisecondsLeft);
         if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
@@ -99,7 +99,7 @@ export class _Attempts {
     request: _Request,
     isRepeatable: boolean,
   ): Promise<Result | _Failure> {
-    const isLong = request.answerMilliseconds === Infinity || (request.waitMilliseconds && !request.isEnding);
+    const isLong = request.answerMilliseconds === Infinity || (request.waitMilliseconds && !request.isUrgent);
     this.last = this.attempt(node, request, isRepeatable);
     this.last.place = place;
     this.last.mayGiveWay = isRepeatable && !isLong;

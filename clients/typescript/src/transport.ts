@@ -71,8 +71,8 @@ export interface _Request extends _CallOptions {
   /** Whether it normally takes milliseconds. */
   isQuick?: boolean;
   isLocal?: boolean;
-  /** Whether it ends a reservation. */
-  isEnding?: boolean;
+  /** Whether its reservation may hold credit already. */
+  isUrgent?: boolean;
 }
 
 interface _Answer {

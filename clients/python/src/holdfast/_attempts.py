@@ -42,8 +42,8 @@ class _Request:
     # Whether it normally takes milliseconds.
     is_quick: bool = False
     is_local: bool = False
-    # Whether it ends a reservation.
-    is_ending: bool = False
+    # Whether its reservation may hold credit already.
+    is_urgent: bool = False
 
 
 @dataclass(frozen=True)

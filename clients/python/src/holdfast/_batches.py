@@ -27,7 +27,7 @@ class _Item:
 
 
 async def _perform_batch(
-    caller: _Caller, requests: Iterable[Prepared[_Result]], deadline: float = math.inf, is_ending: bool = False
+    caller: _Caller, requests: Iterable[Prepared[_Result]], deadline: float = math.inf, is_urgent: bool = False
 ) -> list[_Result | HoldfastError]:
     items = [_Item(request) for request in requests]
     waiting = collections.deque(items)
@@ -36,7 +36,7 @@ async def _perform_batch(
     while waiting:
         part = _take_part(waiting, caller._batch_count_max, bytes_max)
         attempts = _Attempts(caller, deadline=deadline)
-        too_large = await _perform_part(caller, attempts, part, is_ending)
+        too_large = await _perform_part(caller, attempts, part, is_urgent)
         if too_large:
             waiting.extendleft(reversed(too_large))
             bytes_max = len(_batch_body(too_large)) // 2
@@ -51,10 +51,10 @@ async def _perform_batch(
     return [item.result for item in items]
 
 
-async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], is_ending: bool) -> list[_Item]:
+async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], is_urgent: bool) -> list[_Item]:
     """Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts."""
     while True:
-        request = _Request("POST", "/v1/batch", "results", _batch_body(items), is_ending=is_ending)
+        request = _Request("POST", "/v1/batch", "results", _batch_body(items), is_urgent=is_urgent)
         try:
             document = await attempts.make(request, [item.command for item in items if item.command])
             outcomes = _outcomes(document["results"], len(items))

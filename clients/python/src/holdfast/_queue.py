@@ -9,8 +9,8 @@ import time
 from collections.abc import Callable
 from typing import Literal
 
-# Settlements and releases go first, as their work is done. A call is slow once it has had to make room for others.
-_Priority = Literal["ending", "slow", "normal"]
+# Reservations that hold credit go first, as their holds run out. A call is slow once it has made room for others.
+_Priority = Literal["urgent", "slow", "normal"]
 
 
 class _Place:
@@ -28,7 +28,7 @@ class _Place:
     def is_wanted(self) -> bool:
         """Whether it should be given up if its answer is slow."""
         waiting = self.queue.waiting
-        return self.priority != "slow" and self.is_admitted and bool(waiting["ending"] or waiting["normal"])
+        return self.priority != "slow" and self.is_admitted and bool(waiting["urgent"] or waiting["normal"])
 
     def enter(self, on_admission: Callable[[], object]) -> None:
         """Can be repeated, and keeps its position."""
@@ -52,7 +52,7 @@ class _Queue:
 
     def __init__(self, size: int) -> None:
         self._size = size
-        self._shares: dict[_Priority, int] = {"ending": size, "slow": max(1, size // 2), "normal": size}
+        self._shares: dict[_Priority, int] = {"urgent": size, "slow": max(1, size // 2), "normal": size}
         # A signal handler may make a call, too.
         self.lock = threading.RLock()
         self.admitted: dict[_Priority, set[_Place]] = {priority: set() for priority in self._shares}

@@ -71,14 +71,14 @@ class _EntityRequests:
         command: _Command,
         if_revision: int | None,
         wait: int | None,
-        is_ending: bool = False,
+        is_urgent: bool = False,
     ) -> Receipt[Any]:
         _require("wait", wait or 0, 0, math.inf)
         fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
         request = _Request(
-            "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_ending=is_ending
+            "POST", path, "receipt", content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
         )
         return _receipt(await self._caller._perform(request, command))
 

@@ -274,7 +274,7 @@ class LedgerReservation:
         requests: list[Prepared[str]] = [
             Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups
         ]
-        results = await _perform_batch(self._caller, requests)
+        results = await _perform_batch(self._caller, requests, is_urgent=True)
         outcomes = [each.code if isinstance(each, HoldfastError) else each for each in results]
         if {"accepted", "request-id-conflict", "erased"}.intersection(outcomes):
             return True
@@ -306,9 +306,11 @@ class LedgerReservation:
 
     async def _reserve_on(self, requests: dict[str, Prepared[Receipt[Any]]]) -> HoldfastError | None:
         refusing_since = self._caller._refusing_since
+        is_holding = bool(self._may_be_held)
         self._may_be_held += requests
         first_error = None
-        for id, result in zip(requests, await _perform_batch(self._caller, requests.values()), strict=True):
+        results = await _perform_batch(self._caller, requests.values(), is_urgent=is_holding)
+        for id, result in zip(requests, results, strict=True):
             if isinstance(result, Receipt):
                 refusing_since.pop(id, None)
                 continue
@@ -335,7 +337,7 @@ class LedgerReservation:
         wait = self._wait if self._settlement["also"] and self._wait else None
         command = first.command(f"settle:{self._key or self._id}")
         try:
-            self.receipt = await first.send("settle", self._settlement, command, None, wait, is_ending=True)
+            self.receipt = await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
             self._state = "settled"
             if self.receipt.unfinished:
                 self._warn(self.receipt.unfinished)
@@ -375,7 +377,7 @@ class LedgerReservation:
     async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
         ids = self._may_be_held
         requests = [self._prepared(id, "release", {"hold": self.name}, f"release:{self._id}") for id in ids]
-        results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_ending=True), strict=True)
+        results = zip(ids, await _perform_batch(self._caller, requests, deadline, is_urgent=True), strict=True)
         # These two mean that the hold is gone.
         errors = {
             id: each

@@ -65,7 +65,7 @@ class _Attempts:
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
-        priority: _Priority = "slow" if self._is_slow else "ending" if request.is_ending else "normal"
+        priority: _Priority = "slow" if self._is_slow else "urgent" if request.is_urgent else "normal"
         self._last = None
         seconds_left = self._deadline - time.monotonic()
         while True:
@@ -107,7 +107,7 @@ class _Attempts:
         if node.needs_address:
             await caller._find_address(node, self._deadline)
         is_repeatable = all(command.key is not None for command in commands)
-        is_long = request.answer_seconds == math.inf or (request.wait and not request.is_ending)
+        is_long = request.answer_seconds == math.inf or (request.wait and not request.is_urgent)
         attempt = self._attempt(node, request, is_repeatable)
         attempt.place = place
         attempt.may_give_way = is_repeatable and not is_long
