@@ -96,8 +96,7 @@ public final class Node: ClusterAccess, Service {
 
     /// Waits for a last round of the archiver, wherever that runs.
     /// - Returns: why there was none, if so.
-    private func archiveLastCommands() async -> String? {
-        guard let groups = await groupsAwaitingArchive() else { return nil }
+    private func archiveLastCommands(of groups: [GroupID]) async -> String? {
         do {
             let answer = try await awaitRound(.stop, groups: groups, timeout: configuration.handOverTimeout)
             loop.execute { [core] in core.value.engine.noteArchived(answer) }
@@ -185,8 +184,14 @@ public final class Node: ClusterAccess, Service {
         guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
         beginHandOver()
         let clock = ContinuousClock()
-        let end = (handOverBegan.withLock { $0 } ?? clock.now) + configuration.handOverTimeout
-        let obstacle = await archiveLastCommands()
+        var end = (handOverBegan.withLock { $0 } ?? clock.now) + configuration.handOverTimeout
+        var obstacle: String?
+        if let groups = await groupsAwaitingArchive() {
+            obstacle = await archiveLastCommands(of: groups)
+            // The coordinator may have given shards back meanwhile.
+            beginHandOver()
+            end = max(end, clock.now + min(configuration.handOverTimeout, .seconds(1)))
+        }
         archiving.withLock { $0 }?.cancel()
         while clock.now < end {
             let isBusy = try? await onLoop {

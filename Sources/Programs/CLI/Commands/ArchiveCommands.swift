@@ -159,8 +159,8 @@ struct ArchiveFetch: AsyncParsableCommand {
             It needs no cluster. The file has a journal's views; `events` shows each event once, also those that the \
             nodes have trimmed, and none of an erased entity. It has no states.
 
-            With --since or --until, it refuses if the archive may lack events of that time. If the time is after the \
-            archive's end and its cluster can be reached, it first does what `holdfast archive wait` does.
+            With --since or --until, it refuses if the archive may lack events of that time. If the range goes past \
+            the archive's end and its cluster can be reached, it first does what `holdfast archive wait` does.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -205,7 +205,8 @@ struct ArchiveFetch: AsyncParsableCommand {
         guard Paths.status(of: target) == nil else {
             throw CommandFailure.usage("\(to) already exists: name a new file")
         }
-        if let last = until ?? since, last > (try await archive.end()) { await catchUp(archive) }
+        let goesPastEnd = if let until { try await archive.end() < until } else { since != nil }
+        if goesPastEnd { await catchUp(archive) }
         let folder = try NewFolder(target, for: "fetch")
         defer { folder.discard() }
         var selection = FetchSelection(kind: kind, entity: entity, since: since, until: until)
