@@ -276,3 +276,19 @@ def test_refusals(clients: Clients, name: str) -> None:
         assert [each.summary for each in seen] == [request for _, sent in calls for request in sent]
 
     clients.each(test)
+
+
+@pytest.mark.parametrize(("release_in", "result"), [(1, "NotCommitted 0 timed-out"), (3_600, None)])
+def test_no_work_begins_on_a_hold_that_may_have_run_out(clients: Clients, release_in: int, result: str | None) -> None:
+    """A retry gets the first attempt's answer, although other calls may have spent that credit since."""
+
+    def replayed(exchange: mocks.Exchange) -> None:
+        exchange.send(200, {"results": [{"status": 200, "body": mocks.RECEIPT, "replayed": True}]})
+
+    def test(driver: Driver) -> None:
+        lost = error(504, "outcome-unknown", {"Retry-After": "1"})
+        found, seen = perform(driver, [lost, lost, replayed], [reserve("a", release_in=release_in)])
+        assert found == [result]
+        assert (b"release:" in seen[-1].text) == bool(result)
+
+    clients.each(test)

@@ -59,6 +59,7 @@ const tooLate =
   "does, use openReservation() and settle()";
 // How many refusing ledgers a client remembers.
 const refusingMax = 10_000;
+const ranOut = "the hold may have run out before its answer came, so nothing is reserved: reserve again";
 const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
 // Has a warning for each open reservation. Some runtimes lack it.
 const openReservations =
@@ -390,6 +391,7 @@ export class LedgerReservation {
       const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note: this.note };
       return this._ledger(id).prepare("reserve", body, this._id);
     });
+    const endsEarliest = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
     const results = await performBatch(this._cluster._caller, requests, undefined, this._mayBeHeld.size > 0);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
@@ -397,6 +399,10 @@ export class LedgerReservation {
       const hasFailed = result instanceof HoldfastError;
       if (!hasFailed || result instanceof OutcomeUnknown) this._mayBeHeld.add(id);
       if (!hasFailed) refusingSince.delete(id);
+      // It is the answer to an earlier attempt, so other calls may have spent that credit since.
+      if (!hasFailed && result?.replayed && now() >= endsEarliest) {
+        firstError ??= new NotCommitted(0, { code: "timed-out", message: ranOut, id });
+      }
       if (result instanceof Refused && !refusingSince.has(id)) refusingSince.set(id, now());
       if (refusingSince.size > refusingMax) forgetOldest(refusingSince);
       if (hasFailed && !firstError) {

@@ -57,12 +57,14 @@ export class _Attempts {
   async make<Result>(request: _Request, commands: Array<_Command | undefined>): Promise<Result | _Failure> {
     const { patience } = this.caller;
     const isRepeatable = commands.every((command) => !command || command.key !== undefined);
+    // A command that may have happened may be a reservation.
+    const isUrgent = request.isUrgent || commands.some((command) => command?.mayHaveHappened);
     this.last = undefined;
     const millisecondsLeft = this.deadline - now();
     for (;;) {
       const node = this.caller.choose(this.untried, request.isLocal);
       const wasDown = node.isDown(patience);
-      const place = new _Place(node.queue, this.isSlow ? "slow" : request.isUrgent ? "urgent" : "normal");
+      const place = new _Place(node.queue, this.isSlow ? "slow" : isUrgent ? "urgent" : "normal");
       try {
         await this.awaitTurn(place, millisecondsLeft);
         if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);

@@ -35,6 +35,7 @@ _RELEASE_IN_MAX = 366 * 86_400
 _DELIVERY_SECONDS = 60
 # How many refusing ledgers a client remembers.
 _REFUSING_MAX = 10_000
+_RAN_OUT = "the hold may have run out before its answer came, so nothing is reserved: reserve again"
 _OTHER_ATTEMPT_FAILED = "another attempt was settling under this key, but has not paid: call settle() again"
 
 _ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
@@ -308,11 +309,15 @@ class LedgerReservation:
         refusing_since = self._caller._refusing_since
         is_holding = bool(self._may_be_held)
         self._may_be_held += requests
-        first_error = None
+        first_error: HoldfastError | None = None
+        ends_earliest = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
         results = await _perform_batch(self._caller, requests.values(), is_urgent=is_holding)
         for id, result in zip(requests, results, strict=True):
             if isinstance(result, Receipt):
                 refusing_since.pop(id, None)
+                # It is the answer to an earlier attempt, so other calls may have spent that credit since.
+                if result.replayed and time.monotonic() >= ends_earliest:
+                    first_error = first_error or NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT, "id": id})
                 continue
             if not isinstance(result, OutcomeUnknown):
                 self._may_be_held.remove(id)

@@ -65,7 +65,9 @@ class _Attempts:
     async def make(self, request: _Request, commands: Sequence[_Command]) -> Any:
         """Returns a node's document, or its open event stream."""
         caller = self._caller
-        priority: _Priority = "slow" if self._is_slow else "urgent" if request.is_urgent else "normal"
+        # A command that may have happened may be a reservation.
+        is_urgent = request.is_urgent or any(command.may_have_happened for command in commands)
+        priority: _Priority = "slow" if self._is_slow else "urgent" if is_urgent else "normal"
         self._last = None
         seconds_left = self._deadline - time.monotonic()
         while True:
