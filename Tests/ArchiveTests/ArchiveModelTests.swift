@@ -43,6 +43,8 @@ private struct ModelRun {
     private let weather: Weather
     private var dice: RandomGenerator
     private var archiver: Archiver?
+    /// What a lease would tell each archiver.
+    private var archiveID: UniqueID?
     private var ids = ["w0", "w1", "w2"]
     private var counts = ["w0": 0, "w1": 0, "w2": 0]
     /// Whether each erasure is known to be archived.
@@ -144,6 +146,10 @@ private struct ModelRun {
         let reach = hasShortReach ? Duration.milliseconds(500) : .days(30)
         let archiver =
             archiver ?? test.archiver(to: store) { ($0.pieceBytes, $0.reach, $0.prunes) = (2_000, reach, true) }
+        if self.archiver == nil {
+            guard let opened = try? await archiver.open(expecting: archiveID) else { return }
+            archiveID = opened.id
+        }
         self.archiver = archiver
         let isKeptUp = await archiver.keepUp()
         guard let round = try? await archiver.round(), round.problem == nil else { return }
