@@ -119,6 +119,42 @@ import Testing
         }
     }
 
+    @Test func `a stop notices without a listing that the oldest objects have expired`() async throws {
+        try await ArchivedNode.run { test in
+            let archiver = test.archiver()
+            try await test.add(5)
+            try await archiver.round()
+            for name in try await test.objects() where name != "archive.json" && !name.hasPrefix("ends/") {
+                try test.lose(name)
+            }
+            try await archiver.round(for: [.stop])
+            #expect(await archiver.problemTypes == [.archiveDamaged])
+            #expect(try await test.restored() == [5])
+        }
+    }
+
+    @Test func `an archiver reads a copy before it continues it, and repairs a file that is cut short`() async throws {
+        try await ArchivedNode.run { test in
+            let first = test.archiver()
+            for _ in 0..<3 {
+                try await test.add(5)
+                try await first.round()
+            }
+            let (target, cut) = (FolderStore(test.folder + "/copy"), try await test.objects("log/")[0])
+            try await copy(test, to: target) { $0 != cut }
+            try await target.put(cut, bytes: Array(try #require(try await FolderStore(test.path).get(cut)).prefix(50)))
+            let store = WatchedStore(target.address)
+            let second = test.archiver(to: store)
+            try await second.round()
+            #expect(await second.problemTypes == [.archiveDamaged])
+            #expect(try await test.restored(from: target) == [15])
+
+            let reads = store.names(.get).count { $0 == cut }
+            try await test.archiver(to: store).round()
+            #expect(store.names(.get).count { $0 == cut } == reads, "the next archiver does not read it all again")
+        }
+    }
+
     @Test(arguments: ["archive.json", "ends/", "erasures/", "snapshots/", "starts/"], [false, true])
     func `a copy without a marker or list restores what the original does`(missing: String, isPruned: Bool) async throws
     {

@@ -204,7 +204,7 @@ import Testing
             let listing = store.requests - before - marking
 
             var upkeep = await archiver.upkeep
-            // Up to a TiB. S3 lists a thousand objects at once, a put first reads, and the marker is read 720 times.
+            // Up to a TiB. S3 lists a thousand objects at once, a put first reads, and two markers are read 360 times.
             for objects in [10, 13_000, 131_000] {
                 upkeep.objects = objects
                 let runs = Duration.days(1) / upkeep.pause(shortest: .seconds(30), eraseWithin: .days(1))

@@ -181,6 +181,16 @@ extension AlteredName {
     }
 }
 
+/// Says that an archiver has written or read the objects at an address, so that a copy elsewhere is recognized.
+struct PlaceName: ObjectName {
+    static let folder = "places"
+    /// XXH64 of the address.
+    var numbers: [UInt64]
+
+    init(address: String) { numbers = [Checksum.xxh64(Array(address.utf8))] }
+    init(numbers: [UInt64]) { self.numbers = numbers }
+}
+
 /// Lists the pieces that were searched for the entities of this many erasures, and have none of them.
 struct SearchName: ObjectName {
     static let folder = "searches"

@@ -24,12 +24,14 @@ package actor Archiver {
         /// Whether it was read from the store, and no round has continued it yet.
         var isResumed = false
         var erasedKeys = PendingKeys()
-        /// When the store last showed that it has `marker`; nil before the first round.
+        /// The oldest marker that a restore of the newest moment needs. A bucket's rule deletes that first.
+        var base: SnapshotName?
+        /// When the store last showed that it has both; nil before the first round.
         var confirmedAt: ContinuousClock.Instant?
 
         func isCheckDue(at now: ContinuousClock.Instant) -> Bool {
             guard let confirmedAt else { return true }
-            return now - confirmedAt >= Archiver.idleCheckInterval
+            return now - confirmedAt >= Archiver.checkInterval
         }
     }
 
@@ -69,8 +71,8 @@ package actor Archiver {
     private static let interval = Duration.seconds(5)
     /// How often the archive of an idle cluster notes that it is still complete.
     private static let idleInterval = Duration.seconds(900)
-    /// How often it asks whether the store still has that note.
-    private static let idleCheckInterval = Duration.seconds(120)
+    /// How often it asks whether the store still has the beginning and the end of the newest history.
+    private static let checkInterval = Duration.seconds(240)
     /// How often a round reads on for the erasures of entries that it found blank.
     private static let passesMax = 5
 
@@ -353,6 +355,7 @@ package actor Archiver {
         upkeep.isSearchCurrent = false
         try await loadErasures(of: archive, for: contents, expecting: lists)
         try await repairErasures(of: archive)
+        try await checkIfCopied(archive, contents)
         let coverage = Coverage(intact(contents))
         // Another archiver may have begun a new history already.
         if case .broken(let history, let reason) = state, (coverage.histories.last?.id ?? 0) <= history {
@@ -382,13 +385,13 @@ package actor Archiver {
         guard let newest = history.log.max(by: { ($0.lastRound, $0.time) < ($1.lastRound, $1.time) }) else {
             var reader = HistoryReader(archive, contents, history, from: snapshot)
             while try await reader.next() != nil {}
-            return Head(history: history.id, ends: reader.ends, isResumed: true)
+            return Head(history: history.id, ends: reader.ends, isResumed: true, base: snapshot)
         }
         guard let piece = try await archive.read(newest) else { throw Overtaken() }
         var found = Head(
             history: history.id, round: newest.lastRound, ends: [:], moment: piece.moment,
             through: history.times.through, marker: history.end, isResumed: true,
-            erasedKeys: try await PendingKeys(in: archive, of: history.id))
+            erasedKeys: try await PendingKeys(in: archive, of: history.id), base: snapshot)
         for run in piece.runs { found.ends[run.group] = run.end }
         if history.end?.round != newest.lastRound {
             try await markEnd(of: &found, in: archive, replacing: Array(contents.ends.keys))
@@ -401,6 +404,8 @@ package actor Archiver {
         -> (WallTime?, problem: String?)
     {
         let began = ContinuousClock.now
+        let isCheckDue = movesEnd || head.isCheckDue(at: began)
+        if isCheckDue, let base = head.base, try await store.get(base.text) == nil { throw Overtaken() }
         var (logs, clock) = try await readLogs()
         // Another coordinator's clock may be slightly behind. A larger step back corrects a wrong clock.
         let time = head.through < clock.now.adding(Timeline.tolerance) ? max(clock.now, head.through) : clock.now
@@ -444,12 +449,12 @@ package actor Archiver {
             let markers = try await markers(in: archive, endingWith: head)
             head.through = time
             try await markEnd(of: &head, in: archive, replacing: markers)
-        } else if let marker = head.marker, head.isCheckDue(at: began) {
+        } else if let marker = head.marker, isCheckDue {
             guard try await store.get(marker.text) != nil else { throw Overtaken() }
         } else {
             return (nil, problem)
         }
-        head.confirmedAt = began
+        if isCheckDue { head.confirmedAt = began }
         return (clock.now, problem)
     }
 

@@ -31,7 +31,7 @@ extension Archiver {
             try await add(try await erasures(of: logs.status, history: id), at: copy.name.from, to: archive)
         }
         try await archive.mark(copy.name)
-        return Head(history: id, ends: copy.ends)
+        return Head(history: id, ends: copy.ends, base: copy.name)
     }
 
     /// Takes a snapshot once the log since the last one is as large as that, so a restore reads about twice its result

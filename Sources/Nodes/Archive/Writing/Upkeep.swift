@@ -169,6 +169,19 @@ extension Archiver {
     /// Without the objects that are known to be damaged.
     func intact(_ contents: Contents) -> Contents { contents.without(Set(upkeep.damaged.keys)) }
 
+    /// Reads all objects of an archive that was written at another address, as a copy can have files that are cut short.
+    func checkIfCopied(_ archive: Archive, _ contents: Contents) async throws {
+        let (places, own) = (try await archive.names(PlaceName.self), PlaceName(address: archive.address))
+        guard places[own] == nil else { return }
+        if !places.isEmpty {
+            logger.info(
+                "reading all objects first, as the archive was copied", metadata: ["archive": "\(archive.address)"])
+            upkeep.tags = [:]
+            try await check(archive, contents, except: [])
+        }
+        try await archive.mark(own)
+    }
+
     /// Reads the objects that are new or were changed since the last listing, and one of the others in turn.
     private func check(_ archive: Archive, _ contents: Contents, except merged: Set<String>) async throws {
         let all = (contents.pieces.map(\.text) + contents.erasureLists.map(\.text)).sorted()

@@ -138,6 +138,9 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
                     ? "Nothing can be restored yet: the first copy is not complete."
                     : "No moment has all its objects. `holdfast journal restore --dry-run` shows whether the rest suffices."
             )
+        } else {
+            lines.append(
+                "That goes by the objects' names. `holdfast journal verify` reads them, as you should for a copy.")
         }
         if status.erasures > 0 {
             let rest =
