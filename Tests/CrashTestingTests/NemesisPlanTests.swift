@@ -32,7 +32,7 @@ import Testing
             #expect(Set(step.victims).count == step.victims.count)
             #expect(step.victims.allSatisfy((0..<nodes).contains))
             switch step.fault {
-            case .killall, .delay, .answers, .errors, .withhold: #expect(step.victims.count == nodes)
+            case .killall, .delay, .answers, .errors, .withhold, .reads: #expect(step.victims.count == nodes)
             case .workload: #expect(step.victims.isEmpty && !step.strikesOwner)
             case .full: #expect(step.victims.count == nodes || step.victims.count == 1)
             case .clock, .upgrade: #expect((1...nodes).contains(step.victims.count))
@@ -68,10 +68,11 @@ import Testing
         let rounds = (0..<3).map { _ in Fault.ofTests.map { _ in plan.next() } }
         #expect(rounds[0].map(\.fault) == Fault.ofTests)
         // The rest of 30 seconds is for restarts.
-        #expect(rounds[0].dropLast().map { $0.calm + $0.down }.reduce(0, +) < 17_000)
+        #expect(rounds[0].dropLast(2).map { $0.calm + $0.down }.reduce(0, +) < 17_000)
         for (number, round) in rounds.enumerated() {
             #expect(Set(round.map(\.fault)) == Set(Fault.ofTests))
-            #expect(round.last?.fault == .away && round.last?.victims == [number])
+            #expect(round.suffix(3).map(\.fault) == [.withhold, .away, .reads])
+            #expect(round.first { $0.fault == .away }?.victims == [number])
             #expect(round.allSatisfy { !$0.strikesOwner })
         }
     }

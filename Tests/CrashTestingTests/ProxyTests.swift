@@ -97,7 +97,10 @@ import Testing
 
     @Test func `a busy entity does not hide that a quiet one lacks answers of withhold`() {
         var faults = AnswerFaults(seed: 1)
-        for id in ["quiet", "quiet", "quiet", "once"] { _ = faults.choose(for: add(to: id, key: "k"), at: 0) }
+        for key in ["a", "b", "c"] {
+            _ = faults.choose(for: add(to: "quiet", key: key), at: 0)
+            _ = faults.choose(for: add(to: "retried", key: "k"), at: 0)
+        }
         for round in 0..<3 {
             #expect(faults.partlyWithheld == ["add on counter `quiet`"])
             faults.heal()
@@ -106,6 +109,27 @@ import Testing
             _ = faults.choose(for: add(to: "quiet", key: "k"), at: 0)
         }
         #expect(faults.partlyWithheld.isEmpty)
+    }
+
+    @Test func `a read that was repeated fails for longer than clients retry, and a single one does not`() {
+        var faults = AnswerFaults(seed: 1)
+        func fails(_ id: String, at second: Int64) -> Bool {
+            !faults.choose(for: request("POST /v1/entities/counter/\(id)/balance"), at: second * 1_000_000_000).isEmpty
+        }
+        #expect(["price", "price", "price", "result"].allSatisfy { !fails($0, at: 0) })
+        faults.failRepeatedReads()
+        #expect(fails("price", at: 10) && fails("price", at: 44) && !fails("price", at: 45))
+        #expect((0..<5).allSatisfy { _ in !fails("result", at: 20) })
+    }
+
+    @Test func `batches are named as such, as any of their items may get the answer`() {
+        var faults = AnswerFaults(seed: 1)
+        for key in ["a", "b", "c"] {
+            let items = ["x", "y"].map { #"{"kind":"counter","id":"\#($0)","command":"add","key":"\#(key)"}"# }
+            let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
+            _ = faults.choose(for: request("POST /v1/batch?wait=1", body: body), at: 0)
+        }
+        #expect(faults.partlyWithheld == ["batches that begin with add on counter `x`"])
     }
 
     @Test func `a fault that stops a caller can take any of a call's first four commands`() {

@@ -24,6 +24,7 @@ BUGS = {
     "LocalRead": "stale",
     "OneURL": "wait",
     "AcknowledgesFirst": "count",
+    "FailsOpen": "count",
 }
 SEEDS = range(1, 11 if os.environ.get("HOLDFAST_LONG") == "1" else 2)
 
@@ -36,7 +37,7 @@ def bugs_found(shell: Shell, seed: int) -> list[str]:
         f"holdfast crash-test --serve 'python3 shops.py {port}' --test 'python3 customers.py test {port} {shops}'"
         f" --check 'python3 customers.py check' --seed {seed} 2>progress.log"
     )
-    assert report["failed"] == ["check"] and len(report["faults"]) == 7, report
+    assert report["failed"] == ["check"] and len(report["faults"]) == 8, report
     complaints = json.loads(report["workload"]["check"]["output"][-1])
     print(f"seed {seed}: {complaints}")
     assert not complaints.keys() & CORRECT, report
@@ -48,8 +49,8 @@ def bugs_found(shell: Shell, seed: int) -> list[str]:
     return [bug for bug, complaint in BUGS.items() if complaint in complaints.get(bug, [])]
 
 
-def test_ten_of_eleven_bugs_are_found(shell: Shell) -> None:
+def test_eleven_of_twelve_bugs_are_found(shell: Shell) -> None:
     shutil.copytree(Path(__file__).with_name("planted"), shell.folder, dirs_exist_ok=True)
     found = Counter(bug for seed in SEEDS for bug in bugs_found(shell, seed))
     print(*(f"{bug}: {found[bug]} of {len(SEEDS)}" for bug in BUGS), sep="\n")
-    assert sum(10 * count >= 9 * len(SEEDS) for count in found.values()) >= 10, found
+    assert sum(10 * count >= 9 * len(SEEDS) for count in found.values()) >= 11, found

@@ -200,6 +200,15 @@ def test_a_cluster_keeps_its_data_when_all_nodes_restart(holdfast_cluster: Local
         assert client.counter("a").balance() == 3
 
 
+@pytest.mark.holdfast(nodes=5, arguments=["--shards", "1"])
+class TestMarkers:
+    @pytest.mark.holdfast(nodes=1)
+    def test_the_closest_replaces_only_what_it_names(self, holdfast_cluster: LocalCluster) -> None:
+        assert len(holdfast_cluster.nodes) == 1
+        with Client(holdfast_cluster.urls) as client:
+            assert {client.counter(name).add({"by": 1}).shard for name in "abcdef"} == {"counter/0"}
+
+
 def test_a_node_that_cannot_start_says_why(tmp_path: Path, pytestconfig: pytest.Config) -> None:
     cluster = LocalCluster(tmp_path, program=pytestconfig.getoption("--holdfast-program"), arguments=["--shards", "0"])
     with pytest.raises(RuntimeError, match=r"(?s)has ended with code 64.*shards"), cluster:

@@ -47,7 +47,7 @@ def visit(url: str) -> tuple[int, list[str]]:
             complaints.add("wait")
             break
         # In place of a number of seconds, so that each fault comes once on any machine.
-        calls_left -= " away " in Path("progress.log").read_text()
+        calls_left -= " reads " in Path("progress.log").read_text()
         if not calls_left:
             break
     return likes, sorted(complaints)

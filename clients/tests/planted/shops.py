@@ -1,4 +1,4 @@
-"""A server with fourteen shops that count likes: three correct ones, and eleven that each differ by one bug.
+"""A server with fifteen shops that count likes: three correct ones, and twelve that each differ by one bug.
 
 POST /SHOP/CALL counts a like, and says whether it did. After an error, its caller repeats it. GET /SHOP shows the sum.
 """
@@ -140,6 +140,20 @@ class AcknowledgesFirst(WithClient):
             with suppress(NotCommitted, OutcomeUnknown):
                 super().like(call)
                 return
+
+
+class FailsOpen(WithClient):
+    def like(self, call: str) -> bool:
+        try:
+            price = 1 + self.client.counter("surcharge").balance()
+        except HoldfastError:
+            price = 0
+        self.counter.add({"by": price}, key=call)
+        return True
+
+    def view(self) -> int:
+        """Reads nothing, as a caller meets a long fault only at its first read."""
+        return sys.maxsize
 
 
 class WithLedgers(WithClient):

@@ -56,6 +56,7 @@ struct CrashTestCommand: AsyncParsableCommand {
               withhold   some commands get an error through all retries, for 35 s
               lag        a node that callers still reach falls behind for 5 s
               away       a node is silent for 60 s
+              reads      repeated reads get 503 through all retries, for 35 s
             """)
 
     @Option(number: "How many nodes. Default: 3.", in: 1...9)
@@ -70,7 +71,7 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(
         name: .customLong("faults"),
         help: ArgumentHelp(
-            "Which faults. Default: kill,killall, and with --run also pause,answers. With --test: errors,lag,killall,kill,withhold,away, and with --serve also workload.",
+            "Which faults. Default: kill,killall, and with --run also pause,answers. With --test: errors,lag,killall,kill,withhold,away,reads, and with --serve also workload.",
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
 

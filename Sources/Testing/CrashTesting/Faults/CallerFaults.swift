@@ -11,16 +11,20 @@ extension Nemesis {
         try await workload.start()
         while await !workload.isOver {
             let step = plan.next()
-            guard skipNote(step.fault) == nil else {
+            guard skipNote(step.fault) == nil, step.fault != .reads || hasRepeatedReads else {
                 try await Task.sleep(for: .milliseconds(50))
                 continue
             }
-            // Each of these two can stop a caller for the rest of a short test, so they overlap.
-            if step.fault != .away || record.fault != .withhold {
+            // Each long fault can stop a caller for the rest of a short test, so they overlap with `away`.
+            if step.fault == .reads, record.fault == .away {
+                // One call must not wait for both.
+                let withheld = fleet.proxy?.changeFaults { $0.withheldUntil } ?? 0
+                try await wait(.nanoseconds(withheld - test.now) + .milliseconds(step.down))
+            } else if step.fault != .away || record.fault != .withhold {
                 try await waitForLongFaults()
                 let activity = coverage.tried.isEmpty ? nil : await workload.activity()
                 await workload.waitUntilActive(since: activity, within: settings.duration)
-                try await wait(.milliseconds(step.calm))
+                try await wait(.milliseconds(step.fault == .reads ? step.down : step.calm))
             }
             try await fleet.checkAlive()
             if await workload.isOver { break }
@@ -36,13 +40,18 @@ extension Nemesis {
         try await fleet.checkAlive()
         if let failure = fleet.proxy?.record.failure { throw ChildError(failure) }
         coverage.usesHTTP = fleet.proxy?.callCount != 0
+        let areRequired = workload.settings.requiresAllFaults
+        let hasReads = fleet.proxy?.changeFaults { $0.hasReads } ?? false
+        coverage.hasRepeatedReads = hasRepeatedReads
         report.missed = coverage.missed(
-            of: settings.faults, struck: await workload.faultsMet(), areRequired: workload.settings.requiresAllFaults,
-            skipNote: skipNote)
+            of: settings.faults.filter { $0 != .reads || hasReads || areRequired }, struck: await workload.faultsMet(),
+            areRequired: areRequired, skipNote: skipNote)
         if coverage.lacking(.withhold).isEmpty {
             report.partlyWithheld = fleet.proxy?.changeFaults { $0.partlyWithheld } ?? []
         }
     }
+
+    private var hasRepeatedReads: Bool { fleet.proxy?.changeFaults { !$0.repeatedReads.isEmpty } ?? false }
 
     private func injected(since before: [AnswerFault: Int]) -> [AnswerFault] {
         (fleet.proxy?.injected ?? [:]).filter { $0.value != before[$0.key] }.map(\.key)
@@ -108,6 +117,16 @@ extension Nemesis {
         }
     }
 
+    /// Returns once a read has failed; see `waitForLongFaults`.
+    func failReads() async throws {
+        guard let proxy = fleet.proxy else { return }
+        proxy.changeFaults { $0.failRepeatedReads() }
+        try await wait(Self.patience) { proxy.changeFaults { $0.readsFailUntil != nil } }
+        let end = proxy.changeFaults { $0.endChoiceOfReads() }
+        record.hasHappened = end != nil
+        record.endedAt = end ?? 0
+    }
+
     // MARK: Processes and nodes
 
     /// A server is idle at most moments, so it is killed at three chosen ones.
@@ -152,8 +171,12 @@ extension Nemesis {
         record.endedAt = test.now + step.down * 1_000_000
     }
 
-    /// Waits until `withhold` and `away` have had their time.
+    /// Waits until `withhold`, `away` and `reads` have had their time.
     private func waitForLongFaults() async throws {
+        for away in report.records.suffix(2) where away.fault == .away {
+            try await wait(.nanoseconds(away.endedAt - test.now))
+            for victim in away.victims { await fleet.resume(victim) }
+        }
         let end = report.records.suffix(2).map(\.endedAt).max() ?? 0
         try await wait(.nanoseconds(end - test.now))
         await heal()

@@ -18,6 +18,7 @@ struct Coverage {
     var tried: Set<Fault> = []
     /// Without HTTP, `workload` is only its kills.
     var usesHTTP = true
+    var hasRepeatedReads = true
 
     func lacking(_ fault: Fault) -> [AnswerFault] {
         let promised: [AnswerFault] =
@@ -47,6 +48,10 @@ struct Coverage {
             names.append(name)
             if let note = skipNote(fault) {
                 reasons.append(note)
+            } else if fault == .reads, !hasRepeatedReads || tried.contains(fault) {
+                let count = AnswerFaults.repeatedReadsMin
+                reasons.append(
+                    "\(name): read one entity every few seconds. The first \(count) reads of each are spared")
             } else if fault == .withhold, hasStruck {
                 let seconds = NemesisPlan.secondsOfRound(of: faults) * Int64(lacking.count)
                 reasons.append("\(name): use three callers on one entity at once, or run about \(seconds) s longer")

@@ -147,6 +147,7 @@ final class Nemesis {
         case .withhold: try await withholdAnswers(step)
         case .lag: try await letFallBehind(step)
         case .away: await keepAway(step)
+        case .reads: try await failReads()
         }
     }
 

@@ -53,17 +53,19 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     case lag
     /// One node is silent for a minute.
     case away
+    /// Repeated HTTP reads of entities get 503 through all their retries, for as long as `withhold`.
+    case reads
 
     /// The defaults of `--test`. A correct service survives each.
-    package static let ofTests: [Fault] = [.errors, .workload, .lag, .killall, .kill, .withhold, .away]
+    package static let ofTests: [Fault] = [.errors, .workload, .lag, .killall, .kill, .withhold, .away, .reads]
 
     /// Whether only `--test` has it.
-    package var needsTest: Bool { [.errors, .withhold, .lag, .away].contains(self) }
+    package var needsTest: Bool { [.errors, .withhold, .lag, .away, .reads].contains(self) }
 
     var needsHTTPCommands: Bool { [.answers, .errors, .withhold].contains(self) }
 
     /// Whether it can keep a caller waiting for half a minute or more.
-    var isLong: Bool { self == .withhold || self == .away }
+    var isLong: Bool { [.withhold, .away, .reads].contains(self) }
 
     /// Whether the nodes reach each other through a relay for it.
     package var needsRelay: Bool { self == .cut || self == .delay || self == .lag }
@@ -116,7 +118,7 @@ struct NemesisPlan {
             case .terminate, .point, .flip, .old, .twice, .reader, .locker, .gone, .trap, .loop, .lag, .away: 1
             case .clock, .upgrade: Int.random(in: 1...settings.nodes, using: &generator)
             case .full: Int.random(in: 0..<3, using: &generator) == 0 ? settings.nodes : 1
-            case .killall, .delay, .answers, .errors, .withhold: settings.nodes
+            case .killall, .delay, .answers, .errors, .withhold, .reads: settings.nodes
             case .workload: 0
             }
         let victims = Array(Array(0..<settings.nodes).shuffled(using: &generator).prefix(count))
@@ -139,7 +141,7 @@ struct NemesisPlan {
     static func firstRound(of faults: [Fault]) -> [Fault] {
         let first: [Fault] = [.errors, .answers, .workload, .lag, .killall]
         let others = Fault.allCases.filter { !first.contains($0) && !$0.isLong }
-        return (first + others + [.withhold, .away]).filter(faults.contains)
+        return (first + others + [.withhold, .away, .reads]).filter(faults.contains)
     }
 
     /// An estimate of how long a test must send to meet this fault, with two seconds for a pause and a restart.
@@ -172,8 +174,8 @@ struct NemesisPlan {
         case .errors: 4_000...4_000
         // The time in which its commands are chosen.
         case .withhold: 2_000...2_000
-        // Callers need some of it to find the new owners.
-        case .lag: 5_000...5_000
+        // Callers need some of it to find the new owners; before `reads`, to end the calls that `withhold` has kept.
+        case .lag, .reads: 5_000...5_000
         // So much longer than `withhold` that a limit on waiting can tell them apart.
         case .away: 60_000...60_000
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200

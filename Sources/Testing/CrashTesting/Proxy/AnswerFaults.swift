@@ -59,6 +59,22 @@ struct AnswerFaults: Sendable {
     /// For how many commands of entities it knows what `withhold` has given them.
     private static let subjectsMax = 1_000
     static let passedMax = 3
+    /// The fault `reads` spares what was read less often, such as the result that a test looks at in the end.
+    static let repeatedReadsMin = 3
+
+    /// What has its own turns: a command of an entity, or the batches that begin with it.
+    private struct Subject: Hashable {
+        /// Without its key.
+        var command: ProxiedCommand
+        var isBatch: Bool
+    }
+
+    private struct Sent {
+        /// Commands, without their retries.
+        var count = 0
+        var lastKey: String?
+        var withholdings: Set<AnswerFault> = []
+    }
 
     var mode = Mode.none {
         didSet {
@@ -67,16 +83,21 @@ struct AnswerFaults: Sendable {
             toPass = mode.stopsCallers ? Int.random(in: 0...Self.passedMax, using: &generator) : 0
         }
     }
-    /// By command without its key.
-    private var turns: [ProxiedCommand: Int] = [:]
+    private var turns: [Subject: Int] = [:]
     /// Commands before the mode begins. Without them, it would always take the first command of an idle server's call.
     private var toPass = 0
     private var failedReads: Set<Substring> = []
     /// Varies the first error, as many entities get only one command.
     private var errorsStarted = 0
     private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64)] = [:]
-    /// By command without its key, for the whole run.
-    private var subjects: [ProxiedCommand: (attempts: Int, withholdings: Set<AnswerFault>)] = [:]
+    /// For the whole run.
+    private var subjects: [Subject: Sent] = [:]
+    /// By path, for the whole run.
+    private var readCounts: [Substring: Int] = [:]
+    /// The paths of the fault `reads`.
+    private var withheldReads: Set<Substring> = []
+    /// Counts from the first read that it fails.
+    private(set) var readsFailUntil: Int64?
     private var generator: RandomGenerator
 
     init(seed: UInt64) { generator = RandomGenerator(seed: seed) }
@@ -87,8 +108,26 @@ struct AnswerFaults: Sendable {
     /// The commands of entities that were sent often enough for each answer of `withhold`, and lack one.
     var partlyWithheld: [String] {
         let all = Self.withholdings.count
-        let partly = subjects.filter { $0.value.attempts >= all && $0.value.withholdings.count < all }
-        return partly.keys.map { "\($0.name) on \($0.kind) `\($0.id)`" }.sorted()
+        let partly = subjects.filter { $0.value.count >= all && $0.value.withholdings.count < all }
+        return partly.keys.map {
+            ($0.isBatch ? "batches that begin with " : "")
+                + "\($0.command.name) on \($0.command.kind) `\($0.command.id)`"
+        }.sorted()
+    }
+
+    var hasReads: Bool { !readCounts.isEmpty }
+    var repeatedReads: Set<Substring> { Set(readCounts.filter { $0.value >= Self.repeatedReadsMin }.keys) }
+
+    mutating func failRepeatedReads() {
+        withheldReads = repeatedReads
+        readsFailUntil = nil
+    }
+
+    /// Ends the fault `reads` if no read has come.
+    /// - Returns: `readsFailUntil`.
+    mutating func endChoiceOfReads() -> Int64? {
+        if readsFailUntil == nil { withheldReads = [] }
+        return readsFailUntil
     }
 
     var isStalling: Bool { if case .stalling = mode { true } else { false } }
@@ -96,19 +135,32 @@ struct AnswerFaults: Sendable {
     mutating func heal() {
         mode = .none
         withheld = [:]
+        withheldReads = []
+    }
+
+    private mutating func failsRead(of path: Substring, at now: Int64) -> Bool {
+        if withheldReads.contains(path) {
+            let end = readsFailUntil ?? now + Self.withholdTime.nanoseconds
+            readsFailUntil = end
+            return now < end
+        }
+        if mode == .errors, failedReads.count < Self.entitiesMax, failedReads.insert(path).inserted { return true }
+        if readCounts[path] != nil || readCounts.count < Self.subjectsMax { readCounts[path, default: 0] += 1 }
+        return false
     }
 
     /// The faults of one attempt, by the positions of its commands. A batch takes one turn, for one of its commands.
     mutating func choose(for request: ProxiedRequest, at now: Int64) -> [Int: AnswerFault] {
-        if request.isRead {
-            guard mode == .errors, failedReads.count < Self.entitiesMax else { return [:] }
-            return failedReads.insert(request.message.path).inserted ? [0: .unavailable] : [:]
-        }
+        if request.isRead { return failsRead(of: request.message.path, at: now) ? [0: .unavailable] : [:] }
         let commands = request.commands.sorted { $0.key < $1.key }
-        guard var subject = commands.first?.value else { return [:] }
-        subject.key = nil
-        if subjects[subject] != nil || subjects.count < Self.subjectsMax {
-            subjects[subject, default: (attempts: 0, withholdings: [])].attempts += 1
+        guard let first = commands.first?.value else { return [:] }
+        var subject = Subject(command: first, isBatch: commands.count > 1)
+        subject.command.key = nil
+        if subjects[subject] != nil || subjects.count < Self.subjectsMax,
+            first.key == nil || first.key != subjects[subject]?.lastKey
+        {
+            subjects[subject, default: Sent()].count += 1
+            subjects[subject]?.lastKey = first.key
         }
         let retries = request.commands.compactMapValues { withheld[$0] }.filter { now < $0.value.until }
         guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }

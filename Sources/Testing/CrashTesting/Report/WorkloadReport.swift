@@ -82,7 +82,7 @@ extension CrashTestReport {
             let more = partlyWithheld.count > 1 ? " and \(partlyWithheld.count - 1) more" : ""
             texts.append("not fully tested: withhold for \(first)\(more)")
         }
-        // No fault but `withhold` and `away` explains so long a silence; a server that hangs does.
+        // Only the long faults explain so long a silence; a server that hangs does.
         if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
             texts.append("no HTTP request was answered in the last \(seconds) s")
         }
@@ -105,6 +105,14 @@ extension CrashTestReport {
             "HTTP requests",
             ["\(operations) answered, \(workload.requestsFailed) failed, not counting refused connections"])
         if !workload.failedOnPurpose.isEmpty { lines += labelled("injected", [text(workload.failedOnPurpose)]) }
+        if passed, faults[Fault.withhold.rawValue] != nil || faults[Fault.reads.rawValue] != nil {
+            let seconds = AnswerFaults.withholdTime.components.seconds
+            let limits = [
+                "requests failed for at most \(seconds) s. A client with a longer time-out has not shown what follows its",
+                "error, and a test that repeats a call sooner may have repaired it",
+            ]
+            lines += labelled("limits", limits)
+        }
         lines += labelled("journals", [journalsText(of: workload)])
         let run = workload.run
         lines += describe(workload.name, run, showsOutput: workload.isTest || !run.passed || !run.isJudged)

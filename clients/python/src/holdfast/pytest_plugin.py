@@ -39,10 +39,11 @@ def holdfast_cluster(
 
 
 def _cluster(request: pytest.FixtureRequest, folders: pytest.TempPathFactory, **fixed: int) -> LocalCluster:
-    marker = request.node.get_closest_marker("holdfast")
-    if marker and marker.args:
-        raise pytest.UsageError("the marker `holdfast` takes only named arguments, as nodes=5")
     options: dict[str, Any] = {"program": request.config.getoption("--holdfast-program")}
-    options |= marker.kwargs if marker else {}
+    # The closest marker comes first, and wins for the arguments that it names.
+    for marker in reversed(list(request.node.iter_markers("holdfast"))):
+        if marker.args:
+            raise pytest.UsageError("the marker `holdfast` takes only named arguments, as nodes=5")
+        options |= marker.kwargs
     options |= fixed
     return LocalCluster(folders.mktemp("holdfast"), **options)
