@@ -15,6 +15,10 @@ import Testing
         try RowCondition(expression).holds(id: Array("alice".utf8), revision: 7, state: state.map { Array($0.utf8) })
     }
 
+    private func scalar(_ value: RowCondition, of state: String) throws -> JSONValue {
+        try RowCondition.Row.borrowing(id: [97], revision: 1, state: Array(state.utf8), value.scalar(of:))
+    }
+
     @Test func `a condition is evaluated against a row's id, revision and state`() throws {
         for (expression, expected) in [
             ("state->>'balance' < 10", true), ("state->>'balance' > 10", false),
@@ -122,8 +126,8 @@ import Testing
 
     @Test func `a number in JSON text is ranked as a number`() throws {
         let value = try RowCondition(value: "state->'n'")
-        #expect(try value.scalar(id: [97], revision: 1, state: Array(#"{"n":9}"#.utf8)) == .integer(9))
-        #expect(try value.scalar(id: [97], revision: 1, state: Array(#"{"n":"9"}"#.utf8)) == .string(#""9""#))
+        #expect(try scalar(value, of: #"{"n":9}"#) == .integer(9))
+        #expect(try scalar(value, of: #"{"n":"9"}"#) == .string(#""9""#))
         #expect(try holds("json_array_length(state->'items') > 1"))
     }
 

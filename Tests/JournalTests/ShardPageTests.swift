@@ -1,5 +1,6 @@
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
@@ -39,6 +40,69 @@ import Testing
     ) throws -> (found: [String], next: String?) {
         let page = try reader.entities(group1, selection, changed: changed).get()
         return (page.entities.map { "\($0.id) \($0.revision) \($0.state.map { "\($0)" } ?? "quarantined")" }, page.next)
+    }
+
+    @Test(arguments: firstSeed..<firstSeed + (isLongRun ? 100 : 3))
+    func `conditions and groups give what plain SQLite gives`(seed: UInt64) throws {
+        var random = RandomGenerator(seed: seed)
+        func pick(_ choices: String...) -> String { choices.randomElement(using: &random) ?? "" }
+        func text(upTo count: Int) -> String {
+            (0..<Int.random(in: 0...count, using: &random)).map { _ in pick("a", "B", "é", "€", ":", "-", "%", "*") }
+                .joined()
+        }
+        let plain = try Connection(path: ":memory:", access: .create)
+        try plain.execute("CREATE TABLE t (id TEXT, revision, state, n AS (state->>'n'), m AS (state->>'m'))")
+        let rows = try (0..<200).map { number in
+            let n = pick("0", "-3", "7", "7", "2.5", "null", "1e2", " 4", "9223372036854775807")
+            let state = #"{"a":{"n":1},"m":\#(number % 11 - 5),"n":\#(n)}"#
+            let id = Array("\(text(upTo: 5))\(number)".utf8)
+            try plain.prepare("INSERT INTO t VALUES (?, ?, ?)")
+                .run([.text(id), .integer(Int64(1 + number % 3)), .text(Array(state.utf8))])
+            return EntityRow(
+                entity: id, stored: StoredState(revision: UInt64(1 + number % 3), state: Array(state.utf8)))
+        }
+        let folder = Folder()
+        let file = try journal(folder, Array(rows.dropFirst(20)))
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close(); try? file.close() }
+        for _ in 0..<40 {
+            func term() -> String {
+                let pattern = text(upTo: 2)
+                return pick(
+                    "n > m", "n IS NULL", "m % 2 = 0", "n = 7", "id GLOB '*\(pattern)*'", "id GLOB '[a-é]?*'",
+                    "id LIKE '%\(pattern)_%'", "id LIKE '%:%%' ESCAPE ':'", "instr(id, '\(pattern)') > 1",
+                    "m GLOB '-*'",
+                    "revision > 1")
+            }
+            let condition = "\(term()) \(pick("AND", "OR", "AND NOT")) \(term())"
+            let key = pick(
+                "m", "substr(id, 1, instr(id, ':') - 1)", "instr(id, '\(text(upTo: 2))')", "substr(id, 1, 1)",
+                "typeof(n)")
+            var selection = EntitySelection(
+                [.condition: condition], as: .groups(by: key, sum: "m", max: "id"), limit: 1)
+            var grouping = Grouping()
+            var next: String?
+            repeat {
+                selection.after = Array((next ?? "").utf8)
+                let changed = rows.prefix(20).filter { selection.after.lexicographicallyPrecedes($0.entity) }
+                // Pages end after 64 rows.
+                let page = try reader.entities(group1, selection, changed: changed) { false }.get()
+                for group in page.groups ?? [] { grouping.add(group.aggregate, to: group.key) }
+                next = page.next
+            } while next != nil
+            let found = grouping.sorted.map { group -> JSONValue in
+                [
+                    group.key, .integer(Int64(group.aggregate.count)), .integer(Int64(group.aggregate.sum)),
+                    group.aggregate.max,
+                ]
+            }
+            let row = try plain.prepare(
+                "SELECT json_array(\(key), count(*), sum(m), max(id)) FROM t WHERE \(condition) GROUP BY \(key) ORDER BY \(key)"
+            )
+            var expected: [JSONValue] = []
+            while try row.step() { expected.append(try JSONValue.parse(row.bytes(0))) }
+            #expect(found == expected, "\(condition), by \(key)")
+        }
     }
 
     @Test func `a member that is read in place gives what SQLite gives for it`() throws {

@@ -13,6 +13,8 @@ struct EntityWalk {
     private var result: Result
     /// The expressions of `result`.
     private let values: [RowCondition]
+    /// Whether a single row may use up the page's time.
+    private let runsStatements: Bool
     private var hasCheckedNames = false
     private let end = ContinuousClock.now + Self.timeMax
     private var count = 0
@@ -26,6 +28,8 @@ struct EntityWalk {
     private var grouping = Grouping()
     /// The value of `group-by`, for an aggregate.
     private var groupKey: RowCondition?
+    /// The last rows, which have one key and are in neither `aggregate` nor `grouping` yet. A key is often a prefix of the id.
+    private var run = Grouping.Group(key: .null, aggregate: Aggregate())
 
     private enum Result {
         case list
@@ -74,6 +78,7 @@ struct EntityWalk {
         isExact = if case .list = result { false } else { true }
         self.values = values.compactMap { $0 }
         needsStates = self.values.contains(where: \.usesState)
+        runsStatements = condition != nil || select != nil || self.values.contains { $0.plainMember == nil }
     }
 
     /// Whether to poll `isWanted` now.
@@ -83,91 +88,84 @@ struct EntityWalk {
     ///   - isHidden: the entity is in quarantine because its replicas differ.
     ///   - stale: tells which states the serving code has not made.
     mutating func take(_ row: EntityRow, isHidden: Bool, _ stale: StaleStates) throws(ConditionError) {
-        count += 1
         let stored = row.stored()
         let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
         let state = isReadable ? stored.state : nil
-        // A plain list shows that a state is missing. Other results would silently be wrong.
-        if isExact, !isReadable, condition?.usesState == true { throw .unreadable(row.entity) }
-        // Entities of revision 0 do not exist.
-        if stored.revision > 0 || stored.isQuarantined,
-            try condition?.holds(id: row.entity, revision: stored.revision, state: state) ?? true
-        {
-            if needsStates, !isReadable { throw .unreadable(row.entity) }
-            try add(row.entity, stored, state)
+        try RowCondition.Row.borrowing(id: row.entity, revision: stored.revision, state: state) {
+            (row) throws(ConditionError) in
+            // A plain list shows that a state is missing. Other results would silently be wrong.
+            if isExact, !isReadable, condition?.usesState == true { throw .unreadable(row) }
+            // Entities of revision 0 do not exist.
+            guard stored.revision > 0 || stored.isQuarantined, try condition?.holds(for: row) ?? true else { return }
+            if needsStates, !isReadable { throw .unreadable(row) }
+            try add(row, unapplied: stored.unappliedCount)
         }
         if !hasCheckedNames, let state, stored.revision > 0 {
             try select?.checkQuotedNames(state: state)
             hasCheckedNames = try condition?.checkNames(state: state) ?? true
             for value in values { hasCheckedNames = try value.checkNames(state: state) && hasCheckedNames }
         }
-        // An expression may use up the page's time with a single row.
-        let readsClock = isCheckDue || condition != nil || select != nil || !values.isEmpty
-        let size = (ranking?.bytes ?? bytes) + grouping.bytes
-        isFull =
-            entities.count >= limit || size >= EntitySelection.pageBytesMax
-            || (readsClock && ContinuousClock.now >= end)
+        endRow()
     }
 
-    /// Takes a stored row without copying it, if it only counts, adds plain members, or stays outside of a ranking. Most
-    /// rows of a sum or a top ten do. The entity must not be hidden or erased.
-    /// - Returns: false if the row needs `take`.
-    mutating func takeInPlace(_ row: StateRows.Borrowed, _ stale: StaleStates) -> Bool {
-        guard hasCheckedNames, condition == nil, groupKey == nil, row.revision > 0,
-            !stale.isOfOtherCode(StoredState(revision: row.revision, state: [], version: row.version))
-        else { return false }
-        switch result {
-        case .list, .revisions: return false
-        case .ranking(let expression):
-            guard let key = expression.plainMember?.integer(in: row.state), ranking?.admitsAsLastID(key) == false
-            else { return false }
-        case .aggregate(let sum, let min, let max):
-            let term = sum?.plainMember?.integer(in: row.state)
-            let least = min?.plainMember?.integer(in: row.state)
-            let most = max?.plainMember?.integer(in: row.state)
-            guard sum == nil || term != nil, min == nil || least != nil, max == nil || most != nil else { return false }
-            aggregate.count += 1
-            aggregate.sum += Int128(term ?? 0)
-            if least != nil || most != nil {
-                var part = Aggregate()
-                part.min = least.map(JSONValue.integer) ?? .null
-                part.max = most.map(JSONValue.integer) ?? .null
-                aggregate.add(part)
-            }
+    /// Takes a stored row without copying it. The entity must not be hidden or erased.
+    /// - Returns: false if the row needs `take`, as the first one does, and one that the serving code has not made.
+    mutating func takeInPlace(_ stored: StateRows.Borrowed, _ stale: StaleStates) throws(ConditionError) -> Bool {
+        guard hasCheckedNames, stored.revision > 0, !stale.isOfOtherCode(stored.state, version: stored.version) else {
+            return false
         }
-        count += 1
-        isFull = isCheckDue && ContinuousClock.now >= end
+        let row = RowCondition.Row(id: stored.entity, revision: stored.revision, state: stored.state)
+        if try condition?.holds(for: row) ?? true { try add(row, isLastID: true) }
+        endRow()
         return true
     }
 
-    private mutating func add(_ id: [UInt8], _ stored: StoredState, _ state: [UInt8]?) throws(ConditionError) {
-        let revision = stored.revision
-        var name: String { String(decoding: id, as: UTF8.self) }
+    private mutating func endRow() {
+        count += 1
+        let size = (ranking?.bytes ?? bytes) + grouping.bytes
+        isFull =
+            entities.count >= limit || size >= EntitySelection.pageBytesMax
+            || ((runsStatements || isCheckDue) && ContinuousClock.now >= end)
+    }
+
+    /// - Parameter isLastID: whether it is known to sort after all earlier rows, so that it loses a tie.
+    private mutating func add(_ row: RowCondition.Row, unapplied: Int = 0, isLastID: Bool = false)
+        throws(ConditionError)
+    {
         switch result {
-        case .list: append(try listed(id, revision, state))
-        case .revisions:
-            append(ListedEntity(id: name, revision: revision &+ UInt64(stored.unappliedCount), state: nil))
+        case .list: append(try listed(row))
+        case .revisions: append(ListedEntity(id: row.name, revision: row.revision &+ UInt64(unapplied), state: nil))
         case .ranking(let expression):
-            let key = try expression.scalar(id: id, revision: revision, state: state)
-            guard ranking?.admits(key, id: name) == true else { return }
-            let entity = try listed(id, revision, state)
+            let key = try expression.scalar(of: row)
+            if isLastID, case .integer(let number) = key, ranking?.admitsAsLastID(number) == false { return }
+            guard ranking?.admits(key, id: row.name) == true else { return }
+            let entity = try listed(row)
             ranking?.add((key, entity))
         case .aggregate(let sum, let min, let max):
-            var part = Aggregate()
-            part.count = 1
-            part.sum = Int128(try sum?.integer(id: id, revision: revision, state: state) ?? 0)
-            part.min = try min?.scalar(id: id, revision: revision, state: state) ?? .null
-            part.max = try max?.scalar(id: id, revision: revision, state: state) ?? .null
-            aggregate.add(part)
-            if let groupKey { grouping.add(part, to: try groupKey.scalar(id: id, revision: revision, state: state)) }
+            let term = Int128(try sum?.integer(of: row) ?? 0)
+            var extremes: Aggregate?
+            if min != nil || max != nil {
+                extremes = Aggregate()
+                extremes?.min = try min?.scalar(of: row) ?? .null
+                extremes?.max = try max?.scalar(of: row) ?? .null
+            }
+            if let key = try groupKey?.scalar(of: row), !run.has(key) { beginRun(of: key) }
+            run.aggregate.count += 1
+            run.aggregate.sum += term
+            if let extremes { run.aggregate.add(extremes) }
         }
     }
 
-    private func listed(_ id: [UInt8], _ revision: UInt64, _ state: [UInt8]?) throws(ConditionError) -> ListedEntity {
-        var shown = state
-        if let select, let state { shown = try select.value(id: id, revision: revision, state: state) }
-        return ListedEntity(
-            id: String(decoding: id, as: UTF8.self), revision: revision, state: shown.map(JSONText.init(checked:)))
+    private mutating func beginRun(of key: JSONValue) {
+        aggregate.add(run.aggregate)
+        if groupKey != nil, run.aggregate.count > 0 { grouping.add(run.aggregate, to: run.key) }
+        run = Grouping.Group(key: key, aggregate: Aggregate())
+    }
+
+    private func listed(_ row: RowCondition.Row) throws(ConditionError) -> ListedEntity {
+        var shown: [UInt8]?
+        if let state = row.state { shown = try select?.value(of: row) ?? Array(state) }
+        return ListedEntity(id: row.name, revision: row.revision, state: shown.map(JSONText.init(checked:)))
     }
 
     private mutating func append(_ entity: ListedEntity) {
@@ -176,7 +174,8 @@ struct EntityWalk {
     }
 
     /// - Parameter last: the id of the last row that was taken; nil if the shard has no more.
-    func page(endingAt last: [UInt8]?) -> EntityPage {
+    mutating func page(endingAt last: [UInt8]?) -> EntityPage {
+        beginRun(of: .null)
         var page = EntityPage(entities: entities, next: last.map { String(decoding: $0, as: UTF8.self) })
         if let first = ranking?.first {
             page.entities = first.map(\.entity)

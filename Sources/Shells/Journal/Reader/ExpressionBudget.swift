@@ -74,14 +74,17 @@ final class ExpressionBudget {
 }
 
 /// One of SQLite's functions whose time can grow faster than its arguments. It runs the built-in one in a connection of
-/// its own, so the results are SQLite's.
+/// its own, so the results are SQLite's. The commonest ones have a shortcut for two texts.
 private final class CostlyFunction {
     typealias Arguments = UnsafeBufferPointer<OpaquePointer?>
+
+    private enum Shortcut: String { case glob, like, instr }
 
     private let name: String
     /// -1 for any number.
     private let argumentCounts: [Int32]
     private let worstCase: (Arguments) -> Int
+    private let shortcut: Shortcut?
     private unowned let budget: ExpressionBudget
     private var connection: Connection?
     /// By the number of arguments. The connection finalizes them when it closes.
@@ -94,6 +97,7 @@ private final class CostlyFunction {
         self.argumentCounts = argumentCounts
         self.budget = budget
         self.worstCase = worstCase
+        shortcut = Shortcut(rawValue: name)
     }
 
     static func all(charging budget: ExpressionBudget) -> [CostlyFunction] {
@@ -141,6 +145,7 @@ private final class CostlyFunction {
 
     private func call(with arguments: Arguments, in context: OpaquePointer?) {
         guard budget.spend(worstCase(arguments)) else { return sqlite3_result_error_code(context, SQLITE_INTERRUPT) }
+        if let result = resultByShortcut(arguments) { return sqlite3_result_int64(context, result) }
         if connection == nil { connection = try? Connection(path: ":memory:", access: .create) }
         guard let handle = connection?.handle else { return sqlite3_result_error_nomem(context) }
         sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(budget.valueBytesMax))
@@ -157,6 +162,40 @@ private final class CostlyFunction {
         case SQLITE_TOOBIG: sqlite3_result_error_toobig(context)
         default: sqlite3_result_error(context, sqlite3_errmsg(handle), -1)
         }
+    }
+
+    /// Longer patterns are left to the built-in function, which has a limit for them.
+    private static let patternBytesMax = 1_024
+
+    private func resultByShortcut(_ arguments: Arguments) -> Int64? {
+        guard let shortcut, arguments.count == 2, let first = Self.text(arguments[0]),
+            let second = Self.text(arguments[1])
+        else { return nil }
+        switch shortcut {
+        case .instr: return Self.position(of: second, in: first)
+        case _ where first.count > Self.patternBytesMax: return nil
+        case .glob: return sqlite3_strglob(first.baseAddress, second.baseAddress) == 0 ? 1 : 0
+        case .like: return sqlite3_strlike(first.baseAddress, second.baseAddress, 0) == 0 ? 1 : 0
+        }
+    }
+
+    /// A zero byte follows it. Nil for other types.
+    private static func text(_ value: OpaquePointer?) -> UnsafeBufferPointer<CChar>? {
+        guard sqlite3_value_type(value) == SQLITE_TEXT, let start = sqlite3_value_text(value) else { return nil }
+        return UnsafeBufferPointer(
+            start: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self), count: Int(sqlite3_value_bytes(value)))
+    }
+
+    /// In characters, from 1; 0 if it is not there.
+    private static func position(of part: UnsafeBufferPointer<CChar>, in text: UnsafeBufferPointer<CChar>) -> Int64? {
+        guard let wanted = part.baseAddress, let start = text.baseAddress, !part.isEmpty else { return nil }
+        var characters: Int64 = 0
+        for offset in 0..<max(0, text.count - part.count + 1)
+        where offset == 0 || UInt8(truncatingIfNeeded: text[offset]) & 0xC0 != 0x80 {
+            characters += 1
+            if text[offset] == part[0], memcmp(start + offset, wanted, part.count) == 0 { return characters }
+        }
+        return 0
     }
 
     private func statement(for count: Int, in handle: OpaquePointer) -> OpaquePointer? {

@@ -46,10 +46,15 @@ extension JournalReader {
             var position = 0
             while storedID != nil || position < changed.count {
                 let order = Self.compare(storedID, position < changed.count ? changed[position].entity : nil)
+                var isTaken = false
                 if order < 0, mayBorrow, let id = storedID,
-                    let borrowed = StateRows.borrowed(row, entity: id, checksumStart),
-                    walk.takeInPlace(borrowed, stale)
+                    let found = StateRows.borrowed(row, entity: id, checksumStart)
                 {
+                    do throws(ConditionError) { isTaken = try walk.takeInPlace(found, stale) } catch {
+                        return .failure(error)
+                    }
+                }
+                if isTaken, let id = storedID {
                     if walk.isFull || (walk.isCheckDue && !isWanted()) {
                         return .success(walk.page(endingAt: Array(id)))
                     }

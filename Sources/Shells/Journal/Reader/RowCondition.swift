@@ -12,6 +12,28 @@ import HoldfastProtocol
 /// its input. `ExpressionBudget` limits its cost.
 /// - SeeAlso: https://www.sqlite.org/lang_expr.html, https://www.sqlite.org/c3ref/set_authorizer.html
 final class RowCondition {
+    /// An entity in memory that belongs to the caller.
+    struct Row {
+        var id: UnsafeRawBufferPointer
+        var revision: UInt64
+        /// Without one, `state` is NULL.
+        var state: UnsafeRawBufferPointer?
+
+        var name: String { String(decoding: id, as: UTF8.self) }
+
+        static func borrowing<Value>(
+            id: [UInt8], revision: UInt64, state: [UInt8]?, _ body: (Row) throws(ConditionError) -> Value
+        ) throws(ConditionError) -> Value {
+            let result: Result<Value, ConditionError> = id.withUnsafeBytes { id in
+                (state ?? []).withUnsafeBytes { bytes in
+                    let row = Row(id: id, revision: revision, state: state == nil ? nil : bytes)
+                    return Result { () throws(ConditionError) in try body(row) }
+                }
+            }
+            return try result.get()
+        }
+    }
+
     private let connection: Connection
     private let statement: OpaquePointer
     private let budget: ExpressionBudget
@@ -20,6 +42,8 @@ final class RowCondition {
     private let known: [String]?
     /// The members that it names like columns.
     private let members: [String]
+    /// The same, to bind their integers from parameter 4 on. That saves SQLite from parsing the state.
+    private let boundMembers: [PlainMember]
     /// False if the expression surely does not depend on the state.
     let usesState: Bool
     /// Set if the expression is only the name of a member.
@@ -89,12 +113,21 @@ final class RowCondition {
         sqlite3_set_authorizer(
             handle, { _, action, first, second, _, _ in RowCondition.authorize(action, first, second) }, nil)
         let (prepared, members) = try Self.prepare(column, in: handle)
-        statement = prepared
         self.members = members
+        boundMembers = members.map { PlainMember($0[...]) }
         self.known = known
         self.text = text
         self.connection = connection
         usesState = !members.isEmpty || column.lowercased().utf8.firstRange(of: "state".utf8) != nil
+        try Self.checkForm(of: column, prepared, members, in: handle)
+        statement = members.isEmpty ? prepared : try Self.prepare(column, binding: members, in: handle)
+    }
+
+    private static func checkForm(
+        of column: String, _ prepared: OpaquePointer, _ members: [String], in handle: OpaquePointer
+    )
+        throws(ConditionError)
+    {
         guard sqlite3_column_count(prepared) == 1 else { throw ConditionError("it is more than one expression") }
         // An aggregate function would see one entity at a time. SQLite finds them in WHERE, which allows none.
         var filter: OpaquePointer?
@@ -112,8 +145,11 @@ final class RowCondition {
         }
     }
 
-    private static func row(with members: [String]) -> String {
-        let columns = members.map { ", ?3->>'$.\"\($0)\"' AS `\($0)`" }.joined()
+    private static func row(with members: [String], areBound: Bool = false) -> String {
+        let columns = zip(4..., members).map { parameter, name in
+            let path = "?3->>'$.\"\(name)\"'"
+            return ", \(areBound ? "coalesce(?\(parameter), \(path))" : path) AS `\(name)`"
+        }.joined()
         // As in a column of the type TEXT, `id = 42` then holds for the id “42”.
         return "(SELECT CAST(?1 AS TEXT) AS id, ?2 AS revision, ?3 AS state\(columns))"
     }
@@ -136,6 +172,18 @@ final class RowCondition {
             }
             members.append(name)
         }
+    }
+
+    /// Only for an expression that was accepted with three parameters, so that it cannot name the further ones.
+    private static func prepare(_ column: String, binding members: [String], in handle: OpaquePointer)
+        throws(ConditionError) -> OpaquePointer
+    {
+        sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, Int32(3 + members.count))
+        var prepared: OpaquePointer?
+        let sql = "SELECT \(column) FROM \(row(with: members, areBound: true))"
+        sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
+        guard let prepared else { throw ConditionError(String(cString: sqlite3_errmsg(handle))) }
+        return prepared
     }
 
     /// Refuses names that would silently be null, texts that were meant as members, and constants of the wrong type.
@@ -202,17 +250,20 @@ final class RowCondition {
         }
     }
 
-    /// Whether the condition is true for the entity; without a state, `state` is NULL.
     func holds(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
+        try Row.borrowing(id: id, revision: revision, state: state, holds(for:))
+    }
+
+    func holds(for row: Row) throws(ConditionError) -> Bool {
         defer { sqlite3_reset(statement) }
-        return try step(id: id, revision: revision, state: state) && sqlite3_column_int(statement, 0) != 0
+        return try step(row) && sqlite3_column_int(statement, 0) != 0
     }
 
     /// The expression's value for the entity, as JSON.
-    func value(id: [UInt8], revision: UInt64, state: [UInt8]) throws(ConditionError) -> [UInt8] {
+    func value(of row: Row) throws(ConditionError) -> [UInt8] {
         defer { sqlite3_reset(statement) }
-        var name: String { String(decoding: id, as: UTF8.self) }
-        guard try step(id: id, revision: revision, state: state), let text = sqlite3_column_text(statement, 0) else {
+        var name: String { row.name }
+        guard try step(row), let text = sqlite3_column_text(statement, 0) else {
             throw ConditionError("it has no value for “\(name)”")
         }
         let json = Array(UnsafeBufferPointer(start: text, count: Int(sqlite3_column_bytes(statement, 0))))
@@ -226,22 +277,23 @@ final class RowCondition {
     }
 
     /// The expression's value for the entity, to be compared: null, a number or a text.
-    func scalar(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> JSONValue {
+    func scalar(of row: Row) throws(ConditionError) -> JSONValue {
+        if let value = plainInteger(of: row) { return .integer(value) }
         defer { sqlite3_reset(statement) }
-        guard try step(id: id, revision: revision, state: state) else { return .null }
+        guard try step(row) else { return .null }
         switch sqlite3_column_type(statement, 0) {
         case SQLITE_NULL: return .null
         case SQLITE_INTEGER: return .integer(sqlite3_column_int64(statement, 0))
         case SQLITE_FLOAT:
             let number = sqlite3_column_double(statement, 0)
             // SQLite rounds integers that do not fit, in states and in arithmetic.
-            guard number.magnitude < 0x1p63 else { throw .value(of: id, "is beyond the range of 64-bit integers") }
+            guard number.magnitude < 0x1p63 else { throw .value(of: row, "is beyond the range of 64-bit integers") }
             return .number(number)
         case SQLITE_TEXT:
             let start = sqlite3_column_text(statement, 0)
             let bytes = UnsafeBufferPointer(start: start, count: Int(sqlite3_column_bytes(statement, 0)))
             guard bytes.count <= Self.scalarBytesMax, let text = String(validating: bytes, as: UTF8.self) else {
-                throw .value(of: id, "is not a text of at most \(Self.scalarBytesMax) bytes of UTF-8")
+                throw .value(of: row, "is not a text of at most \(Self.scalarBytesMax) bytes of UTF-8")
             }
             // Otherwise `state->'balance'` would rank 9 above 500.
             if self.text.isJSONPath,
@@ -250,55 +302,58 @@ final class RowCondition {
                 return number
             }
             return .string(text)
-        default: throw .value(of: id, "is neither a number nor a text")
+        default: throw .value(of: row, "is neither a number nor a text")
         }
     }
 
     /// The expression's value for the entity, to be added up. Null is an error, or a misspelt member would sum to 0.
-    func integer(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Int64 {
-        switch try scalar(id: id, revision: revision, state: state) {
+    func integer(of row: Row) throws(ConditionError) -> Int64 {
+        if let value = plainInteger(of: row) { return value }
+        switch try scalar(of: row) {
         case .integer(let value): return value
         case .null:
             throw .value(
-                of: id, "is null. Check the member's name; to count null as 0, write ifnull(state->>'name', 0)")
+                of: row, "is null. Check the member's name; to count null as 0, write ifnull(state->>'name', 0)")
         default:
             throw .value(
-                of: id, "is not an integer, and only integers can be added up exactly; CAST(… AS INTEGER) makes one")
+                of: row, "is not an integer, and only integers can be added up exactly; CAST(… AS INTEGER) makes one")
         }
     }
 
-    /// Evaluates the statement; false if it has no row.
-    private func step(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
-        budget.begin(stateBytes: state?.count ?? 0)
-        var isBound =
-            Self.bind(statement, 1, id) && sqlite3_bind_int64(statement, 2, Int64(bitPattern: revision)) == SQLITE_OK
-        if let state { isBound = Self.bind(statement, 3, state) && isBound } else { sqlite3_bind_null(statement, 3) }
-        guard isBound else {
-            throw ConditionError("the state of “\(String(decoding: id, as: UTF8.self))” is too long for it")
+    private func plainInteger(of row: Row) -> Int64? { row.state.flatMap { plainMember?.integer(in: $0) } }
+
+    /// Evaluates the statement; false if it has no row. All parameters are bound again, as they point into the last row.
+    private func step(_ row: Row) throws(ConditionError) -> Bool {
+        budget.begin(stateBytes: row.state?.count ?? 0)
+        sqlite3_bind_int64(statement, 2, Int64(bitPattern: row.revision))
+        guard bind(row.id, to: 1), bind(row.state, to: 3) else {
+            throw ConditionError("the state of “\(row.name)” is too long for it")
+        }
+        for (parameter, member) in zip(Int32(4)..., boundMembers) {
+            if let state = row.state, let value = member.integer(in: state) {
+                sqlite3_bind_int64(statement, parameter, value)
+            } else {
+                sqlite3_bind_null(statement, parameter)
+            }
         }
         switch sqlite3_step(statement) {
         case SQLITE_ROW: return true
         case SQLITE_DONE: return false
-        case SQLITE_INTERRUPT: throw ConditionError("it takes too long for “\(String(decoding: id, as: UTF8.self))”")
+        case SQLITE_INTERRUPT: throw ConditionError("it takes too long for “\(row.name)”")
         case SQLITE_TOOBIG:
-            throw ConditionError(
-                "it makes a value of more than \(budget.valueBytesMax) bytes for “\(String(decoding: id, as: UTF8.self))”"
-            )
+            throw ConditionError("it makes a value of more than \(budget.valueBytesMax) bytes for “\(row.name)”")
         default: throw ConditionError(String(cString: sqlite3_errmsg(connection.handle)))
         }
     }
 
-    private static func bind(_ statement: OpaquePointer, _ parameter: Int32, _ text: [UInt8]) -> Bool {
-        text.withUnsafeBytes { bytes in
-            // An empty array may have a null pointer, which would bind NULL.
-            guard let start = bytes.baseAddress, !bytes.isEmpty else {
-                return sqlite3_bind_text(statement, parameter, "", 0, nil) == SQLITE_OK
-            }
-            return sqlite3_bind_text(
-                statement, parameter, start.assumingMemoryBound(to: CChar.self), Int32(clamping: bytes.count),
-                holdfast_sqlite3_transient())
-                == SQLITE_OK
+    private func bind(_ text: UnsafeRawBufferPointer?, to parameter: Int32) -> Bool {
+        guard let text else { return sqlite3_bind_null(statement, parameter) == SQLITE_OK }
+        // An empty buffer may have a null pointer, which would bind NULL.
+        guard let start = text.baseAddress, !text.isEmpty else {
+            return sqlite3_bind_text(statement, parameter, "", 0, holdfast_sqlite3_transient()) == SQLITE_OK
         }
+        let bytes = start.assumingMemoryBound(to: CChar.self)
+        return sqlite3_bind_text(statement, parameter, bytes, Int32(clamping: text.count), nil) == SQLITE_OK
     }
 }
 
@@ -375,14 +430,13 @@ public struct ConditionError: Error, Hashable, Sendable {
                 + "be a text. Write it without quotes, or compare it with a text in single quotes")
     }
 
-    static func value(of id: [UInt8], _ problem: String) -> ConditionError {
-        ConditionError(
-            message: "the expression cannot be used: its value for “\(String(decoding: id, as: UTF8.self))” \(problem)")
+    static func value(of row: RowCondition.Row, _ problem: String) -> ConditionError {
+        ConditionError(message: "the expression cannot be used: its value for “\(row.name)” \(problem)")
     }
 
-    static func unreadable(_ id: [UInt8]) -> ConditionError {
+    static func unreadable(_ row: RowCondition.Row) -> ConditionError {
         ConditionError(
-            message: "the result depends on the state of “\(String(decoding: id, as: UTF8.self))”, which is in "
+            message: "the result depends on the state of “\(row.name)”, which is in "
                 + "quarantine or not yet rebuilt by the serving code. See `holdfast kinds list`, or try again later",
             code: .quarantined)
     }
