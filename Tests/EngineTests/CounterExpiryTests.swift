@@ -178,6 +178,52 @@ import Testing
         #expect(try send(request(add), to: cluster) == ["1"])
     }
 
+    /// An application's own window, with two timers of which one repeats.
+    private struct Bucket: Entity {
+        static let kind = "bucket"
+        static let commands: Commands<Self> = ["open": Open.self, "take": Take.self, "refill": Refill.self]
+        static let timersBeforeCommands = ["bonus", "refill"]
+        var tokens = 0
+        enum Event: Codable, Sendable { case changed(Int) }
+        mutating func apply(_ event: Event) { if case .changed(let count) = event { tokens += count } }
+
+        struct Open: Command {
+            func decide(_: Bucket) -> Decision<Event, Done> {
+                Decision(.changed(0)).after(.seconds(10), as: "refill", send: Refill(), every: .seconds(10))
+                    .after(.seconds(12), as: "bonus", send: Refill()).after(.seconds(5), as: "late", send: Refill())
+            }
+        }
+
+        struct Refill: OwnCommand {
+            func decide(_: Bucket) -> Decision<Event, Done> { Decision(.changed(1)) }
+        }
+
+        struct Take: Command {
+            struct Empty: ExpiringRefusal { var expiresAt: Moment? }
+            func decide(_ bucket: Bucket) throws(Empty) -> Decision<Event, Int> {
+                guard bucket.tokens > 0 else { throw Empty() }
+                return Decision(.changed(-1), reply: bucket.tokens - 1)
+            }
+        }
+    }
+
+    @Test func `an application's timers fire before its commands, and its refusals say when the next is due`() throws {
+        let node = try LoneNode(runtime: KindRuntime(Bucket.self))
+        func request(_ name: String) -> Request {
+            .command(EntityCommand(kind: Bucket.kind, entity: Self.id, name: name, payload: [], request: nil))
+        }
+        node.wall = WallTime(milliseconds: 100_000)
+        _ = node.ask(request("open"))
+        node.turn { engine in
+            engine.beginTurn(now: node.now, wall: WallTime(milliseconds: 115_000))
+            for token: UInt64 in 1_001...1_003 { engine.request(request("take"), token: token) }
+        }
+        #expect([text(node.responses[1_001]), text(node.responses[1_002])] == ["1", "0"])
+        guard case .refused(let refusal)? = node.responses[1_003] else { throw LoneNode.Unanswered() }
+        let empty = try JSON.decode(Bucket.Take.Empty.self, from: refusal.json)
+        #expect(empty.expiresAt == Moment(milliseconds: 120_000))
+    }
+
     @Test func `a read after the window's end shows 0, although the timer is late`() throws {
         let node = try LoneNode()
         _ = node.ask(try request(Counter.Add(by: 1, expiresIn: 1)))

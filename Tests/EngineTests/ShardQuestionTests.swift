@@ -32,6 +32,7 @@ import Testing
         let contents: [ShardQuestion.Content] =
             selections.map { .read(.entities($0)) } + [
                 .read(.work(after: 3, isParkedOnly: true, filter: .flow(of: "a", LogIndex(7)))),
+                .read(.flow(FlowWait(entity: "ä", index: LogIndex(7), milliseconds: 900))),
                 .operation(.erase(ErasureRequest(entity: [97], traces: [98], key: [99], expectedRevision: 14))),
                 .operation(.setKeyWindow(try KeyWindowChange(seconds: 60, keepsLonger: true))),
             ]

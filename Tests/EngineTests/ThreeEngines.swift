@@ -14,6 +14,8 @@ final class ThreeEngines {
     var batches = 0
     /// Whether the network loses a message.
     var loses: (_ from: NodeID, PeerMessage) -> Bool = { _, _ in false }
+    /// Pairs of nodes between which the network loses everything.
+    var brokenLinks: Set<Set<NodeID>> = []
     /// Nodes that get no messages.
     var deaf: Set<NodeID> = []
     /// Plays the part of the journals that keeps states; returns whether it has answered anything.
@@ -131,6 +133,7 @@ final class ThreeEngines {
                 load.group, for: load.peer, entries, previousTerm: log[load.from.previous]?.term ?? .zero)
         }
         for frame in outputs.frames where !dead.contains(frame.to) && !deaf.contains(frame.to) {
+            guard !brokenLinks.contains([engine.node, frame.to]) else { continue }
             try deliver(frame, from: engine.node)
         }
         return hasAnswered || outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty

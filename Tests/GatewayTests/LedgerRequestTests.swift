@@ -22,11 +22,19 @@ import Testing
         }
     }
 
-    private struct Note: Entity {
-        static let kind = "note"
-        static let commands: Commands<Self> = [:]
+    private struct Memo: Entity {
+        static let kind = "memo"
+        static let commands: Commands<Self> = ["share": Share.self]
         enum Event: Codable, Sendable { case written }
         mutating func apply(_ event: Event) {}
+
+        struct Share: TargetedCommand {
+            var with: String
+            func targets(of id: String) -> [CommandTarget] {
+                [CommandTarget(kind: Memo.kind, id: with, commands: ["share"], member: "with")]
+            }
+            func decide(_ note: Memo) -> Decision<Event, Done> { Decision(.written) }
+        }
     }
 
     private typealias Post = @Sendable (_ path: String, _ body: String) async throws -> HTTPAnswer
@@ -49,11 +57,27 @@ import Testing
         }
     }
 
-    @Test func `a cluster without ledgers names the setting`() async throws {
-        try await run(Note.self, AccessLimits()) { post in
-            let answer = try await post("/v1/entities/ledger/mine/add", #"{"by":1}"#)
-            #expect(answer.status == 404)
-            #expect(answer.body.contains("--kinds counter,ledger"))
+    @Test func `an application's command declares its targets, as a ledger's does`() async throws {
+        try await run(Memo.self, AccessLimits(prefixes: ["mine"])) { post in
+            #expect(try await post("/v1/entities/memo/mine/share", #"{"with":"mine-too"}"#).status == 200)
+            let refused = try await post("/v1/entities/memo/mine/share", #"{"with":"yours"}"#)
+            #expect(refused.status == 403 && refused.body.contains("does not allow with"), "\(refused)")
+            #expect(try await post("/v1/entities/memo/mine/share", #"{"whit":"yours"}"#).status == 400)
+        }
+    }
+
+    @Test func `a batch that waits has delivered every change, or says which was refused`() async throws {
+        try await run(Ledger.self, AccessLimits()) { post in
+            func add(_ change: String) -> String {
+                #"{"kind":"ledger","id":"a","command":"add","payload":{"by":-1,"also":[\#(change)]}}"#
+            }
+            var requests = Array(repeating: add(#"{"id":"b","by":1}"#), count: 200)
+            requests[7] = add(#"{"id":"b","by":1,"hold":"h"}"#)
+            let answer = try await post("/v1/batch?wait=60", #"{"requests":[\#(requests.joined(separator: ","))]}"#)
+            let results = answer.json["results"]?.array ?? []
+            #expect(results.map { $0["status"] } == (0..<200).map { .integer($0 == 7 ? 202 : 200) })
+            #expect(results[7]["body"]?["unfinished"]?.string?.contains("“b” has refused 1") == true)
+            #expect(try await post("/v1/entities/ledger/b/balance", "{}").json["reply"]?["balance"] == 199)
         }
     }
 

@@ -108,7 +108,8 @@ import Testing
         try next.restart()
         next.machine.beginWork(clusterHash: 7)
         let again = next.machine.takeWork(at: .zero, wall: .zero)
-        #expect(again == [first], "the second of one sender to one receiver waits for the first")
+        #expect(again.count == 2 && again[0] == first)
+        #expect(next.machine.predecessor(of: again[1].id) == first.id, "the receiver must decide that one first")
         // In another cluster, as after a restore, new numbers begin far beyond those that may have been used.
         next.machine.perform([.restored(clusterHash: 7)], of: [], at: .zero)
         next.machine.notesRecorded()

@@ -86,6 +86,32 @@ def test_a_block_waits_and_learns_of_a_ledger_that_was_not_charged(url: str) -> 
     assert hold.receipt and "“lost:quota” has refused 100" in str(hold.receipt.unfinished)
 
 
+def test_a_batch_waits_for_its_further_changes(url: str) -> None:
+    with Client(url) as client:
+        credit = client.ledger("batch:credit").prepare
+        charges = [credit.add({"by": -1, "also": [{"id": "batch:quota", "by": 1}]}) for _ in range(200)]
+        lost = credit.add({"by": 0, "also": [{"id": "batch:quota", "by": 7, "hold": "unknown"}]})
+        results = client.batch([*charges, lost], wait=30)
+        assert client.ledger("batch:quota").balance()["balance"] == 200
+    unfinished = [result if isinstance(result, HoldfastError) else result.unfinished for result in results]
+    assert unfinished[:-1] == [None] * 200
+    assert "“batch:quota” has refused 7" in str(unfinished[-1])
+
+
+def test_a_batch_waits_in_typescript(url: str) -> None:
+    program = f"""
+        import {{ Client }} from "holdfast";
+        const client = new Client("{url}");
+        const charge = (change) => client.ledger("tsbatch:credit").prepare.add({{ by: -1, also: [change] }});
+        const charges = Array.from({{ length: 200 }}, () => charge({{ id: "tsbatch:quota", by: 1 }}));
+        const lost = charge({{ id: "tsbatch:quota", by: 7, hold: "unknown" }});
+        const results = await client.batch([...charges, lost], {{ waitSeconds: 30 }});
+        const quota = await client.ledger("tsbatch:quota").balance();
+        console.log(quota.balance, results.findIndex((result) => result.unfinished));"""
+    output = subprocess.check_output(["node", "--input-type=module", "--eval", program], cwd=APPLICATION, timeout=120)
+    assert output.split() == [b"200", b"200"]
+
+
 def test_a_cancelled_block_releases(url: str) -> None:
     async def run() -> None:
         async with (

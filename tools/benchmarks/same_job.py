@@ -3,6 +3,7 @@
 import json
 import re
 import time
+import urllib.parse
 from collections.abc import Callable
 from functools import partial
 
@@ -32,9 +33,9 @@ class KeyedPostgres(Postgres):
     def total(self) -> int:
         return int(self.psql("-f", HERE / "postgres/sum.sql"))
 
-    def sums(self) -> Sample:
+    def scan(self, name: str) -> Sample:
         """In counters a second."""
-        script = HERE / "postgres/sum.sql"
+        script = HERE / f"postgres/{name}.sql"
         text = output_of(self.bin / "pgbench", "-n", "-f", script, "-T", self.run.seconds, self.address)
         count, rate = (float(re.findall(pattern, text)[0]) for pattern in (r"processed: (\d+)", r"tps = ([\d.]+)"))
         return Sample(int(count) * self.counters, rate * self.counters)
@@ -101,8 +102,17 @@ def sums(run: Run) -> None:
     """The sum, the top ten and a bill of a million counters, beside plain SQL on the same file, and PostgreSQL."""
     count = run.size(1_000_000)
     states = "FROM entities WHERE entity LIKE 'bench-%'"
+    customer = "substr({0}, 1, instr({0}, '-') + 3)"
+    bill = urllib.parse.urlencode({"sum": "balance", "where": "id GLOB '*-*'", "group-by": customer.format("id")})
     questions = {
         "sum": ("/v1/aggregates/counter?sum=balance", "SELECT sum(state->>'balance') FROM entities"),
+        "sum with a condition": (
+            "/v1/aggregates/counter?sum=balance&where=balance+%3E+0",
+            "SELECT sum(state->>'balance') FROM entities WHERE state->>'balance' > 0"),
+        "bill": (
+            f"/v1/aggregates/counter?{bill}",
+            f"SELECT {customer.format('entity')}, sum(state->>'balance') FROM entities WHERE entity GLOB '*-*'"
+            " GROUP BY 1"),
         "top ten": (
             "/v1/entities/counter?order-by=balance+desc&limit=10",
             "SELECT entity, state FROM entities ORDER BY state->>'balance' DESC, entity LIMIT 10"),
@@ -128,8 +138,11 @@ def sums(run: Run) -> None:
                 ours = run.measure(name, node, partial(_repeated, run.seconds, count, partial(ask, path)))
                 plain = costs_of("sqlite3", "-readonly", node.data / "journal.db", sql)["processor s"]
                 ratios[name].append(ours.cpu * count / plain)
-            run.measure(postgres.name, postgres, postgres.sums)
+            for name in ("sum", "bill"):
+                run.measure(f"{postgres.name}, {name}", postgres, partial(postgres.scan, name))
     for name in questions:
         run.figure(f"{name} of {count:,} counters, s", [count / rate for rate in run.values(name)])
         run.figure("the same: processor time against plain SQL on the same file", ratios[name])
-    run.ratio(f"the sum against {postgres.name}: rate", "sum", postgres.name)
+    for name in ("sum", "bill"):
+        run.ratio(f"the {name} against {postgres.name}: rate", name, f"{postgres.name}, {name}")
+    run.ratio("the sum with a condition against none: processor time", "sum with a condition", "sum", field="cpu")

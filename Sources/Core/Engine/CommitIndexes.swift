@@ -34,6 +34,7 @@ extension Engine {
     func gatherCommits() {
         let isBatchReady = disk.isBatchReady(earlyBytes: settings.earlyBatchBytes)
         if isBatchReady, !disk.outOfTouch.isEmpty { markShardsOutOfTouch() }
+        if isBatchReady { markMessageGaps() }
         let waited = now - commitPace.storedAt
         if isStopping || (commitPace.hasNews && disk.isQuiet(now: now)) {
             commitPace.hasNews = false
@@ -62,16 +63,34 @@ extension Engine {
     /// is that of the last node of a cluster that stops.
     func noteLag(of replica: Replica) {
         guard replica.isShard else { return }
-        if replica.raft.role == .leader || replica.raft.isQuiescent {
+        if replica.endedTerm == replica.raft.term {
+            replica.leaderCommit = nil
+        } else if replica.raft.role == .leader || replica.raft.isQuiescent {
             replica.leaderCommit = .zero
         } else if replica.raft.leader == nil {
             replica.leaderCommit = replica.raft.isSoleVoter ? LogIndex.zero : nil
         }
-        if let leaderCommit = replica.leaderCommit {
+        if replica.lacksMessages {
+            mark(replica, isBehind: true)
+        } else if let leaderCommit = replica.leaderCommit {
             mark(replica, isBehind: replica.raft.commit < leaderCommit)
         } else {
             disk.outOfTouch.insert(replica.group)
         }
+    }
+
+    /// Call it when this node stops serving the group.
+    func announceEndOfTerm(of replica: Replica) {
+        guard replica.isShard, replica.raft.role != .leader, let term = replica.servingTerm else { return }
+        for voter in replica.raft.configuration.voters where voter != node {
+            post(.termEnded(group: replica.group, term: term), to: voter)
+        }
+    }
+
+    func noteEnd(of term: Term, in group: GroupID) {
+        guard let replica = replica(group), replica.raft.term == term, replica.raft.role != .leader else { return }
+        replica.endedTerm = term
+        noteLag(of: replica)
     }
 
     private func markShardsOutOfTouch() {
@@ -93,6 +112,7 @@ extension Engine {
 
     /// - Parameter others: at least the sole voters with entries in the batch.
     private func storeCommits(besides others: [Replica]) {
+        markMessageGaps()
         let before = disk.batch.operations.count
         for group in commitPace.advanced {
             guard let replica = replica(group) else { continue }

@@ -89,6 +89,8 @@ public final class Engine {
     #endif
     var admission = Admission()
     var forwarded: ForwardedRequests
+    var flowWaiters = FlowWaiters()
+    var messageGaps = MessageGaps()
     var reads = JournalReads()
     var wipes = Wipes()
     #if !DEBUG && !CHECKED_ACCESS
@@ -373,7 +375,8 @@ extension Engine {
             let oldestErasure = now - settings.erasureSearchTimeout
             abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < ($0.isErasure ? oldestErasure : oldest) }
         }
-        for id in forwarded.ids(where: { $0.arrived < oldest }) {
+        expireFlowWaiters()
+        for id in forwarded.ids(where: { $0.arrived + ($0.request.patience ?? .zero) < oldest }) {
             guard let item = forwarded.take(id) else { continue }
             router.missed(item.group, at: item.to, now: now)
             respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .unconfirmed))

@@ -97,6 +97,8 @@ public struct EngineSettings: Sendable {
     public var unreadEntriesMax = 1_000_000
     /// This node archives, so it trims nothing even before the cluster's archive has begun.
     package var expectsArchive = false
+    /// The kinds that this program runs only on request, each with a sentence that says how.
+    package var optionalKinds: [String: String] = [:]
     /// A checkpoint is sent in pieces of this size.
     public var checkpointPieceBytes = 256 << 10
     /// Bytes of a checkpoint that may be sent and not yet acknowledged.

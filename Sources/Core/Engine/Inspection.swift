@@ -114,6 +114,7 @@ extension Engine {
         if let item = forwarded.items.values.first(where: { peers[$0.to]?.isSuspected == true && $0.mayBeRerouted }) {
             return "a request waits at node \(item.to), which is silent"
         }
+        for origin in flowWaiters.origins { add(origin) }
         for read in reads.all { add(read.origin) }
         for pending in crashGuard.requests { add(pending.origin) }
         if (count, bytes) != (admission.count, admission.bytes) {

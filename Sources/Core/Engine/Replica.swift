@@ -49,6 +49,12 @@ final class Replica {
     /// The commit index that the leader has sent with entries or a checkpoint; nil once it has had no leader.
     /// A heartbeat does not tell it, as it has only what this node has acknowledged.
     var leaderCommit: LogIndex?
+    /// A term whose leader has said that it leads no more.
+    var endedTerm: Term?
+    /// Whether other replicas on this node prove that it lacks entries; see `MessageGaps`.
+    var lacksMessages = false
+    /// On the owner: no receiver has refused a message of a flow that began after this entry.
+    var refusalsThrough = LogIndex.zero
     /// What the journal has been told; see `Engine.noteLag`.
     var isJournaledAsBehind: Bool?
     // Unchecked: as in `Engine`.

@@ -198,6 +198,9 @@ extension Engine {
     func applyCommitted(_ replica: Replica) {
         noteCommit(of: replica)
         var directoryMoved = false
+        // A node without peers lacks nothing.
+        let followsMessages = replica.isShard && !peers.order.isEmpty
+        if followsMessages, replica.shard!.messageSteps == nil { replica.shard!.messageSteps = [] }
         while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
             guard let outcome = apply(entry, to: replica) else { return }
             if let outcome {
@@ -214,6 +217,7 @@ extension Engine {
         }
         replica.raft.applied(through: replica.applied)
         commitPace.hasNews = true
+        if followsMessages { findMessageGaps(after: replica) }
         releaseConfirmed(replica)
         noteUnsavedChanges(of: replica)
         if directoryMoved { directoryChanged() }
@@ -308,6 +312,7 @@ extension Engine {
 
     /// The outcome of what was proposed here and not committed is now unknown, and its callers learn that.
     private func dropLeadership(_ replica: Replica) {
+        announceEndOfTerm(of: replica)
         replica.servingTerm = nil
         reporter.forget(replica.group)
         wipes.forget(replica.group)
@@ -332,6 +337,9 @@ extension Engine {
             for waiter in replica.callers.takeEntries() { respond(to: waiter.origin, .failed(failure)) }
         }
         for answer in replica.callers.takeAnswers() { respond(to: answer.origin, .failed(answer.deposed)) }
+        for waiter in flowWaiters.take(where: { $0.group == replica.group }) {
+            respond(to: waiter.origin, .failed(.notLeader))
+        }
         for load in replica.callers.loads { unpark(load, in: replica) { dispatch($0) } }
     }
 }

@@ -17,13 +17,22 @@ extension Engine {
         guard replica.servingTerm != nil, replica.shard?.isWorking == false, mayServe(replica) else { return }
         replica.shard!.beginWork(
             clusterHash: cluster.high ^ cluster.low | 1, effectsFrom: now + settings.effectPauseAtTakeover)
+        replica.refusalsThrough = replica.applied
         recordNotes(of: replica)
     }
 
     /// Begins the work that is due.
     func work(on replica: Replica) {
-        guard replica.servingTerm != nil, replica.isShard, mayServe(replica) else { return }
-        for item in replica.shard!.takeWork(at: now, wall: time, except: suspendedWork) { begin(item, of: replica) }
+        guard replica.servingTerm != nil, replica.isShard else { return }
+        answerFlowWaiters(of: replica)
+        guard mayServe(replica) else { return }
+        let items = replica.shard!.takeWork(at: now, wall: time, except: suspendedWork, isPipelined: mayPipeline)
+        for item in items { begin(item, of: replica) }
+    }
+
+    /// An older node may own the receiver, or be asked to forward the message.
+    private var mayPipeline: Bool {
+        peers.all.allSatisfy { !$0.isConnected || $0.version >= FormatVersion.pipelinedMessages }
     }
 
     private var suspendedWork: SuspendedWork {
@@ -62,6 +71,7 @@ extension Engine {
             request: .session(replica.shard!.request(for: item, message, from: shard)), attempt: .again)
         // Without the sender's id: the receiver records it, and an erasure of the sender would not find it there.
         command.caller = "\(replica.kind)/"
+        command.previousMessage = replica.shard!.predecessor(of: item.id)
         if settings.broken.contains(.sendUnnumbered) { command.request = nil }
         let origin = Origin.work(replica.group, item.id, isDelivery: true)
         dispatch(OpenRequest(request: .command(command), origin: origin, arrived: now))
@@ -82,29 +92,31 @@ extension Engine {
         return pending
     }
 
-    /// Decides a counter's overdue expiry ahead of all requests that wait for the counter.
-    /// - Returns: false if it cannot be put into the log now.
+    /// Decides the overdue ones of `Entity.timersBeforeCommands`, ahead of all requests that wait for the entity.
+    /// - Returns: false if one cannot be put into the log now.
     @inline(never)
-    func expire(_ counter: [UInt8], in replica: Replica) -> Bool {
-        guard let item = replica.shard!.expiryTimer(of: counter), case .timer(let order) = item.order else {
-            return false
-        }
-        let command = EntityCommand(
-            kind: replica.kind, entity: counter, name: order.command, payload: order.payload.bytes, request: nil)
-        var pending = request(command, completing: item, in: replica)
-        // The built-in code cannot crash, and a trial would let the caller's command overtake it.
-        pending.trial = .survived
-        decide(command, pending, replica)
-        return !replica.shard!.hasOverdueExpiry(counter, wall: time, at: now)
+    func fireOverdueTimers(of entity: [UInt8], in replica: Replica) -> Bool {
+        var tried: [UInt64] = []
+        repeat {
+            guard let item = replica.shard!.nextTimerBeforeCommands(of: entity), !tried.contains(item.id),
+                case .timer(let order) = item.order
+            else { return false }
+            tried.append(item.id)
+            let command = EntityCommand(
+                kind: replica.kind, entity: entity, name: order.command, payload: order.payload.bytes, request: nil)
+            decide(command, request(command, completing: item, in: replica), replica)
+        } while replica.shard!.hasOverdueTimer(entity, wall: time, at: now)
+        return true
     }
 
-    /// A read does not show the balance of a window that has ended. But it leaves an expiry that a restore has suspended,
-    /// so that an operator can look before deciding, and it never waits for a backup or a full disk.
-    func expireBeforeRead(of entity: [UInt8], in replica: Replica) {
-        guard replica.shard!.hasOverdueExpiry(entity, wall: time, at: now), !isFenced(replica), !disk.isImpaired,
-            let due = replica.shard!.expiryTimer(of: entity)?.due, due >= (directory?.timersHeldBefore ?? .min)
-        else { return }
-        _ = expire(entity, in: replica)
+    /// The same for a read. But it leaves a timer that a restore has suspended, so that an operator can look before
+    /// deciding, and it never waits for a backup or a full disk.
+    func fireTimersBeforeRead(of entity: [UInt8], in replica: Replica) -> Bool {
+        guard replica.shard!.hasOverdueTimer(entity, wall: time, at: now), !isFenced(replica), !disk.isImpaired,
+            let due = replica.shard!.nextTimerBeforeCommands(of: entity)?.due,
+            due >= (directory?.timersHeldBefore ?? .min)
+        else { return true }
+        return fireOverdueTimers(of: entity, in: replica)
     }
 
     /// The answer to a message, or to a command that the shard sent itself.
@@ -113,6 +125,8 @@ extension Engine {
         guard let replica = replica(group), replica.servingTerm != nil, let item = replica.shard?.workItem(id) else {
             return
         }
+        // Follow-ups keep the order of their messages. The receiver gives the same answer again.
+        if isDelivery, !replica.shard!.isNextToConclude(id) { return retry(item, after: .overloaded, in: replica) }
         switch response {
         case .committed(let committed): if isDelivery { conclude(item, json: committed.reply, in: replica) }
         case .answered(let answered): if isDelivery { conclude(item, json: answered.value, in: replica) }
@@ -152,6 +166,7 @@ extension Engine {
 
     /// The receiver or handler accepted or refused it.
     private func conclude(_ item: WorkItem, json: [UInt8] = [], refusal: String? = nil, in replica: Replica) {
+        if refusal != nil { replica.refusalsThrough = replica.applied }
         let answer = WorkAnswer(to: item.order, json: json, refusalMessage: refusal)
         guard let followUp = answer.followUp else { return note(.done([item.id]), in: replica) }
         replica.shard!.keep(answer, of: item.id)
@@ -230,7 +245,7 @@ public enum EffectEnd: Hashable, Sendable {
 
 extension ShardWork {
     /// Nil if the item is not a message, timer or effect.
-    fileprivate init?(_ item: WorkItem, _ attempts: FailedAttempts) {
+    init?(_ item: WorkItem, _ attempts: FailedAttempts) {
         self.init(
             number: item.id, entity: item.entity, type: "", payload: "", since: item.since, due: item.due,
             attempts: attempts.count, problem: attempts.reason, parked: item.parked)

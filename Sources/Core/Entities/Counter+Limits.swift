@@ -34,10 +34,10 @@ extension Counter {
         public func decide(_ counter: Counter) throws(OutOfRange) -> Decision<Event, Int64> {
             let (sum, isOverflow) = counter.balance.addingReportingOverflow(by)
             if by > 0, isOverflow || sum > (max ?? .max) {
-                throw OutOfRange(balance: counter.balance, by: by, max: max ?? .max)
+                throw OutOfRange(balance: counter.balance, by: by, max: max ?? .max).within(expiresIn)
             }
             if by < 0, isOverflow || sum < (min ?? .min) {
-                throw OutOfRange(balance: counter.balance, by: by, min: min ?? .min)
+                throw OutOfRange(balance: counter.balance, by: by, min: min ?? .min).within(expiresIn)
             }
             let decision = Decision(Event.incremented(by: by), reply: sum)
             guard let expiresIn else { return decision }
@@ -68,7 +68,7 @@ extension Counter {
     }
 
     /// The balance would cross a limit of ``Add``, or leave the range of 64-bit integers; nothing was changed.
-    public struct OutOfRange: Error, Codable, Hashable, CustomStringConvertible {
+    public struct OutOfRange: ExpiringRefusal, Hashable, CustomStringConvertible {
         /// The counter's balance.
         public var balance: Int64
         /// What was to be added.
@@ -79,6 +79,10 @@ extension Counter {
         public var max: Int64?
         /// When the balance returns to 0; nil if no expiry is pending. Refusals that differ only in this are equal.
         public var expiresAt: Moment?
+        /// The command's `expiresIn`.
+        private var window: Int64?
+
+        private enum CodingKeys: String, CodingKey { case balance, by, min, max, expiresAt }
 
         /// The refusal to add `by` to `balance`.
         public init(balance: Int64, by: Int64, min: Int64? = nil, max: Int64? = nil) {
@@ -93,6 +97,14 @@ extension Counter {
             return "\(balance) \(by < 0 ? "-" : "+") \(by.magnitude) is \(limit); the balance stays \(balance)"
         }
 
+        /// A refusal starts no window, as that would wipe a balance although the caller was told that nothing has changed.
+        public var adviceWithoutExpiry: String? {
+            guard let window, balance != 0 else { return nil }
+            return
+                "No expiry is pending, so waiting does not help: set the counter to 0, or start a window by adding 0 "
+                + "with an expiry of \(window) s"
+        }
+
         public static func == (left: OutOfRange, right: OutOfRange) -> Bool {
             left.balance == right.balance && left.by == right.by && left.min == right.min && left.max == right.max
         }
@@ -102,12 +114,10 @@ extension Counter {
             hasher.combine(by)
         }
 
-        /// A counter's refusal with another `expiresAt`, which only the shard knows. Other refusals stay as they are.
-        package static func json(_ json: [UInt8], expiringAt moment: Moment?) -> [UInt8] {
-            guard var refusal = try? JSON.decode(OutOfRange.self, from: json), refusal.min != nil || refusal.max != nil
-            else { return json }
-            refusal.expiresAt = moment
-            return (try? JSON.encode(refusal)) ?? json
+        fileprivate func within(_ seconds: Int64?) -> OutOfRange {
+            var refusal = self
+            refusal.window = seconds
+            return refusal
         }
     }
 

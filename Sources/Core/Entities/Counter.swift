@@ -1,12 +1,14 @@
 public import HoldfastJSON
 
 /// The built-in kind: a sum of increments. Written as an application would write it.
-public struct Counter: Entity, Hashable {
+public struct Counter: Entity, AlwaysStorable, Hashable {
     public static let kind = "counter"
     public static let commands: Commands<Self> = [
         "increment": Increment.self, "add": Add.self, "set": SetBalance.self, "expire": Expire.self,
     ]
     public static let queries: Queries<Self> = ["balance": Balance.self]
+    /// A window ends before any later command counts in it.
+    public static let timersBeforeCommands = [expiryTimer]
 
     /// The sum of all increments.
     public var balance: Int64 = 0
@@ -66,6 +68,11 @@ public struct Counter: Entity, Hashable {
 
         public var description: String { "\(balance) + \(by) is not a 64-bit integer; the balance stays \(balance)" }
     }
+}
+
+extension Counter: SteadyEntity {
+    package static let stateMembers = ["balance"]
+    package static let eventNames = ["incremented"]
 }
 
 // Synthesized `Codable` is enough for any entity. The rest is what `@Entity` would generate, written out so that this

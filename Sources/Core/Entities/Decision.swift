@@ -274,6 +274,9 @@ public struct Context: Sendable {
     /// forge this.
     public var isOwn = false
     package var answer: WorkAnswer?
+    /// For `ExpiringRefusal`. Not recorded, so `decide` must not see it.
+    package var expiry: Moment?
+    package var hasUncheckedTargets = false
     package var request: RequestID?
     package var salt: UniqueID
     private var span: Traceparent?

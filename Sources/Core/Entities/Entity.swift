@@ -35,6 +35,9 @@ public protocol Entity: Codable, Sendable {
     static var commands: Commands<Self> { get }
     /// Every query of the kind by its stable name.
     static var queries: Queries<Self> { get }
+    /// The names of the timers that take effect before any later command or linearizable query of their entity, as the
+    /// end of a rate limit's window must. Other timers can be late: after a failover, or behind many others.
+    static var timersBeforeCommands: [String] { get }
 
     /// The entity before its first event.
     init()
@@ -59,6 +62,8 @@ extension Entity {
     public static var commands: Commands<Self> { [:] }
     /// None.
     public static var queries: Queries<Self> { [:] }
+    /// None.
+    public static var timersBeforeCommands: [String] { [] }
 }
 
 /// A request to change an entity.
@@ -153,7 +158,13 @@ public protocol Query<Target>: Codable, Sendable {
 /// `@Entity` adds it where this is true. If an entity adopts it wrongly, it can reach a state that cannot be stored.
 public protocol AlwaysStorable {}
 
-extension Counter: AlwaysStorable {}
+/// A kind whose states and events have had the same form since release 0.1, which recorded neither versions nor forms.
+package protocol SteadyEntity: Entity {
+    /// The members of its state's JSON.
+    static var stateMembers: [String] { get }
+    /// The types of its events.
+    static var eventNames: [String] { get }
+}
 
 extension Entity {
     /// What is wrong with the kind's names and versions, in words for its author; nil if nothing is.

@@ -2,7 +2,7 @@ public import HoldfastEntities
 
 extension Ledger {
     /// Adds an amount within limits, as a counter's `add` does.
-    public struct Add: Command, Hashable {
+    public struct Add: TargetedCommand, Hashable {
         /// The amount; may be negative.
         public var by: Int64
         /// A negative amount is refused if the balance, with the negative holds, would end below this.
@@ -23,6 +23,9 @@ extension Ledger {
             self.also = also
         }
 
+        /// This ledger, and each entity in `also`.
+        public func targets(of id: String) -> [CommandTarget] { Ledger.targets(of: "add", to: id, by: by, also: also) }
+
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Figures> {
             var draft = Draft(ledger, in: context)
             try draft.check(by, min: min, max: max)
@@ -32,7 +35,7 @@ extension Ledger {
     }
 
     /// Sets an amount aside. Reserving an open hold again with the same amount extends it.
-    public struct Reserve: Command, Hashable {
+    public struct Reserve: TargetedCommand, Hashable {
         /// The caller's name for the hold. Once the hold has ended, the name is free for a new one.
         ///
         /// Holds named `attempt~CALL~…` do not count against each other, and settling one releases the others.
@@ -60,6 +63,9 @@ extension Ledger {
             self.note = note
         }
 
+        /// This ledger.
+        public func targets(of id: String) -> [CommandTarget] { Ledger.targets(of: "reserve", to: id, by: by) }
+
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Reserved> {
             var draft = Draft(ledger, in: context)
             let until = try draft.reserve(self)
@@ -68,7 +74,7 @@ extension Ledger {
     }
 
     /// Ends a hold, and adds the real amount. Unless it is `strict`, no limit applies, as the cost has arisen.
-    public struct Settle: Command, Hashable {
+    public struct Settle: TargetedCommand, Hashable {
         /// The name of a hold that is open, or has run out within the last day.
         public var hold: String
         /// The real amount, with the sign of the estimate, or 0.
@@ -92,6 +98,11 @@ extension Ledger {
         /// pass, as no attempt is reserved again.
         public func leavesKeyUnused(after refusal: Refusal) -> Bool {
             Hold.call(of: hold) != nil && refusal.reason != .overflow
+        }
+
+        /// This ledger, and each entity in `also`.
+        public func targets(of id: String) -> [CommandTarget] {
+            Ledger.targets(of: "settle", to: id, by: by, also: also)
         }
 
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Settled> {
@@ -138,6 +149,20 @@ extension Ledger {
             self.by = by
             self.hold = hold
         }
+    }
+
+    /// A token must allow the command's own amount, and each change as if the caller made it directly.
+    private static func targets(of command: String, to id: String, by: Int64, also: [Change]? = nil) -> [CommandTarget]
+    {
+        [CommandTarget(kind: kind, id: id, commands: [command], amount: by)]
+            + (also ?? []).enumerated().map { position, change in
+                let member = "also[\(position)]"
+                return change.kind == .counter
+                    ? CommandTarget(kind: Counter.kind, id: change.id, commands: ["add", "increment"], member: member)
+                    : CommandTarget(
+                        kind: kind, id: change.id, commands: [change.hold == nil ? "add" : "settle"], amount: change.by,
+                        member: member)
+            }
     }
 
     /// Delivers a change to a ledger.

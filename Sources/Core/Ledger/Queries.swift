@@ -52,7 +52,7 @@ extension Ledger {
     }
 
     /// Replies with the newest changes of `also` that their receivers have refused.
-    public struct UndeliveredChanges: Query, Hashable {
+    public struct UndeliveredChanges: RefusedMessagesQuery, Hashable {
         /// Only those of the command with this revision in its receipt.
         public var of: UInt64?
 
@@ -75,6 +75,12 @@ extension Ledger {
             return List(
                 balance: ledger.balance, held: ledger.held, available: ledger.available, undelivered: wanted,
                 complete: isComplete)
+        }
+
+        /// A sentence for each refused change, and one more if the list may lack some.
+        public static func refusals(in list: List) -> [String] {
+            let doubt = "the ledger no longer lists which of its changes were refused; see its events `undelivered`"
+            return list.undelivered.map(\.description) + (list.complete ? [] : [doubt])
         }
     }
 }

@@ -90,7 +90,8 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let sendUnnumbered = BrokenRules(66)
     package static let followUpApart = BrokenRules(67)
     package static let acknowledgeEarly = BrokenRules(69)
-    package static let sendAllAtOnce = BrokenRules(70)
+    package static let letMessageOvertake = BrokenRules(70)
+    package static let concludeOutOfOrder = BrokenRules(68)
 
     // Erasures.
     package static let eraseDespiteProposals = BrokenRules(71)

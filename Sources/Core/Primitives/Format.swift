@@ -18,7 +18,7 @@ public enum FormatVersion {
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
     public static let newest: UInt32 = fourth
-    /// Wire versions 5 and 6 each add a request and nothing that is stored, so they need no floor.
+    /// Wire versions 5 and 6 add requests and nothing that is stored, so they need no floor.
     package static let newestOnWire: UInt32 = 6
 }
 
@@ -90,6 +90,12 @@ extension FormatVersion {
     package static var groupedAggregates: UInt32 { 5 }
     /// A shard can list the ids that have no events.
     package static var idsWithoutEvents: UInt32 { 6 }
+    /// A message can name the one that must be decided before it.
+    package static var pipelinedMessages: UInt32 { 6 }
+    /// An owner can keep a question until a flow has ended.
+    package static var flowWaits: UInt32 { 6 }
+    /// A command can say that nobody has checked its targets against the caller's token.
+    package static var commandTargets: UInt32 { 6 }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

@@ -1,4 +1,5 @@
 package import HoldfastJSON
+internal import HoldfastPrimitives
 
 /// The count, sum and extremes of some entities: of one page of a shard, or of several together.
 package struct Aggregate: Hashable, Sendable {
@@ -49,6 +50,17 @@ package struct Grouping: Sendable {
         /// Null, a number or a text.
         package var key: JSONValue
         package var aggregate: Aggregate
+
+        package init(key: JSONValue, aggregate: Aggregate) {
+            self.key = key
+            self.aggregate = aggregate
+        }
+
+        /// Whether this is its key, of the same type and with the same bytes.
+        package func has(_ other: JSONValue) -> Bool {
+            guard case .string(let text) = key, case .string(let otherText) = other else { return key == other }
+            return text.hasSameBytes(as: otherText)
+        }
     }
 
     /// The most groups in a result, and about the most bytes.

@@ -34,6 +34,10 @@ public struct EntityCommand: Hashable, Sendable {
     public var traceparent: Traceparent?
     /// As `CommandRequest.firstSentAfter`; from wire version 4 on.
     @usableFromInline package var firstSentAfter: LogIndex?
+    /// As in `CommandRequest`; from wire version 6 on.
+    @usableFromInline package var previousMessage: UInt64?
+    /// As in `CommandRequest`; from wire version 6 on.
+    @usableFromInline package var hasUncheckedTargets = false
 
     @inlinable public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?, attempt: Attempt = .first,
@@ -229,6 +233,12 @@ extension Request {
     /// Whether it is a command with an idempotency key.
     package var hasKey: Bool {
         if case .command(let command) = self, case .key? = command.request { true } else { false }
+    }
+
+    /// For how long a shard's owner may keep it before it answers; nil for all but a question about a flow.
+    package var patience: Span? {
+        guard case .shard(let question) = self, case .read(.flow(let wait)) = question.content else { return nil }
+        return .milliseconds(Int64(wait.milliseconds))
     }
 
     /// Only commands and queries carry one.

@@ -21,6 +21,9 @@ private enum RequestTag {
     static let firstSentAfter: UInt8 = 33
     /// In place of `traced`, from wire version 4 on.
     static let tracedWithState: UInt8 = 34
+    /// These precede a command, in this order and after `firstSentAfter`, from wire version 6 on.
+    static let previousMessage: UInt8 = 35
+    static let uncheckedTargets: UInt8 = 36
 }
 
 /// The first byte of a request id.
@@ -61,6 +64,11 @@ extension ByteWriter {
                 write(RequestTag.firstSentAfter)
                 write(index.rawValue)
             }
+            if let number = command.previousMessage {
+                write(RequestTag.previousMessage)
+                write(number)
+            }
+            if command.hasUncheckedTargets { write(RequestTag.uncheckedTargets) }
             write(
                 command.caller != nil
                     ? RequestTag.commandWithCaller
@@ -223,14 +231,25 @@ extension ByteReader {
         case RequestTag.replica: return .cluster(.replica(try readInquiry()))
         case RequestTag.firstSentAfter:
             let index = try readIndex()
-            let next = try read(UInt8.self)
-            guard next != tag, case .command(var command) = try readRequest(tag: next) else {
-                throw MalformedBytes("request \(next) cannot have been sent after an entry")
-            }
-            command.firstSentAfter = index
-            return .command(command)
+            return try readCommand(after: tag) { $0.firstSentAfter = index }
+        case RequestTag.previousMessage:
+            let number = try read(UInt64.self)
+            return try readCommand(after: tag) { $0.previousMessage = number }
+        case RequestTag.uncheckedTargets: return try readCommand(after: tag) { $0.hasUncheckedTargets = true }
         case let other: throw MalformedBytes("request \(other) is not known")
         }
+    }
+
+    /// Prefixes come in the order of their tags, which bounds the recursion.
+    private mutating func readCommand(after prefix: UInt8, _ complete: (inout EntityCommand) -> Void)
+        throws(MalformedBytes) -> Request
+    {
+        let tag = try read(UInt8.self)
+        guard tag < RequestTag.traced || tag > prefix, case .command(var command) = try readRequest(tag: tag) else {
+            throw MalformedBytes("request \(tag) cannot follow the prefix \(prefix)")
+        }
+        complete(&command)
+        return .command(command)
     }
 
     private mutating func readCommand() throws(MalformedBytes) -> EntityCommand {
@@ -337,6 +356,7 @@ extension Request {
                     [selection.after.count, selection.prefix.count] + selection.expressions.map(\.utf8.count)
                 case .read(.events(let selection)): selection.types.map(\.utf8.count)
                 case .read(.traces(let entity)): [entity.count]
+                case .read(.flow(let wait)): [wait.entity.utf8.count]
                 case .operation(.erase(let request)): [request.entity.count]
                 case .read, .operation: []
                 }
@@ -351,15 +371,23 @@ extension Request {
     /// the request would then mean something else.
     public func spoken(in version: UInt16) -> Request? {
         guard version < FormatVersion.newestOnWire else { return self }
-        if case .shard(let question) = self, question.refusal(in: version) != nil { return nil }
-        guard version < FormatVersion.fourth else { return self }
         guard version >= FormatVersion.oldest else { return nil }
+        switch self {
+        case .shard(let question):
+            return question.refusal(in: version) == nil ? question.spoken(in: version).map(Request.shard) : nil
+        case .command(let command) where command.previousMessage != nil && version < FormatVersion.pipelinedMessages:
+            return nil
+        case .command(var command) where command.hasUncheckedTargets && version < FormatVersion.commandTargets:
+            command.hasUncheckedTargets = false
+            return Request.command(command).spoken(in: version)
+        default: break
+        }
+        guard version < FormatVersion.fourth else { return self }
         if case .command(let command) = self, command.firstSentAfter != nil { return nil }
         if case .cluster(.replica(var inquiry)) = self, case .stateDigests(let index, let after, _) = inquiry.request {
             inquiry.request = .stateDigests(at: index, after: after, includesOrder: false)
             return .cluster(.replica(inquiry))
         }
-        if case .shard(let question) = self { return question.spoken(in: version).map(Request.shard) }
         return traced(by: version < FormatVersion.traces ? nil : traceparent?.with(state: nil))
     }
 }

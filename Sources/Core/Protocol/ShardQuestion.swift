@@ -36,6 +36,8 @@ package enum ShardRead: Hashable, Sendable {
     /// Open messages, timers and effects, as a list of at most `ShardWork.pageMax` `ShardWork`. Owners of wire version 2
     /// are not sent the filter.
     case work(after: UInt64, isParkedOnly: Bool, filter: WorkFilter? = nil)
+    /// Answered with a `FlowProgress` once the flow has ended or is parked, or the time is over.
+    case flow(FlowWait)
     /// The serving code, quarantined entities, effect handlers, suspended timers and remembered keys, as a `ShardCode`.
     case status
     /// The first step of an erasure: the shard's position, as `ShardMachine.Traces`. Below format floor 4 they also
@@ -45,6 +47,37 @@ package enum ShardRead: Hashable, Sendable {
     case erasureProgress(at: LogIndex)
     /// All erasures without ids, ordered by hash, from a hash on, as an `ErasurePage`.
     case erasures(from: UInt64)
+}
+
+/// Waits for the messages and effects that an entity's command began, directly or through follow-ups.
+package struct FlowWait: Hashable, Sendable {
+    package var entity: String
+    /// Of the command's entry.
+    package var index: LogIndex
+    package var milliseconds: UInt32
+
+    /// How long a caller waits beyond that for the answer.
+    package static let margin = Span.milliseconds(250)
+
+    package init(entity: String, index: LogIndex, milliseconds: UInt32) {
+        self.entity = entity
+        self.index = index
+        self.milliseconds = milliseconds
+    }
+
+    package var filter: WorkFilter { .flow(of: entity, index) }
+}
+
+package struct FlowProgress: Codable, Sendable {
+    /// One of its open items, a parked one if there is any; nil if the flow has ended.
+    package var open: ShardWork?
+    /// False if the owner has seen the whole flow, and no receiver has refused a message.
+    package var mayHaveRefusals: Bool
+
+    package init(open: ShardWork?, mayHaveRefusals: Bool) {
+        self.open = open
+        self.mayHaveRefusals = mayHaveRefusals
+    }
 }
 
 /// What a shard's owner can be told to do. It answers once the entry for that is committed.

@@ -21,6 +21,7 @@ private enum ShardTag {
     static let work: UInt8 = 14
     static let setKeyWindow: UInt8 = 15
     static let erase: UInt8 = 16
+    static let flow: UInt8 = 17
 }
 
 /// Says where a page of events begins.
@@ -73,6 +74,11 @@ extension ByteWriter {
             write(isParkedOnly)
             write(filter != nil)
             if let filter { write(filter) }
+        case .flow(let wait):
+            write(ShardTag.flow)
+            writeShort(wait.entity)
+            write(wait.index.rawValue)
+            write(wait.milliseconds)
         case .status: write(ShardTag.status)
         case .traces(let entity):
             write(ShardTag.traces)
@@ -179,6 +185,9 @@ extension ByteReader {
             let isParkedOnly = try readBool()
             let filter = try readBool() ? try readWorkFilter() : nil
             return .read(.work(after: after, isParkedOnly: isParkedOnly, filter: filter))
+        case ShardTag.flow:
+            return .read(
+                .flow(FlowWait(entity: try readShortString(), index: try readIndex(), milliseconds: try read())))
         case ShardTag.status: return .read(.status)
         case ShardTag.traces: return .read(.traces(of: try readShort()))
         case ShardTag.erasureProgress: return .read(.erasureProgress(at: try readIndex()))
@@ -255,10 +264,14 @@ extension ByteReader {
 // MARK: Older wire versions
 
 extension ShardQuestion {
-    /// As `Request.spoken(in:)`, for a version below 4 that has no `refusal`.
+    /// As `Request.spoken(in:)`, for a version that has no `refusal`.
     func spoken(in version: UInt16) -> ShardQuestion? {
         var question = self
-        switch content {
+        if case .read(.flow(let wait)) = content, version < FormatVersion.flowWaits {
+            question.content = .read(.work(after: 0, isParkedOnly: false, filter: wait.filter))
+        }
+        guard version < FormatVersion.fourth else { return question }
+        switch question.content {
         case .operation(.setKeyWindow): return nil
         case .read(.work(let after, let isParkedOnly, _)) where version < FormatVersion.workFilters:
             question.content = .read(.work(after: after, isParkedOnly: isParkedOnly))

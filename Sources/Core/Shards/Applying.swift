@@ -173,7 +173,9 @@ extension ShardMachine {
     ) {
         switch request {
         case nil: break
-        case .session(let request) where request.isFromShard: channels.record(request, reply)
+        case .session(let request) where request.isFromShard:
+            channels.record(request, reply)
+            messageSteps?.append(.received(client: request.client, number: request.number))
         case .session(let request): sessions.record(request, reply)
         case .key(let key):
             keys.record(KeyTable.Key(entity: entity, key: key), reply, recordedAt: recordedAt)

@@ -27,6 +27,10 @@ public struct CommandRequest: Hashable, Sendable {
     /// No attempt under its key is at or before this entry. If the shard has forgotten later keys and does not know this
     /// one, it refuses the command.
     @usableFromInline package var firstSentAfter: LogIndex?
+    /// For a message: the number of the one that the shard must have decided first.
+    @usableFromInline package var previousMessage: UInt64?
+    /// The caller's token has limits, and the node that took the request knows no targets of this command.
+    @usableFromInline package var hasUncheckedTargets = false
 
     @inlinable public init(
         entity: [UInt8], name: String, payload: [UInt8], request: RequestID? = nil, attempt: Attempt = .first,
@@ -76,6 +80,7 @@ extension ShardMachine {
             if let id = command.work { try checkWork(id) }
             let earlier = try earlierAttempt(of: command, fingerprint, floor: floor)
             if case .answered(let submission) = earlier { return submission }
+            if let previous = command.previousMessage { try checkDecided(previous, before: command) }
             try checkAvailability(of: command.entity)
             let unknownKey: [UInt8]? = if case .keyUnknown(let key) = earlier { key } else { nil }
             guard let position = known ?? newSlot(of: command.entity) else {
@@ -121,7 +126,8 @@ extension ShardMachine {
         var proposal = Proposal(
             entity: command.entity, position: position, value: nil, revision: revision, request: command.request,
             fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
-        let context = context(of: command, revision: revision, salt: salt)
+        var context = context(of: command, revision: revision, salt: salt)
+        if hasTimers { context.expiry = nextExpiry(of: command.entity)?.due }
         let decided: Decided
         if let expected = command.expectedRevision, expected != revision {
             decided = .unchanged(.mismatch(expected: expected, revision: revision), [])
@@ -142,8 +148,7 @@ extension ShardMachine {
             }
             record.reply = try RecordedOutcome.encoded(outcome)
             proposal.outcome = outcome
-        case .unchanged(var outcome, let actions):
-            if outcome.isRefusal { addExpiry(for: command, to: &outcome) }
+        case .unchanged(let outcome, let actions):
             guard isRecordedWithoutEvents(command) || !actions.isEmpty || (trial == .fatal && command.request != nil)
             else {
                 return .answer(Answer(outcome: outcome, revision: revision), after: commitBarrier(position))
@@ -168,6 +173,7 @@ extension ShardMachine {
         var context = Context(
             entity: command.entity, revision: revision, now: Moment(clock.time), caller: command.caller,
             request: command.request, salt: salt, span: command.traceparent)
+        context.hasUncheckedTargets = command.hasUncheckedTargets
         if let id = command.work {
             context.isOwn = true
             context.answer = schedule?.answers[id]
@@ -257,7 +263,7 @@ struct Proposal: Sendable {
 struct Proposals: Sendable {
     private(set) var queue: Deque<Logged> = []
     private var sessions: [UInt64: ClientProposals] = [:]
-    /// Pending proposals by request number. Built only for retries, which are rare, and dropped when the queue is empty.
+    /// Pending proposals by request number. Built only when one is looked for, and dropped when the queue is empty.
     private var numbered: [Numbered: ProposedRequest]?
     private var keys: [KeyTable.Key: ProposedRequest] = [:]
 
@@ -309,6 +315,12 @@ struct Proposals: Sendable {
             }
         }
         return numbered?[Numbered(request)]
+    }
+
+    /// Whether the request is proposed, or was a moment ago.
+    mutating func has(_ request: SessionRequest) -> Bool {
+        guard let session = session(of: request.client) else { return false }
+        return request.number == session.highestNumber || pending(request, in: session) != nil
     }
 
     func pending(_ key: KeyTable.Key) -> ProposedRequest? { keys[key] }

@@ -47,6 +47,8 @@ public struct ShardMachine: Sendable {
     var proposedErasures: [[UInt8]: (erasure: Erasure, entry: ErasureEntry)] = [:]
     /// Timers that uncommitted proposals set or cancel, and how often: their current versions must not fire.
     var changingTimers: [TimerKey: Int] = [:]
+    /// While it is not nil, it collects what applied entries do with messages.
+    package var messageSteps: [MessageStep]?
     /// Actions to record that concern no entity.
     var notes: [Action] = []
     var clock: ShardClock

@@ -42,7 +42,12 @@ public struct StaleStates: Sendable {
     /// Whether it is still to be rebuilt: its members may have other names or meanings, or it is a placeholder from a
     /// program without the kind.
     package func isOfOtherCode(_ stored: StoredState) -> Bool {
-        stored.state == StoredState.lost || (!codeIDs.isEmpty && stored.version.map(codeIDs.contains) == false)
+        stored.state.withUnsafeBytes { isOfOtherCode($0, version: stored.version) }
+    }
+
+    package func isOfOtherCode(_ state: UnsafeRawBufferPointer, version: UInt32?) -> Bool {
+        (state.count == StoredState.lost.count && state.elementsEqual(StoredState.lost))
+            || (!codeIDs.isEmpty && version.map(codeIDs.contains) == false)
     }
 }
 

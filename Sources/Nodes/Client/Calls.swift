@@ -37,10 +37,12 @@ package final class Calls {
     /// retain and release.
     package var carrier: (any CallCarrier)?
 
-    package init(loop: any EventLoop, clock: MonotonicClock, attemptTimeout: Span) {
+    /// - Parameter flowWaitMax: as in `CallTable`.
+    package init(loop: any EventLoop, clock: MonotonicClock, attemptTimeout: Span, flowWaitMax: UInt32 = .max) {
         self.loop = loop
         self.clock = clock
         table = CallTable(attemptTimeout: attemptTimeout, seed: UInt64.random(in: .min ... .max))
+        table.flowWaitMax = flowWaitMax
     }
 
     package func begin(_ request: Request, timeout: Span, completion: @escaping (Response) -> Void) {

@@ -93,7 +93,7 @@ final class ClusterLoop: CallCarrier {
         self.seeds = seeds
         self.settings = settings
         self.logger = logger
-        calls = Calls(loop: loop, clock: clock, attemptTimeout: .milliseconds(1_500))
+        calls = Calls(loop: loop, clock: clock, attemptTimeout: .milliseconds(1_500), flowWaitMax: 1_000)
         calls.carrier = self
     }
 

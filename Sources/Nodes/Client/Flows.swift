@@ -1,6 +1,7 @@
 public import HoldfastEntities
+internal import HoldfastJSON
 package import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 
 extension EntityReference {
     /// A reference whose commands return only after their messages and effects, as for ``wait(for:timeout:)``.
@@ -33,34 +34,93 @@ extension EntityReference {
 }
 
 extension ClusterAccess {
-    /// Asks the shard's owner until the flow has no open item. Nodes keep nothing for a waiting caller, so a failover
-    /// loses nothing.
+    /// Waits until the flow has no open item.
+    ///
+    /// The shard's owner keeps the question until then. It is asked again after a failover, by a client each second,
+    /// and if the owner is of release 0.5 or has too many waiters.
+    /// - Returns: false if no receiver has refused a message of the flow; true if that is possible.
+    @discardableResult
     package func waitForFlow(of entity: [UInt8], in shard: ShardID, at index: LogIndex, timeout: Duration)
-        async throws(Failure)
+        async throws(Failure) -> Bool
     {
-        let filter = WorkFilter.flow(of: String(decoding: entity, as: UTF8.self), index)
         let start = ContinuousClock.now
-        var remaining: Duration { max(timeout, .zero) - start.duration(to: .now) }
+        var remaining: Duration { max(max(timeout, .zero) - start.duration(to: .now), .zero) }
         while true {
+            let asked = ContinuousClock.now
+            // The last request does not wait, and so tells what is still open.
+            let patience = Task.isCancelled ? .zero : remaining
+            let request = Request.wait(for: entity, in: shard, at: index, upTo: patience)
+            guard let response = await perform(request, isCancellable: patience > .zero) else { continue }
             var reason: String
-            var isParked = false
+            var isOver = patience == .zero
             do throws(Failure) {
-                // The last request also needs time for its answer.
-                let open = try await ShardWork.list(in: shard, filter, limit: 1) {
-                    await perform($0, timeout: max(remaining, .milliseconds(250)))
-                }
-                guard let item = open.first else { return }
+                let progress = try FlowProgress(response, of: entity)
+                guard let item = progress.open else { return progress.mayHaveRefusals }
                 reason = item.status(in: shard)
-                isParked = item.parked != nil
+                isOver = isOver || item.parked != nil || remaining == .zero
             } catch {
                 reason = "its shard does not report the progress of the rest (\(error.code))"
             }
-            guard remaining > .zero, !isParked, !Task.isCancelled else {
-                throw Failure(.unfinished, "the command took effect, but \(reason)")
-            }
-            // The pause grows with the time waited, so that it adds at most about a quarter to it.
-            let pause = min(.milliseconds(1) + start.duration(to: .now) / 4, .milliseconds(200))
-            try? await Task.sleep(for: min(pause, remaining))
+            guard !isOver else { throw Failure(.unfinished, "the command took effect, but \(reason)") }
+            // The interval grows with the time waited, so that it adds at most about a quarter to it.
+            let interval = min(.milliseconds(1) + start.duration(to: .now) / 4, .milliseconds(200))
+            try? await Task.sleep(for: min(interval - asked.duration(to: .now), remaining))
+        }
+    }
+
+    /// Nil if the task is cancelled first.
+    private func perform(_ request: Request, isCancellable: Bool) async -> Response? {
+        let timeout = Duration.milliseconds(((request.patience ?? .zero) + FlowWait.margin).milliseconds)
+        guard isCancellable else { return await perform(request, timeout: timeout) }
+        let (responses, continuation) = AsyncStream.makeStream(of: Response.self)
+        Task { continuation.yield(await perform(request, timeout: timeout)) }
+        for await response in responses { return response }
+        return nil
+    }
+
+    /// The messages of a command that their receivers have refused, as a sentence; nil if there are none, or if the
+    /// cluster's kind of that name does not have the query. Ask once the command's flow has ended.
+    package func refusedMessages<Q: RefusedMessagesQuery>(
+        by _: Q.Type, of entity: [UInt8], at revision: UInt64, timeout: Duration
+    ) async throws(Failure) -> String? {
+        let refusals = try await reply(to: Q(of: revision), of: entity, timeout: timeout).map(Q.refusals) ?? []
+        return refusals.isEmpty ? nil : "the command took effect, but " + refusals.joined(separator: "; ")
+    }
+
+    /// Nil if the cluster's kind of that name is another one, which does not have this query.
+    package func reply<Q: Query>(to query: Q, of entity: [UInt8], timeout: Duration) async throws(Failure) -> Q.Reply? {
+        let message = try query.encodedMessage()
+        let request = EntityQuery(
+            kind: Q.Target.kind, entity: entity, name: message.name, payload: message.payload,
+            consistency: .linearizable)
+        switch await perform(.query(request), timeout: timeout) {
+        case .answered(let answered): return try? Q.reply(from: answered.value)
+        case .failed(let failed) where ![.unknownQuery, .malformed].contains(failed.failure.code): throw failed.failure
+        default: return nil
+        }
+    }
+}
+
+extension Request {
+    /// Waits for the flow of the entity's command at `index`.
+    package static func wait(for entity: [UInt8], in shard: ShardID, at index: LogIndex, upTo patience: Duration)
+        -> Request
+    {
+        let milliseconds = (min(patience, .seconds(3_600)) / .milliseconds(1)).rounded(.up)
+        let wait = FlowWait(
+            entity: String(decoding: entity, as: UTF8.self), index: index, milliseconds: UInt32(milliseconds))
+        return .shard(ShardQuestion(kind: shard.kind, shard: UInt32(clamping: shard.number), .read(.flow(wait))))
+    }
+}
+
+extension FlowProgress {
+    /// An owner of release 0.5 is asked for a list of open items instead.
+    package init(_ response: Response, of entity: [UInt8]) throws(Failure) {
+        self = try response.decoded { json in
+            guard json.first == UInt8(ascii: "[") else { return try JSON.decode(FlowProgress.self, from: json) }
+            let filter = WorkFilter.flow(of: String(decoding: entity, as: UTF8.self), .zero)
+            let open = try JSON.decode([ShardWork].self, from: json).first { $0.passes(filter) }
+            return FlowProgress(open: open, mayHaveRefusals: true)
         }
     }
 }
@@ -92,7 +152,7 @@ extension ShardWork {
     }
 
     /// Nodes of release 0.2 know no filters, and list everything.
-    private func passes(_ filter: WorkFilter?) -> Bool {
+    fileprivate func passes(_ filter: WorkFilter?) -> Bool {
         switch filter {
         case nil: true
         case .outbox: isInOutbox

@@ -59,6 +59,9 @@ struct Scenario {
     /// Whether all nodes crash at the end, so that the last reads come from the disks.
     var endsWithRestart = false
 
+    /// How many machines speak the wire version of the release before, as during a rolling upgrade.
+    var olderHosts = 0
+
     /// Whether unread events are retained, if the feed has readers.
     var retainsUnread = false
     /// The key windows that an operator sets, each after a pause; empty if shards forget no keys in this run.
@@ -83,6 +86,8 @@ struct Scenario {
         retainsUnread = generator.pick([false, true])
         for fault in possibleFaults.sorted(by: { $0.rawValue < $1.rawValue }) { plan(fault, seed: seed) }
         drawKeyWindows(seed: seed)
+        var upgrade = RandomGenerator(seed: seed, name: "upgrade")
+        if load == .purses, upgrade.chance(1, of: 5) { olderHosts = Int.random(in: 1..<nodes, using: &upgrade) }
     }
 
     /// There are enough shards for all nodes, and faults last longer, as the joins take a part of that time.

@@ -1,5 +1,6 @@
 // Sends a batch in parts, and repeats the requests that have no final answer.
 
+import { search, within } from "./arguments.js";
 import { type ErrorDetails, HoldfastError } from "./errors.js";
 import type { _CallOptions } from "./options.js";
 import type { _Replied, Prepared } from "./results.js";
@@ -13,6 +14,13 @@ interface _Item {
   result?: unknown;
 }
 
+/** What the requests for all parts have in common. */
+interface _Head {
+  path: string;
+  waitMilliseconds: number;
+  isUrgent: boolean;
+}
+
 interface _Results {
   results: Array<{ status: number; body: _Replied & { error: ErrorDetails }; replayed?: boolean }>;
 }
@@ -22,7 +30,10 @@ export async function performBatch<Result>(
   requests: Iterable<Prepared<Result>>,
   signal?: _CallOptions["signal"],
   isUrgent = false,
+  wait?: number,
 ): Promise<Array<Result | HoldfastError>> {
+  const waitMilliseconds = within("waitSeconds", wait ?? 0, 0, Infinity) * 1_000;
+  const head = { path: `/v1/batch${search({ wait })}`, waitMilliseconds, isUrgent };
   const items = [...requests].map((prepared): _Item => {
     if (typeof prepared?._text !== "string") {
       throw new TypeError("a batch takes the results of `prepare`; a command without it has been sent by itself");
@@ -39,8 +50,8 @@ export async function performBatch<Result>(
   let answeredAt = now();
   for (let bytesMax = caller.bytesMax; waiting.length > 0; ) {
     const part = takePart(waiting, caller.countMax, bytesMax);
-    const attempts = new _Attempts(caller, signal);
-    const tooLarge = await performPart(caller, attempts, part, isUrgent);
+    const attempts = new _Attempts(caller, signal, waitMilliseconds);
+    const tooLarge = await performPart(caller, attempts, part, head);
     if (signal?.aborted) throw signal.reason;
     if (tooLarge.length > 0) {
       bytesMax = byteCount(batchBody(tooLarge)) / 2;
@@ -58,10 +69,10 @@ export async function performBatch<Result>(
 }
 
 /** Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts. */
-async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[], isUrgent: boolean): Promise<_Item[]> {
+async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[], head: _Head): Promise<_Item[]> {
   const mismatch = new _Failure(0, { message: "HTTP status 200, not from a node: the results do not match the batch" });
   for (;;) {
-    const request = { method: "POST", path: "/v1/batch", member: "results", body: batchBody(items), isUrgent };
+    const request = { ...head, method: "POST", member: "results", body: batchBody(items) };
     const commands = items.map((item) => item.command);
     const answer = await attempts.make<_Results>(request, commands);
     const hasFailed = answer instanceof _Failure;
@@ -72,7 +83,7 @@ async function performPart(caller: _Caller, attempts: _Attempts, items: _Item[],
     let isFinal = true;
     items = items.filter((item, place) => {
       const own = results[place];
-      if (own?.status === 200) {
+      if (own && (own.status === 200 || own.status === 202)) {
         caller.noteReceipt(item.command);
         item.result = item.prepared._result(own.body, own.replayed === true);
         return false;

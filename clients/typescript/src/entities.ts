@@ -5,6 +5,7 @@ import { performBatch } from "./batches.js";
 import type { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
 import {
+  type _BatchOptions,
   type _CallOptions,
   type _PrepareOptions,
   type AskOptions,
@@ -36,10 +37,10 @@ export class Cluster {
 
   protected _batch<Result>(
     requests: Iterable<Prepared<Result>>,
-    options: _CallOptions = {},
+    options: _BatchOptions = {},
   ): Promise<Array<Result | HoldfastError>> {
-    checkOptions(options, ["signal"]);
-    return performBatch(this._caller, requests, options.signal);
+    checkOptions(options, ["waitSeconds", "signal"]);
+    return performBatch(this._caller, requests, options.signal, false, options.waitSeconds);
   }
 
   protected async _close(): Promise<void> {
@@ -136,7 +137,7 @@ export class Entity<State> {
 
   protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
     const command = this._command(name, options);
-    if (options.waitSeconds) throw new TypeError("the commands of a batch do not wait: leave out waitSeconds");
+    if (options.waitSeconds) throw new TypeError("a batch waits as a whole: pass waitSeconds to `batch`");
     checkOptions(options, ["key", "ifRevision"]);
     const _text = encoded({
       kind: this._kind,

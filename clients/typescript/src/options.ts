@@ -35,7 +35,12 @@ export interface SendOptions extends _CallOptions {
   waitSeconds?: number;
 }
 
-/** The commands of a batch do not wait. */
+export interface _BatchOptions extends _CallOptions {
+  /** Each part waits up to so many seconds, at most 60, for the end of its commands' messages and effects. */
+  waitSeconds?: number;
+}
+
+/** A batch waits as a whole. */
 export type _PrepareOptions = SendOptions & { waitSeconds?: undefined };
 
 export type _ListOptions = _Filters &

@@ -4,7 +4,7 @@
 import { Cluster, Entity } from "./entities.js";
 import type { HoldfastError } from "./errors.js";
 import { kindOf } from "./kinds.js";
-import type { _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
+import type { _BatchOptions, _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
 import { type _Estimates, LedgerReservation, type LedgerReservationOptions } from "./reservations.js";
 import type { Change, Erased, Prepared, Receipt, Recorded } from "./results.js";
 
@@ -375,7 +375,7 @@ export class Client extends Cluster {
 
   /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
   batch<Result>(
-    requests: Iterable<Prepared<Result>>, options: _CallOptions = {},
+    requests: Iterable<Prepared<Result>>, options: _BatchOptions = {},
   ): Promise<Array<Result | HoldfastError>> {
     return this._batch(requests, options);
   }

@@ -55,6 +55,14 @@ def top_up_or_transfer(life: Life, dice: random.Random) -> None:
     life.customers.send(sender, "add", dice.choice([transfer, {"by": amount}]))
 
 
+def transfers_in_a_batch(life: Life, dice: random.Random) -> None:
+    """Many messages from one ledger to another, which travel together."""
+    (sender, receiver), customers = dice.sample(CREDITS, 2), life.customers
+    amounts = [dice.randint(1, 3) for _ in range(dice.randint(2, 20))]
+    bodies = [{"by": -each, "min": CREDIT_MIN, "also": [{"id": receiver.id, "by": each}]} for each in amounts]
+    customers.send_together([customers.begin(sender, "add", body, customers.new_key()) for body in bodies])
+
+
 def charge_on_the_command_line(life: Life, dice: random.Random) -> None:
     cluster, customers = life.cluster, life.customers
     ledger = Entity("ledger", f"desk{customers.number()}-")

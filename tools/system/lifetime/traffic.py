@@ -168,7 +168,7 @@ def credits(life: Life, dice: random.Random) -> None:
     """Paid calls side by side, and ledgers that are erased with an open hold. The earlier bank has none."""
     if not life.cluster.is_upgraded:
         return
-    actions = [ledgers.paid_call, ledgers.paid_call, ledgers.top_up_or_transfer]
+    actions = [ledgers.paid_call, ledgers.paid_call, ledgers.top_up_or_transfer, ledgers.transfers_in_a_batch]
     _visit(life, dice, [functools.partial(each, life, dice) for each in actions], 1)
     if dice.random() < 0.2:
         purse = Entity("ledger", f"purse{life.customers.number()}-")

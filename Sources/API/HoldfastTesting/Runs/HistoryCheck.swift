@@ -24,8 +24,10 @@ struct HistoryCheck<E: Entity>: Sendable {
     private func isEarlier(_ version: UInt32) -> Bool { hasEarlierCode && version < E.version }
 
     /// Without what the shard adds from its timers.
-    private func asDecided(refusal: [UInt8]) -> [UInt8] {
-        E.self == Counter.self ? Counter.OutOfRange.json(refusal, expiringAt: nil) : refusal
+    private func asDecided(refusal json: [UInt8], of command: String) -> [UInt8] {
+        guard var refusal = E.command(named: command)?.expiringRefusal(from: json) else { return json }
+        refusal.expiresAt = nil
+        return (try? JSON.encode(refusal)) ?? json
     }
 
     /// The first few problems of each entity. Records are in the order of their logs.
@@ -86,7 +88,7 @@ struct HistoryCheck<E: Entity>: Sendable {
                 caller: record.caller, request: record.request, salt: record.details?.salt ?? .zero)
             let decided = try coding.decide(encoded: seen.message, on: state, in: context)
             var recorded = decision
-            if recorded.isRefusal { recorded.answer = asDecided(refusal: recorded.answer) }
+            if recorded.isRefusal { recorded.answer = asDecided(refusal: recorded.answer, of: seen.message.name) }
             if decided != recorded {
                 history.findings.append(
                     "\(seen.summary) is recorded as \(decision); on \(text(try coding.encode(state))) it decides \(decided)"
@@ -169,7 +171,7 @@ struct HistoryCheck<E: Entity>: Sendable {
                 continue
             }
             let decision = try coding.decide(encoded: seen.message, on: state, in: context)
-            if decision.isRefusal, decision.answer == asDecided(refusal: json) {
+            if decision.isRefusal, decision.answer == asDecided(refusal: json, of: seen.message.name) {
                 history.explain(position)
                 continue
             }

@@ -52,11 +52,18 @@ extension RequestFailure {
         "no owner of the shard can be reached; nothing happened. Are a majority of its replicas up? "
             + "`holdfast cluster status` shows it.", retryAfterMilliseconds: 100)
 
-    static func noRunner(of kind: String) -> RequestFailure {
+    static func noRunner(of kind: String, advice: String?) -> RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,
             "no member that can be reached runs a program with the kind “\(kind)”; nothing happened. Start one, or wait until the rolling update "
-                + "has brought it" + ledgerAdvice(kind) + ".", retryAfterMilliseconds: 500)
+                + "has brought it." + (advice.map { " \($0)." } ?? ""), retryAfterMilliseconds: 500)
+    }
+
+    static func olderNode(_ node: NodeID) -> RequestFailure {
+        RequestFailure(
+            .notCommitted, .unavailable,
+            "node \(node) runs an older release, which cannot read this request; nothing happened. Upgrade it.",
+            retryAfterMilliseconds: 500)
     }
 
     static func noMajority(_ replica: Replica, lost: [NodeID]) -> RequestFailure {
@@ -162,13 +169,10 @@ extension RequestFailure {
             retryAfterMilliseconds: 100)
     }
 
-    private static func ledgerAdvice(_ kind: String) -> String {
-        kind == "ledger" ? ". For the built-in ledgers, start the nodes with --kinds counter,ledger" : ""
-    }
-
-    static func unknownKind(_ kind: String, known: [String]) -> RequestFailure {
+    static func unknownKind(_ kind: String, known: [String], advice: String?) -> RequestFailure {
         let list = known.isEmpty ? "none is registered yet" : "there is " + known.joined(separator: ", ")
         return RequestFailure(
-            .invalid, .unknownKind, "the cluster has no entity kind named “\(kind)”: \(list)" + ledgerAdvice(kind))
+            .invalid, .unknownKind,
+            "the cluster has no entity kind named “\(kind)”: \(list)" + (advice.map { ". \($0)" } ?? ""))
     }
 }

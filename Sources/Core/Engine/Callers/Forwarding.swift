@@ -149,8 +149,8 @@ extension Engine {
 
     func forward(_ pending: OpenRequest, to group: GroupID) {
         guard pending.hops < Self.hopsMax, let target = target(for: group) else {
-            let kind = pending.request.kind
-            return reject(pending, kind.map(isRun) ?? true ? .noOwner : .noRunner(of: kind!))
+            guard let kind = pending.request.kind, !isRun(kind) else { return reject(pending, .noOwner) }
+            return reject(pending, .noRunner(of: kind, advice: settings.optionalKinds[kind]))
         }
         forward(pending, to: target, of: group)
     }
@@ -179,7 +179,10 @@ extension Engine {
             if case .shard(let question) = request, let refusal = question.refusal(in: version) {
                 return forwardedReply(id, .failed(refusal), from: target)
             }
-            request = request.spoken(in: version) ?? request
+            guard let spoken = request.spoken(in: version) else {
+                return forwardedReply(id, .failed(.olderNode(target)), from: target)
+            }
+            request = spoken
         }
         post(.forward(id: id, hops: pending.hops + 1, request), to: target)
     }

@@ -65,7 +65,8 @@ extension Engine {
         // A program that founds a cluster registers its kinds one by one, and serves HTTP meanwhile.
         let isExpected = runtimes[kind] != nil && !StableName.isReserved(kind)
         let known = router.kinds.keys.filter { !StableName.isReserved($0) }.sorted()
-        let failure: RequestFailure = isExpected ? .unregistered(kind) : .unknownKind(kind, known: known)
+        let failure: RequestFailure =
+            isExpected ? .unregistered(kind) : .unknownKind(kind, known: known, advice: settings.optionalKinds[kind])
         respondOnceConfirmed(.failed(failure), after: directory.applied, for: pending, in: directory)
     }
 
@@ -77,7 +78,7 @@ extension Engine {
         switch pending.request {
         case .command(let command): decide(command, pending, replica)
         case .query(let query):
-            expireBeforeRead(of: query.entity, in: replica)
+            if !fireTimersBeforeRead(of: query.entity, in: replica), waitBehindTrial(pending, in: replica) { return }
             ask(query, pending, replica, isLocal: false)
         case .history(let history):
             if let failure = erased(history, replica) {
@@ -92,9 +93,10 @@ extension Engine {
     func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        if pending.work == nil, replica.shard!.hasOverdueExpiry(command.entity, wall: time, at: now),
-            !expire(command.entity, in: replica)
+        if pending.work == nil, replica.shard!.hasOverdueTimer(command.entity, wall: time, at: now),
+            !fireOverdueTimers(of: command.entity, in: replica)
         {
+            if waitBehindTrial(pending, in: replica) { return }
             return reject(pending, disk.isImpaired ? disk.failure : .overloaded)
         }
         let request = screen(command, pending, replica)
@@ -137,7 +139,7 @@ extension Engine {
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
-            if failure.code == .overloaded { makeRoom(in: replica) }
+            if failure.code == .overloaded, command.previousMessage == nil { makeRoom(in: replica) }
             reject(pending, RequestFailure(rejection: failure, by: replica.shard))
         }
     }
@@ -220,7 +222,7 @@ extension Request {
         case .command, .query: return true
         case .shard(let question):
             return switch question.content {
-            case .read(.entities), .read(.work): true
+            case .read(.entities), .read(.work), .read(.flow): true
             case .read(.events), .read(.status), .read(.traces), .read(.erasureProgress), .read(.erasures): false
             case .operation(.settle), .operation(.erase), .operation(.checkpointReplicas): true
             case .operation(.activate), .operation(.setKeyWindow): false

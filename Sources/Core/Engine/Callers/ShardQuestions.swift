@@ -46,6 +46,7 @@ extension Engine {
         case .events, .traces: break
         case .work(let after, let isParkedOnly, let filter):
             return listWork(pending, replica, filter, after: after, isParkedOnly: isParkedOnly)
+        case .flow(let wait): return waitForFlow(wait, pending, replica)
         case .status: return answerStatus(pending, replica)
         case .erasureProgress(let index): return answerErasureProgress(index, pending, replica)
         case .erasures(let first):
@@ -97,7 +98,7 @@ extension Engine {
             }
             read(.list(selection, changed: changed, quarantined: shard.quarantines), of: replica, for: origin)
         case .traces(let entity): read(.traces(of: entity), of: replica, for: origin)
-        case .work, .status, .erasureProgress, .erasures:
+        case .work, .flow, .status, .erasureProgress, .erasures:
             return respond(to: origin, .failed(.notLeader))
         case .events(let selection):
             let end = LogCursor(index: replica.applied, term: shard.appliedTerm)

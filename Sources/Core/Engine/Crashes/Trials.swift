@@ -127,6 +127,8 @@ extension Engine {
             caller: command.caller, traceparent: command.traceparent)
         request.work = work
         request.firstSentAfter = command.firstSentAfter
+        request.previousMessage = command.previousMessage
+        request.hasUncheckedTargets = command.hasUncheckedTargets
         return request
     }
 

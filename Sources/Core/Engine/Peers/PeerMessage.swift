@@ -20,6 +20,9 @@ enum ControlMessage: Codable {
     /// A shard's owner asks whether the entity that an entry erased has left the receiver's files.
     case wipeWanted(group: GroupID, index: LogIndex)
     case wipe(report: WipeReport)
+    /// The sender no longer leads the group. A follower at rest hears of that in no other way if it cannot reach the
+    /// next leader.
+    case termEnded(group: GroupID, term: Term)
 }
 
 /// A message from one node's engine to another's, in a binary layout. A frame has several.

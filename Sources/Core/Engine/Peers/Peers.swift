@@ -361,6 +361,7 @@ extension Engine {
         case .reportsWanted: reporter.repeatAll()
         case .wipeWanted(let group, let index): checkWipe(of: group, through: index, for: peer)
         case .wipe(let report): wipes.heard(report, from: peer)
+        case .termEnded(let group, let term): noteEnd(of: term, in: group)
         }
     }
 }

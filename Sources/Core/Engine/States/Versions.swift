@@ -176,7 +176,7 @@ extension Engine {
         let shard = replica.shard!
         if let problem = form(of: replica, on: node)?.problem { return .otherForm(replica.name, on: node, problem) }
         return shard.runtime.isAbsent
-            ? .noRunner(of: replica.kind)
+            ? .noRunner(of: replica.kind, advice: settings.optionalKinds[replica.kind])
             : .versionUnreadable(replica.name, served: shard.version, own: shard.runtime.version)
     }
 

@@ -124,7 +124,10 @@ struct Call: Sendable {
     /// Whether to give up the current attempt. Each attempt gets twice the time of the last one, up to four times
     /// `timeout`: an overloaded node would otherwise get new attempts faster than it can answer.
     mutating func isOverdue(after timeout: Span, now: Instant) -> Bool {
-        guard correlation != nil, now - sentAt > timeout * Int64(1 << min(overdue, 2)) else { return false }
+        let limit = timeout * Int64(1 << min(overdue, 2))
+        guard correlation != nil, now - sentAt > limit, now - sentAt > limit + (request.patience ?? .zero) else {
+            return false
+        }
         overdue += 1
         return true
     }

@@ -20,6 +20,9 @@ public struct CallTable: Sendable {
     private var stamp: UInt32 = 0
     /// The time for the first attempt; later ones get more.
     private let attemptTimeout: Span
+    /// The most milliseconds for which one request waits for a flow. A client notices a silent node only by a missing
+    /// answer, so it needs a limit.
+    package var flowWaitMax = UInt32.max
     /// Calls under way.
     public private(set) var count = 0
 
@@ -55,10 +58,19 @@ public struct CallTable: Sendable {
 
     /// Takes a request. A command without a request id gets one, and keeps it over all attempts.
     ///
-    /// - Parameter shard: the group that keeps the entity, if the client knows it.
+    /// - Parameters:
+    ///   - shard: the group that keeps the entity, if the client knows it.
+    ///   - timeout: does not apply to a wait for a flow, which has its own.
     public mutating func begin(
         _ request: consuming Request, to shard: GroupID?, timeout: Span, now: Instant
     ) -> CallID {
+        var timeout = timeout
+        if case .shard(var question) = request, case .read(.flow(var wait)) = question.content {
+            wait.milliseconds = min(wait.milliseconds, flowWaitMax)
+            question.content = .read(.flow(wait))
+            request = .shard(question)
+            timeout = .milliseconds(Int64(wait.milliseconds)) + FlowWait.margin
+        }
         let position = add(Call(request, to: shard, deadline: now + timeout))
         let id = slots[position].id
         go(position, now)

@@ -1,4 +1,4 @@
-import HoldfastEntities
+package import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 
@@ -302,14 +302,19 @@ final class TypedKind<E: Entity>: Sendable {
         let events = JSONCoder<E.Event>()
         let replies = JSONCoder<C.Reply>()
         let refusals = JSONCoder<C.Refusal>()
+        let hasTargets = C.self is any TargetedCommand.Type
+        let expires = C.Refusal.self is any ExpiringRefusal.Type
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
             let command = try read(commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers)
+            if hasTargets, context.hasUncheckedTargets { throw .uncheckedTargets(of: name) }
             let decision: Decision<E.Event, C.Reply>
             do throws(C.Refusal) {
                 decision = try command.decide(entity, in: context)
             } catch {
-                let json = try write(error, refusals, as: "the refusal of \(name)")
-                let outcome = CommandResult(json: json, refusalMessage: String(describing: error))
+                let (refusal, advice) = expires ? C.refusal(error, expiringAt: context.expiry) : (error, nil)
+                let outcome = CommandResult(
+                    json: try write(refusal, refusals, as: "the refusal of \(name)"),
+                    refusalMessage: String(describing: refusal) + (advice.map { ". \($0)" } ?? ""))
                 return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, [])
             }
             if let problem = decision.problem {
@@ -339,6 +344,16 @@ enum UnappliedDecision {
     case changed(events: [UInt8], count: Int, reply: [UInt8], [Action])
     case unchanged(CommandResult, [Action])
     case refusedForGood(CommandResult)
+}
+
+extension TargetedCommand {
+    /// The targets of an encoded command.
+    /// - Throws: what its entity's owner would answer to a payload that it cannot read.
+    package static func targets(of id: String, in payload: [UInt8], named name: String) throws(Failure)
+        -> [CommandTarget]
+    {
+        try read(JSONCoder<Self>(), named: name, from: payload, isWhole: !ignoresUnknownMembers).targets(of: id)
+    }
 }
 
 /// Decodes a caller's payload. An empty one stands for `{}`, so that a message without fields needs no body.

@@ -21,6 +21,7 @@ public struct KindRuntime: Sendable {
     package var form: KindForm?
     /// Whether states without a version can be used, as the kind has never changed.
     public let isSteady: Bool
+    let timersBeforeCommands: [String]
     /// Decodes what `encoded()` gave.
     let decodeState: @Sendable ([UInt8]) throws(Unreadable) -> any EntityValue
     private let findUnreadable: @Sendable (EventRun) -> UnreadableEvent?
@@ -36,7 +37,8 @@ public struct KindRuntime: Sendable {
     private init<E: Entity>(_: E.Type, name: String, version: UInt32) {
         self.name = name
         self.version = version
-        isSteady = E.self == Counter.self
+        isSteady = E.self is any SteadyEntity.Type
+        timersBeforeCommands = E.timersBeforeCommands
         commands = E.commands.offered.map(\.name)
         queries = E.queries.listed.map(\.name)
         entity = E.self
@@ -87,14 +89,11 @@ public struct KindRuntime: Sendable {
     /// Versions begin at 1.
     public var isAbsent: Bool { version == 0 }
 
-    /// Whether it is the built-in kind, and not an application's of that name.
-    var isCounter: Bool { entity == Counter.self }
-
     /// The names of the state's members; nil if they are not known.
-    package var stateMembers: [String]? { isCounter ? ["balance"] : form?.stateMembers }
+    package var stateMembers: [String]? { (entity as? any SteadyEntity.Type)?.stateMembers ?? form?.stateMembers }
 
     /// Empty if they are not known.
-    package var eventNames: [String] { isCounter ? ["incremented"] : form?.eventNames ?? [] }
+    package var eventNames: [String] { (entity as? any SteadyEntity.Type)?.eventNames ?? form?.eventNames ?? [] }
 }
 
 extension TypedKind {

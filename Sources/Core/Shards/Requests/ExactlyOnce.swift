@@ -26,6 +26,22 @@ extension ShardMachine {
         }
     }
 
+    /// A pipelined message takes effect only after the one before it. That may be lost or late.
+    @inline(never)
+    mutating func checkDecided(_ previous: UInt64, before command: CommandRequest) throws(Failure) {
+        guard case .session(var request) = command.request, !settings.broken.contains(.letMessageOvertake) else {
+            return
+        }
+        request.number = previous
+        guard !proposals.has(request), !hasReceived(previous, from: request.client) else { return }
+        throw Failure(.overloaded, "the message before this one has not arrived yet; nothing was done")
+    }
+
+    /// Whether a committed entry has decided this message of another shard.
+    package mutating func hasReceived(_ number: UInt64, from client: UInt64) -> Bool {
+        channels.session(of: client).map { number < $0.acknowledgedBelow || $0.reply(to: number) != nil } ?? false
+    }
+
     /// Where a client continues after `.sessionExpired`.
     public var nextSessionEpoch: Int64 { sessions.nextEpoch }
 

@@ -109,6 +109,26 @@ extension EntityMessage {
     package var fingerprint: UInt64 { CommandFingerprint.hash(command, to: Array(id.utf8), payload.bytes) }
 }
 
+/// What an entry does with a message, and so proves about the log of the shard at its other end.
+package enum MessageStep: Sendable {
+    case received(client: UInt64, number: UInt64)
+    /// The sender has acted on the receiver's answer.
+    case answered(EntityMessage, number: UInt64)
+}
+
+extension ShardMachine {
+    /// Whether a committed entry has sent the message with this number.
+    package mutating func hasSent(_ number: UInt64) -> Bool { number < work.next }
+
+    mutating func noteAnswers(to numbers: [UInt64]) {
+        for number in numbers {
+            if case .tell(let message)? = work[number]?.order {
+                messageSteps?.append(.answered(message, number: number))
+            }
+        }
+    }
+}
+
 /// A message that its sender would send, or send again, after a restore.
 package struct OpenMessage: Hashable, Sendable {
     package var receiver: [UInt8]

@@ -14,17 +14,25 @@ extension ShardMachine {
     ///   - start: the first attempt of effects that are already there.
     package mutating func beginWork(clusterHash: UInt64, effectsFrom start: Instant = .zero) {
         isWorking = true
-        schedule = WorkSchedule(work, effectsFrom: start, isOrdered: !settings.broken.contains(.sendAllAtOnce))
+        schedule = WorkSchedule(work, effectsFrom: start)
         if work.next > 1, work.clusterHash != clusterHash { notes.append(.restored(clusterHash: clusterHash)) }
     }
 
     /// Due items, each once until it is completed or given back.
+    /// - Parameter isPipelined: whether a message may leave before the one before it is completed.
     package mutating func takeWork(
-        at now: Instant, wall: WallTime, except suspended: @autoclosure () -> SuspendedWork = SuspendedWork()
+        at now: Instant, wall: WallTime, except suspended: @autoclosure () -> SuspendedWork = SuspendedWork(),
+        isPipelined: @autoclosure () -> Bool = true
     ) -> [WorkItem] {
         guard isWorking, work.count > 0 else { return [] }
         clock.read(at: now, wall: wall)
-        return schedule!.take(from: work, at: now, clock.time, except: suspended())
+        return schedule!.take(from: work, at: now, clock.time, except: suspended(), isPipelined: isPipelined())
+    }
+
+    /// The flows in which a message or effect has ended since the last call; 0 stands for any.
+    package mutating func takeChangedFlows() -> [UInt64] {
+        guard isWorking, !schedule!.changedFlows.isEmpty else { return [] }
+        return exchange(&schedule!.changedFlows, with: [])
     }
 
     /// A summary for each type of item that this replica has had.
@@ -53,6 +61,14 @@ extension ShardMachine {
                 ? item.id : work.acknowledgedBelow(channel, for: item.id))
     }
 
+    /// The entity's open message before this one to the same receiver.
+    package mutating func predecessor(of id: UInt64) -> UInt64? { schedule?.predecessor(of: id) }
+
+    /// Whether the sender may act on this message's answer: it has done so for all earlier ones to that receiver.
+    package mutating func isNextToConclude(_ id: UInt64) -> Bool {
+        predecessor(of: id).map { completing.contains($0) } ?? true || settings.broken.contains(.concludeOutOfOrder)
+    }
+
     /// Every item, by number, for tests.
     package var allWork: [WorkItem] { work.items() }
 
@@ -60,6 +76,9 @@ extension ShardMachine {
     package func workItems(_ filter: WorkFilter?, after last: UInt64, isParkedOnly: Bool, limit: Int) -> [WorkItem] {
         last < .max ? work.items(filter, from: last + 1, isParkedOnly: isParkedOnly, limit: limit) : []
     }
+
+    /// The first item that passes the filter.
+    package mutating func openItem(in filter: WorkFilter) -> WorkItem? { work.items(filter, limit: 1).first }
 
     /// Keeps an item's answer for the context of its follow-up.
     package mutating func keep(_ answer: WorkAnswer, of id: UInt64) { schedule?.answers[id] = answer }
@@ -133,7 +152,7 @@ extension ShardMachine {
     }
 
     /// Whether an uncommitted entry sets, cancels or erases the timer.
-    private func isChanging(_ key: TimerKey) -> Bool {
+    func isChanging(_ key: TimerKey) -> Bool {
         changingTimers[key] != nil || proposedErasure(of: key.entity) != nil
     }
 
@@ -332,7 +351,9 @@ extension ShardMachine {
             case .rememberKeys(let milliseconds): applyKeyWindow(milliseconds: milliseconds)
             case .drop(let id), .retry(let id): settling[id] = nil
             // An earlier entry may have dropped the item, so that it does not end here.
-            case .done(let numbers) where !completing.isEmpty: completing.subtract(numbers)
+            case .done(let numbers):
+                if !completing.isEmpty { completing.subtract(numbers) }
+                if messageSteps != nil { noteAnswers(to: numbers) }
             case .park(let parked): completing.remove(parked.work)
             case .quarantine(let entity): quarantines.insert(Array(entity.utf8))
             case .release(let entity): quarantines.remove(Array(entity.utf8))

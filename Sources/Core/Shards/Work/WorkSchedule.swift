@@ -24,20 +24,30 @@ package struct FailedAttempts: Sendable {
 }
 
 /// The order in which a shard's owner performs its work. Not replicated: each owner builds it from the table.
+///
+/// The items of one entity for one receiver or handler form a stream. A handler gets them one at a time. Messages are
+/// pipelined: each follows the one before it without waiting for its answer, and names it, so the receiver keeps the
+/// order. Only the first of a stream is retried after a pause; the others follow it again.
 struct WorkSchedule: Sendable {
     private var queues = [Progress(queue: .timers)]
     /// Timers before this one were handed out or are suspended. The table has them in the order of their times.
     private var nextTimer = TimedItem(time: .min)
-    /// For each sender and receiver or handler, only the first item is under way, so that they arrive in order.
-    private var streams: [Stream: Deque<UInt64>] = [:]
+    /// Each stream is a linked list of its items.
+    private var links: [UInt64: (previous: UInt64?, next: UInt64?)] = [:]
+    private var lastItems: [Stream: UInt64] = [:]
     private var attempts: [UInt64: FailedAttempts] = [:]
     /// As of the last `take`.
     private(set) var suspended = SuspendedWork()
     /// For follow-ups that are being decided. The next owner sends the message again, and gets the same answer.
     var answers: [UInt64: WorkAnswer] = [:]
+    /// The flows of the messages and effects that have ended, until the engine takes them; 0 for an unknown flow.
+    var changedFlows: [UInt64] = []
 
     /// The most items of one queue that are handed out at a time.
     static let busyMax = 1_024
+    /// The most messages that follow them. A bound of its own, so that one silent receiver cannot block other streams.
+    /// Both together stay below the replies that a receiver keeps (`ShardSettings.sessionRepliesMax`).
+    static let pipelinedMax = 2_048
     /// After this many failed attempts, an item is reported to operators.
     private static let attemptsReported = 3
 
@@ -47,8 +57,18 @@ struct WorkSchedule: Sendable {
         var ready: Heap<TimedItem> = []
         /// Items that were handed out and are neither completed nor given back.
         var busy: Set<UInt64> = []
+        /// The same for messages that were handed out behind another.
+        var pipelined: Set<UInt64> = []
+        /// Messages that may follow the one before them.
+        var followers: Deque<UInt64> = []
         /// The last errors of the items that are reported.
         var failures = SortedMap<UInt64, String>()
+
+        func isUnderWay(_ id: UInt64) -> Bool { pipelined.contains(id) || busy.contains(id) }
+
+        /// - Returns: whether it was under way.
+        @discardableResult
+        mutating func takeBack(_ id: UInt64) -> Bool { pipelined.remove(id) != nil || busy.remove(id) != nil }
     }
 
     private struct Stream: Hashable, Sendable {
@@ -73,10 +93,7 @@ struct WorkSchedule: Sendable {
         }
     }
 
-    private let isOrdered: Bool
-
-    init(_ table: WorkTable, effectsFrom start: Instant, isOrdered: Bool) {
-        self.isOrdered = isOrdered
+    init(_ table: WorkTable, effectsFrom start: Instant) {
         for item in table.items(.outbox) where item.parked == nil {
             add(item, from: item.type == .effect ? start.nanoseconds : .min)
         }
@@ -91,40 +108,52 @@ struct WorkSchedule: Sendable {
 
     mutating func add(_ item: WorkItem, from start: Int64 = .min) {
         guard let stream = Stream(item) else { return nextTimer = min(nextTimer, item.waitingSince) }
-        guard Self.enqueue(item, in: &streams[stream, default: []]) || !isOrdered else { return }
-        queues[position(of: item)].ready.insert(TimedItem(time: start, id: item.id))
+        let queue = position(of: item)
+        let last = lastItems[stream]
+        // A message that an operator retries has arrived before, and later ones may wait for its acknowledgement.
+        let isRetried = item.type == .message && item.id < (last ?? 0)
+        if !isRetried {
+            lastItems[stream] = item.id
+            links[item.id] = (last, nil)
+        }
+        guard let last, !isRetried else { return queues[queue].ready.insert(TimedItem(time: start, id: item.id)) }
+        links[last]?.next = item.id
+        if queues[queue].isUnderWay(last) { allowFollower(of: last, in: queue) }
     }
 
-    /// - Returns: whether the item can start at once.
-    private static func enqueue(_ item: WorkItem, in stream: inout Deque<UInt64>) -> Bool {
-        // A message that an operator retries has arrived before, and later ones may wait for its acknowledgement.
-        if item.id < (stream.last ?? 0), item.type == .message { return true }
-        stream.append(item.id)
-        return stream.count == 1
+    /// The open item before this one in its stream.
+    func predecessor(of id: UInt64) -> UInt64? { links[id]?.previous }
+
+    /// Nothing follows a message that has failed, as it would most likely be sent in vain.
+    private mutating func allowFollower(of id: UInt64, in queue: Int) {
+        guard queues[queue].queue.type == .message, attempts[id] == nil, let next = links[id]?.next else { return }
+        queues[queue].followers.append(next)
     }
 
     /// The item is completed, cancelled or parked: the next one in its stream can start.
     mutating func end(_ item: WorkItem) {
         let queue = position(of: item)
-        queues[queue].busy.remove(item.id)
+        queues[queue].takeBack(item.id)
         if !attempts.isEmpty, attempts.removeValue(forKey: item.id) != nil { queues[queue].failures[item.id] = nil }
         answers[item.id] = nil
-        guard let key = Stream(item), let stream = streams.index(forKey: key),
-            let offset = streams.values[stream].firstIndex(of: item.id)
-        else { return }
-        if streams.values[stream].count == 1 {
-            streams.remove(at: stream)
-        } else {
-            streams.values[stream].remove(at: offset)
-            if offset == 0 { queues[queue].ready.insert(TimedItem(time: .min, id: streams.values[stream][0])) }
+        guard item.due == nil else { return }
+        changedFlows.append(item.order.flow ?? 0)
+        guard let (previous, next) = links.removeValue(forKey: item.id) else { return }
+        if let previous { links[previous]?.next = next }
+        if let next {
+            links[next]?.previous = previous
+            guard previous == nil, !queues[queue].isUnderWay(next) else { return }
+            queues[queue].ready.insert(TimedItem(time: .min, id: next))
+        } else if let stream = Stream(item) {
+            lastItems[stream] = previous
         }
     }
 
-    /// The attempt failed: it is repeated after `pause`.
+    /// The attempt failed: it is repeated after `pause`, or after the item before it.
     mutating func giveBack(_ item: WorkItem, because reason: String, at now: Instant, pause: Span) {
         let queue = position(of: item)
+        guard queues[queue].takeBack(item.id), predecessor(of: item.id) == nil else { return }
         let count = attempts(of: item.id).count + 1
-        guard queues[queue].busy.remove(item.id) != nil else { return }
         attempts[item.id] = FailedAttempts(count: count, reason: reason)
         if count >= Self.attemptsReported { queues[queue].failures[item.id] = reason }
         queues[queue].ready.insert(TimedItem(time: (now + pause).nanoseconds, id: item.id))
@@ -142,9 +171,9 @@ struct WorkSchedule: Sendable {
     }
 
     /// Returns the due items, which are under way from now on.
-    mutating func take(from table: WorkTable, at now: Instant, _ wall: WallTime, except suspended: SuspendedWork)
-        -> [WorkItem]
-    {
+    mutating func take(
+        from table: WorkTable, at now: Instant, _ wall: WallTime, except suspended: SuspendedWork, isPipelined: Bool
+    ) -> [WorkItem] {
         if suspended.timersBefore != self.suspended.timersBefore { nextTimer = TimedItem(time: .min) }
         self.suspended = suspended
         var result = takeTimers(from: table, at: wall)
@@ -153,8 +182,21 @@ struct WorkSchedule: Sendable {
                 first.time <= now.nanoseconds
             {
                 queues[queue].ready.removeMin()
-                guard let item = table[first.id], item.parked == nil else { continue }
-                if queues[queue].busy.insert(item.id).inserted { result.append(item) }
+                guard let item = table[first.id], item.parked == nil, !queues[queue].isUnderWay(item.id) else {
+                    continue
+                }
+                queues[queue].busy.insert(item.id)
+                result.append(item)
+                allowFollower(of: item.id, in: queue)
+            }
+            if !isPipelined { queues[queue].followers.removeAll() }
+            while queues[queue].pipelined.count < Self.pipelinedMax, let id = queues[queue].followers.popFirst() {
+                guard let previous = predecessor(of: id), queues[queue].isUnderWay(previous),
+                    !queues[queue].isUnderWay(id), let item = table[id]
+                else { continue }
+                queues[queue].pipelined.insert(id)
+                result.append(item)
+                allowFollower(of: id, in: queue)
             }
         }
         return result

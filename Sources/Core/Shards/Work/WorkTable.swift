@@ -412,7 +412,7 @@ struct WorkTable: Sendable {
     }
 
     /// The next time of a repeating timer: missed runs fire once, and the phase stays the same.
-    private func rearmed(_ item: WorkItem, at now: WallTime) -> WorkItem? {
+    func rearmed(_ item: WorkItem, at now: WallTime) -> WorkItem? {
         guard case .timer(let order) = item.order, let every = order.every, every > 0, let due = item.due else {
             return nil
         }

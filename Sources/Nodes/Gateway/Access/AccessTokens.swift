@@ -1,4 +1,6 @@
+internal import HoldfastEntities
 package import HoldfastJSON
+internal import HoldfastShards
 
 /// A gateway's file of tokens: names, roles and hashes, from which the tokens cannot be recovered.
 ///
@@ -173,10 +175,37 @@ package struct AccessLimits: Codable, Hashable, Sendable {
         }
     }
 
-    var limitsSigns: Bool { subtractFrom != nil || addTo != nil }
+    private var limitsSigns: Bool { subtractFrom != nil || addTo != nil }
 
-    func check(amount: Int64, ofLedger id: [UInt8]) throws(GatewayError) {
-        guard limitsSigns, amount != 0 else { return }
+    /// Throws unless the token could change each of the command's targets directly.
+    /// - Returns: whether the shard's owner must refuse the command if it has targets there, as they are not checked.
+    func checkTargets(of name: String, _ payload: [UInt8], to id: [UInt8], _ kind: @autoclosure () -> KindNames.Names)
+        throws -> Bool
+    {
+        guard !isEmpty else { return false }
+        guard let command = kind().code?.command(named: name) as? any TargetedCommand.Type else { return true }
+        let targets: [CommandTarget]
+        do throws(Failure) {
+            targets = try command.targets(of: String(decoding: id, as: UTF8.self), in: payload, named: name)
+        } catch {
+            // The cluster's kind may be an application's own, with the name of a built-in one.
+            guard kind().isRunning else { return true }
+            throw error
+        }
+        for target in targets {
+            do throws(GatewayError) { try check(target) } catch {
+                guard let member = target.member else { throw error }
+                throw GatewayError.forbidden("\(error.message), and so does not allow \(member); nothing happened")
+            }
+        }
+        return false
+    }
+
+    private func check(_ target: CommandTarget) throws(GatewayError) {
+        let id = Array(target.id.utf8)
+        let name = target.commands.first { commands?.contains($0) ?? true } ?? ""
+        try check(kind: target.kind, id: id, name: name, .command)
+        guard limitsSigns, let amount = target.amount, amount != 0 else { return }
         let allowed = (amount < 0 ? subtractFrom : addTo) ?? []
         guard !allowed.contains(where: { id.starts(with: $0.utf8) }) else { return }
         let ledgers = allowed.isEmpty ? "no ledger" : "only ledgers that begin with \(allowed.joined(separator: ", "))"

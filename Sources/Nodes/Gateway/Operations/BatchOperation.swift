@@ -1,7 +1,6 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -11,7 +10,8 @@ extension HTTPOperation {
     /// Needs only the role of a query: each request in it is authorized by itself.
     static let batch = HTTPOperation(
         .post, "/v1/batch", id: "batch", "Send up to \(Batch.requestsMax) commands and queries; not atomic",
-        role: .read, scope: .entities, label: "batch", body: .required(.record(["requests": Batch.schema]).closed),
+        role: .read, scope: .entities, label: "batch", parameters: [.flowLimit],
+        body: .required(.record(["requests": Batch.schema]).closed),
         responses: Responses().errors(400, 401, 403, 413, 415, 503).adding(
             200, "For each request, in their order, the status and body that it would get alone",
             .record(["results": .list(of: resultSchema)])),
@@ -49,6 +49,7 @@ struct Batch {
             throw GatewayError.malformed(
                 "a batch takes no \(name.text), and nothing happened: give each command its own “key” or “ifRevision”")
         }
+        let wait = try http.number(.flowLimit)
         let items = try Self.items(in: try await http.body())
         var refusals: [Int: Answer] = [:]
         var admitted: [Admitted] = []
@@ -59,12 +60,8 @@ struct Batch {
             do {
                 let item = try item.get()
                 key = item.key
-                let request = try request(for: item)
-                if !http.limits.isEmpty, Ledger.takesAmounts(kind: item.subject.kind, command: item.name),
-                    await http.responder.kinds.names(of: item.subject.kind).mayBeLedger
-                {
-                    try http.limits.checkAmounts(in: item.payload, ofLedger: item.subject.id)
-                }
+                var request = try request(for: item)
+                if item.isCommand, !http.limits.isEmpty { request = try await checkingTargets(of: request) }
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
                 admitted.append(Admitted(item: item, request: request, slot: slot))
             } catch {
@@ -72,7 +69,9 @@ struct Batch {
             }
         }
         Self.keepOrder(of: &admitted)
-        return Answer(encoded: json(of: await perform(admitted), to: admitted, among: refusals))
+        let responses = await perform(admitted.map { ($0.request, $0.slot) })
+        if let wait { await waitForFlows(of: &admitted, responses, until: .now + .seconds(wait)) }
+        return Answer(encoded: json(of: responses, to: admitted, among: refusals))
     }
 
     // MARK: Requests
@@ -81,6 +80,8 @@ struct Batch {
         var item: BatchItem
         var request: Request
         var slot: ShardQuota.Slot?
+        /// As in the answer to a single command.
+        var unfinished: String?
     }
 
     /// Each request of a batch, or why it cannot be read.
@@ -144,6 +145,14 @@ struct Batch {
         return http.fields.traceparent.map(request.traced) ?? request
     }
 
+    private func checkingTargets(of request: Request) async throws -> Request {
+        guard case .command(var command) = request else { return request }
+        let kind = await http.responder.kinds.names(of: command.kind)
+        command.hasUncheckedTargets = try http.limits.checkTargets(
+            of: command.name, command.payload, to: command.entity, kind)
+        return .command(command)
+    }
+
     /// - Parameter overloaded: entities with a request that found no slot. Their later ones would overtake it.
     private func acquireSlot(for subject: BatchItem.Subject, unless overloaded: inout Set<BatchItem.Subject>)
         throws(GatewayError) -> ShardQuota.Slot?
@@ -176,7 +185,7 @@ struct Batch {
     }
 
     /// Hands all requests to the node at once. Each frees its slot as it ends, so a slow shard holds only its own.
-    private func perform(_ admitted: [Admitted]) async -> [Response] {
+    private func perform(_ admitted: [(request: Request, slot: ShardQuota.Slot?)]) async -> [Response] {
         guard !admitted.isEmpty else { return [] }
         let quota = http.responder.batched
         return await withCheckedContinuation { continuation in
@@ -192,12 +201,39 @@ struct Batch {
         }
     }
 
+    /// Each entity's last command comes first. The others have mostly ended by then, and so need no waiter.
+    private func waitForFlows(
+        of admitted: inout [Admitted], _ responses: [Response], until deadline: ContinuousClock.Instant
+    ) async {
+        var lasts: [(position: Int, flow: CommandFlow)] = []
+        var others = lasts
+        var seen: Set<BatchItem.Subject> = []
+        for position in admitted.indices.reversed() where admitted[position].item.isCommand {
+            let subject = admitted[position].item.subject
+            guard case .replied(let receipt) = CommandResponse(responses[position], kind: subject.kind) else {
+                continue
+            }
+            let flow = CommandFlow(entity: subject.id, receipt: receipt, deadline: deadline)
+            if seen.insert(subject).inserted { lasts.append((position, flow)) } else { others.append((position, flow)) }
+        }
+        for flows in [lasts, others] where !flows.isEmpty {
+            let progress = await perform(flows.map { ($0.flow.request, nil) })
+            await withTaskGroup(of: (Int, String?).self) { [http] group in
+                for ((position, flow), response) in zip(flows, progress) where !flow.hasEndedWell(response) {
+                    group.addTask { (position, await flow.unfinished(asked: http)) }
+                }
+                for await (position, reason) in group { admitted[position].unfinished = reason }
+            }
+        }
+    }
+
     // MARK: Results
 
-    private func answer(to item: BatchItem, _ response: Response) -> Answer {
+    private func answer(to item: BatchItem, _ response: Response, unfinished: String?) -> Answer {
         if item.isCommand {
             return Answer(
-                toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id)
+                toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id,
+                unfinished: unfinished)
         }
         do {
             guard item.isLookup else { return try QueryResult(response).answer }
@@ -235,7 +271,7 @@ struct Batch {
             if let refusal = refusals[position] {
                 Self.appendResult(refusal, isReplayed: false, to: &json)
             } else {
-                appendResult(responses[next], of: admitted[next].item, to: &json)
+                appendResult(responses[next], of: admitted[next], to: &json)
                 next += 1
             }
         }
@@ -243,11 +279,15 @@ struct Batch {
         return json
     }
 
-    private func appendResult(_ response: Response, of item: BatchItem, to json: inout [UInt8]) {
+    private func appendResult(_ response: Response, of sent: Admitted, to json: inout [UInt8]) {
+        let item = sent.item
         let isReplayed = item.isCommand && response.isReplayed
         // Most results are receipts, which need no answer of their own.
-        guard item.isCommand, case .replied(let receipt) = CommandResponse(response, kind: item.subject.kind) else {
-            return Self.appendResult(answer(to: item, response), isReplayed: isReplayed, to: &json)
+        guard item.isCommand, sent.unfinished == nil,
+            case .replied(let receipt) = CommandResponse(response, kind: item.subject.kind)
+        else {
+            let answer = answer(to: item, response, unfinished: sent.unfinished)
+            return Self.appendResult(answer, isReplayed: isReplayed, to: &json)
         }
         Self.appendResult(.ok, isReplayed: isReplayed, to: &json) { $0.append(receipt) }
     }

@@ -2,7 +2,6 @@ internal import Foundation
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -34,7 +33,7 @@ extension Parameter {
         "The request takes effect once under this key, and every retry gets the first answer. For a command, that has "
             + "`Idempotent-Replayed: true`.",
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
-    fileprivate static let flowLimit = Parameter(
+    static let flowLimit = Parameter(
         "wait",
         "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
         .integer(in: 0...60))
@@ -65,39 +64,50 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
     let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
     return try request.withBody { payload in
-        if request.takesAmounts { try request.limits.checkAmounts(in: payload, ofLedger: target.id) }
-        guard let condition else { return send(request, payload, key: key, revision: nil, wait: wait) }
-        if let revision = condition.onlyRevision {
-            return send(request, payload, key: key, revision: revision, wait: wait)
+        var command = EntityCommand(
+            kind: target.kind, entity: target.id, name: target.name, payload: payload, request: key,
+            caller: request.caller?.name)
+        command.traceparent = request.fields.traceparent
+        if let limits = request.caller?.limits {
+            command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
         }
-        return .task {
+        guard let condition else { return send(command, of: request, revision: nil, wait: wait) }
+        if let revision = condition.onlyRevision { return send(command, of: request, revision: revision, wait: wait) }
+        return .task { [command] in
             let revision = try await condition.revision(for: request)
-            return try await request.loop.answer(
-                after: send(request, payload, key: key, revision: revision, wait: wait))
+            return try await request.loop.answer(after: send(command, of: request, revision: revision, wait: wait))
         }
     }
 }
 
-private func send(_ request: APIRequest, _ payload: [UInt8], key: RequestID?, revision: UInt64?, wait: UInt64?)
+private func send(_ command: consuming EntityCommand, of request: APIRequest, revision: UInt64?, wait: UInt64?)
     -> AnswerStep
 {
-    var command = EntityCommand(
-        kind: request.target.kind, entity: request.target.id, name: request.target.name, payload: payload, request: key,
-        expectedRevision: revision, caller: request.caller?.name)
-    command.traceparent = request.fields.traceparent
-    return .call(.command(command)) { [hasKey = key != nil] response in
-        if wait != nil || response.isUnknownCommand {
-            return .task { try await followUp(response, of: request, hasKey: hasKey, wait: wait) }
+    command.expectedRevision = revision
+    let hasKey = command.request != nil
+    return .call(.command(command)) { response in
+        if response.isUnknownCommand { return .task { try await tryAsQuery(response, of: request, hasKey: hasKey) } }
+        guard let wait, case .replied(let receipt) = CommandResponse(response, kind: request.target.kind) else {
+            return .answer(request.answer(to: response, hasKey: hasKey))
         }
-        return .answer(Answer(toCommand: response, kind: request.target.kind, hasKey: hasKey, id: request.id))
+        let flow = CommandFlow(entity: request.target.id, receipt: receipt, deadline: .now + .seconds(wait))
+        // Most flows end well, and need no task.
+        return .call(flow.request) { progress in
+            if flow.hasEndedWell(progress) { return .answer(request.answer(to: response, hasKey: hasKey)) }
+            return .task {
+                request.answer(to: response, hasKey: hasKey, unfinished: await flow.unfinished(asked: request))
+            }
+        }
     }
 }
 
 extension APIRequest {
-    /// Whether the command may have a ledger's `by` and `also`. Routing has looked up the kind's names.
-    fileprivate var takesAmounts: Bool {
-        Ledger.takesAmounts(kind: target.kind, command: target.name)
-            && responder.kinds.knownNames(of: target.kind)?.mayBeLedger ?? true
+    fileprivate var kind: KindNames.Names { responder.kinds.routedNames(of: target.kind) }
+
+    fileprivate func answer(to response: Response, hasKey: Bool, unfinished: String? = nil) -> Answer {
+        Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: id, unfinished: unfinished) {
+            kind.code?.command(named: target.name)?.expiringRefusal(from: $0)?.expiresAt
+        }
     }
 }
 
@@ -108,37 +118,56 @@ extension Response {
     }
 }
 
-/// Answers a command that may be a query, or whose caller waits for its messages and effects.
-private func followUp(_ response: Response, of request: APIRequest, hasKey: Bool, wait: UInt64?) async throws -> Answer
-{
-    let target = request.target
-    // Without the kind's code, this node cannot tell a query from a command.
-    if response.isUnknownCommand, await !request.responder.kinds.names(of: target.kind).isRunning {
+/// Without the kind's code, this node cannot tell a query from a command.
+private func tryAsQuery(_ response: Response, of request: APIRequest, hasKey: Bool) async throws -> Answer {
+    if await !request.responder.kinds.names(of: request.target.kind).isRunning {
         do {
             return try await request.loop.answer(after: queryFromBody(request))
         } catch let error as Failure where error.code == .unknownQuery {}
     }
-    var unfinished: String?
-    if let wait, case .replied(let receipt) = CommandResponse(response, kind: target.kind) {
+    return request.answer(to: response, hasKey: hasKey)
+}
+
+/// The messages and effects of a command whose caller waits for them.
+struct CommandFlow: Sendable {
+    var entity: [UInt8]
+    var receipt: Receipt<[UInt8]>
+    var deadline: ContinuousClock.Instant
+
+    private var remaining: Duration { max(deadline - .now, .zero) }
+
+    var request: Request { .wait(for: entity, in: receipt.shard, at: receipt.index, upTo: remaining) }
+
+    /// Whether the answer to `request` leaves nothing to report.
+    func hasEndedWell(_ response: Response) -> Bool {
+        (try? FlowProgress(response, of: entity)).map { $0.open == nil && !$0.mayHaveRefusals } ?? false
+    }
+
+    /// Waits, and returns what is still open or was refused; nil if nothing is.
+    func unfinished(asked http: APIRequest) async -> String? {
         do throws(Failure) {
-            try await request.backend.waitForFlow(
-                of: target.id, in: receipt.shard, at: receipt.index, timeout: .seconds(wait))
-            if request.takesAmounts {
-                unfinished = try await request.backend.undeliveredChanges(
-                    of: target.id, at: receipt.revision, timeout: request.timeout)
-            }
+            guard
+                try await http.backend.waitForFlow(
+                    of: entity, in: receipt.shard, at: receipt.index, timeout: remaining),
+                let query = await http.responder.kinds.names(of: receipt.shard.kind).code?.refusedMessagesQuery
+            else { return nil }
+            return try await http.backend.refusedMessages(
+                by: query, of: entity, at: receipt.revision, timeout: http.timeout)
         } catch {
-            unfinished = error.message
+            return error.message
         }
     }
-    return Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: request.id, unfinished: unfinished)
 }
 
 extension Answer {
     /// - Parameters:
     ///   - id: the request id for an error.
     ///   - unfinished: why the wait for the command's messages and effects ended before they did.
-    init(toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: String? = nil) {
+    ///   - expiry: until when a refusal holds.
+    init(
+        toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: String? = nil,
+        expiry: (_ refusal: [UInt8]) -> Moment? = { _ in nil }
+    ) {
         switch CommandResponse(response, kind: kind) {
         case .replied(let receipt):
             var body: [UInt8] = []
@@ -151,8 +180,8 @@ extension Answer {
             self = Answer(unfinished == nil ? .ok : .accepted, encoded: body)
         case .refused(let json, let message):
             var error = GatewayError.refused(message, json: json)
-            if kind == Counter.kind {
-                error.fields[.retryAfter] = secondsUntilExpiry(in: json, isReplayed: response.isReplayed)?.description
+            if let end = expiry(json) {
+                error.fields[.retryAfter] = seconds(until: end, isReplayed: response.isReplayed)?.description
             }
             self = error.answer(requestID: id)
         case .notCommitted(let failure): self = GatewayError(failure).answer(requestID: id)
@@ -166,11 +195,8 @@ extension Answer {
     }
 }
 
-/// How long a refused caller must wait for the end of the counter's window; nil if it has none.
-private func secondsUntilExpiry(in refusal: [UInt8]?, isReplayed: Bool) -> Int64? {
-    guard let refusal, let end = (try? JSON.decode(Counter.OutOfRange.self, from: refusal))?.expiresAt else {
-        return nil
-    }
+/// How long a refused caller must wait.
+private func seconds(until end: Moment, isReplayed: Bool) -> Int64? {
     let seconds = ((end - Moment(Date())) + .milliseconds(999)).components.seconds
     // The window of a remembered refusal may be long over. That of a new one is not, whatever this node's clock says.
     return isReplayed && seconds < 1 ? nil : max(1, seconds)

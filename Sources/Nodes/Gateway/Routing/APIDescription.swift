@@ -1,7 +1,6 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastLedger
 internal import HoldfastSchemas
 internal import HoldfastShards
 
@@ -13,7 +12,7 @@ struct APIDescription {
 
     init(kinds: [KindRuntime], application: [HTTPOperation] = []) {
         for kind in kinds {
-            let schema = Self.schema(of: kind.entity)
+            let schema = BuiltInKinds.refinedSchema(of: kind.entity)
             for operation in HTTPOperation.all where operation.path.contains("{kind}") {
                 let messages: [EntitySchema.Message?] =
                     operation.path.hasSuffix("{command}")
@@ -25,23 +24,6 @@ struct APIDescription {
         }
         for operation in HTTPOperation.all where !operation.path.contains("{kind}") { add(operation, Placeholders()) }
         for operation in application { add(operation, Placeholders()) }
-    }
-
-    /// A derived schema shows neither ranges nor which members are refused. Those of the built-in kinds are known.
-    private static func schema(of kind: any Entity.Type) -> EntitySchema {
-        var schema = EntitySchema(kind)
-        guard kind == Counter.self || kind == Ledger.self else { return schema }
-        let hold = JSONValue.matching("[!-~]{1,\(Ledger.Limit.holdName.upperBound)}")
-        let limited: JSONObject = [
-            "expiresIn": .nullable(.integer(in: Counter.Add.expiryRange)),
-            "releaseIn": .nullable(.integer(in: Ledger.Limit.releaseIn)), "hold": hold,
-        ]
-        for (position, command) in schema.commands.enumerated() where command.name != "increment" {
-            var members = command.body["properties"]?.object ?? [:]
-            for member in limited.members where members[member.key] != nil { members[member.key] = member.value }
-            schema.commands[position].body = command.body.adding("properties", .object(members)).closed
-        }
-        return schema
     }
 
     var json: JSONValue {

@@ -1,5 +1,5 @@
 internal import HTTPTypes
-internal import HoldfastLedger
+internal import HoldfastEntities
 internal import HoldfastShards
 internal import Synchronization
 
@@ -240,8 +240,8 @@ final class KindNames: Sendable {
         var isRunning = false
         var commands: Set<String> = []
         var queries: Set<String> = []
-        /// Also true if this node does not run the kind, so that a token's limits are checked in case of doubt.
-        var mayBeLedger = true
+        /// For what its commands declare. A built-in kind's is known even if this node does not run it.
+        var code: (any Entity.Type)?
     }
 
     private let backend: any GatewayBackend
@@ -260,9 +260,12 @@ final class KindNames: Sendable {
             for runtime in running {
                 known[runtime.name] = Names(
                     isRunning: true, commands: Set(runtime.commands), queries: Set(runtime.queries),
-                    mayBeLedger: runtime.entity == Ledger.self)
+                    code: runtime.entity)
             }
-            return known[kind] ?? Names()
+            return known[kind] ?? Names(code: BuiltInKinds.named(kind))
         }
     }
+
+    /// As `names(of:)`, after that has been called for the kind.
+    func routedNames(of kind: String) -> Names { knownNames(of: kind) ?? Names(code: BuiltInKinds.named(kind)) }
 }

@@ -1,6 +1,5 @@
 import ArgumentParser
 import HoldfastEntities
-import HoldfastGateway
 import HoldfastJSON
 import HoldfastLedger
 import HoldfastNode
@@ -200,13 +199,20 @@ struct LedgerSender: ParsableArguments {
             let refusals: String?
             do throws(Failure) {
                 try await ledger.wait(for: receipt, timeout: timeout)
-                refusals = try await cluster.undeliveredChanges(
-                    of: Array(id.utf8), at: receipt.revision, timeout: timeout)
+                refusals = try await cluster.refusedMessages(
+                    by: Ledger.UndeliveredChanges.self, of: Array(id.utf8), at: receipt.revision, timeout: timeout)
             } catch {
                 throw CommandFailure(unknown: error, requestID: request)
             }
             if let refusals { throw CommandFailure(.findings, "unfinished", refusals, requestID: request) }
         }
+    }
+}
+
+extension Cluster {
+    /// False if the cluster's kind `ledger` is an application's own, and so lacks the built-in one's query.
+    func hasBuiltInLedgers(timeout: Duration) async throws(Failure) -> Bool {
+        try await reply(to: Ledger.UndeliveredChanges(of: 0), of: Array("any".utf8), timeout: timeout) != nil
     }
 }
 

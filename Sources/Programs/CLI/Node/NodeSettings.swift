@@ -3,6 +3,7 @@ import HoldfastArchive
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastGateway
+import HoldfastLedger
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -169,6 +170,10 @@ struct NodeSettings {
         var configuration = parts.node
         configuration.effects = Program.current.effects
         configuration.logger = logger
+        if Program.current.isBuiltIn {
+            configuration.engine.optionalKinds[Ledger.kind] =
+                "For the built-in ledgers, start the nodes with --kinds counter,ledger"
+        }
         configuration.tls = try tls()
         try addArchive(to: &configuration)
         Program.current.configure(&configuration)

@@ -39,7 +39,7 @@ struct TypeScriptSource {
 
           /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
           \(names.claim("batch"))<Result>(
-            requests: Iterable<Prepared<Result>>, options: _CallOptions = {},
+            requests: Iterable<Prepared<Result>>, options: _BatchOptions = {},
           ): Promise<Array<Result | HoldfastError>> {
             return this._batch(requests, options);
           }

@@ -55,18 +55,18 @@ public struct Mutation: Sendable {
             "read-without-round", .readWithoutRound, 4_285, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 4_267, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 4_285, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 32,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 891, "one vote a term", faults: [.crash, .delay]),
-        Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
+        Mutation("vote-for-shorter-log", .voteForShorterLog, 33, "no vote for a log that is less up to date"),
         Mutation(
             "keep-divergent-tail", .keepDivergentTail, 74, "entries that conflict with the leader's log are truncated"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
-        Mutation("change-two-members", .changeTwoMembers, 198, "one member at a time"),
+        Mutation("change-two-members", .changeTwoMembers, 304, "one member at a time"),
         Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
@@ -136,10 +136,10 @@ public struct Mutation: Sendable {
             "obey-unsafe-orders", .obeyUnsafeOrders, 1,
             "members change only while enough others are alive and caught up"),
         Mutation(
-            "keep-forwarded", .keepForwarded, 1,
+            "keep-forwarded", .keepForwarded, 5,
             "a request forwarded to a silent node is sent to the next owner"),
         Mutation(
-            "trust-after-reroute", .trustAfterReroute, 4_534,
+            "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
@@ -157,7 +157,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 5, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 22, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
@@ -195,7 +195,7 @@ public struct Mutation: Sendable {
             "forget-channels", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
             faults: [.crashAll], load: .purses),
         Mutation(
-            "erase-despite-proposals", .eraseDespiteProposals, 1,
+            "erase-despite-proposals", .eraseDespiteProposals, 2,
             "an erasure waits for messages that are only proposed",
             load: .purses),
         Mutation("erase-again", .eraseAgain, 1, "a repeated erasure gets the first receipt", load: .purses),
@@ -204,10 +204,13 @@ public struct Mutation: Sendable {
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",
             load: .purses),
         Mutation(
-            "acknowledge-early", .acknowledgeEarly, 40,
+            "acknowledge-early", .acknowledgeEarly, 32,
             "a receiver keeps its answer until the sender has completed the message", load: .purses),
         Mutation(
-            "send-all-at-once", .sendAllAtOnce, 3, "messages of one entity to another arrive in order",
+            "let-message-overtake", .letMessageOvertake, 3, "messages of one entity to another arrive in order",
+            load: .purses),
+        Mutation(
+            "conclude-out-of-order", .concludeOutOfOrder, 94, "follow-ups come in the order of their messages",
             load: .purses),
         Mutation(
             "use-foreign-state", .useForeignState, 5, "a state that other code has made is not used", load: .purses),

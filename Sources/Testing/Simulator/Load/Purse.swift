@@ -37,6 +37,8 @@ struct Purse<Code: PurseCode>: Entity {
         case took(Int64, from: String, at: UInt64)
         case refunded(Int64)
         case completed(Int64)
+        /// The answer to the gift at this revision has come. Those of one receiver must come in order.
+        case heard(from: String, at: UInt64)
         /// The bell must not ring before this time.
         case armed(due: Int64)
         case rang(due: Int64)
@@ -83,7 +85,7 @@ struct Purse<Code: PurseCode>: Entity {
             cents &+= amount
             underWay &-= amount
         case .completed(let amount): underWay &-= amount
-        case .armed, .asked, .told: break
+        case .heard, .armed, .asked, .told: break
         }
     }
 
@@ -103,11 +105,12 @@ struct Purse<Code: PurseCode>: Entity {
         func decide(_ purse: Purse, in context: Context) throws(No) -> Decision<Event, Int64> {
             guard to != context.id, cents <= purse.cents else { throw No() }
             // Not the id itself, which must be in no entry once its entity is erased.
-            let sender = String(context.id.reversed())
+            let (sender, receiver) = (String(context.id.reversed()), String(to.reversed()))
             return Decision(.gave(cents, to: to), reply: purse.cents - cents)
                 .tell(
                     Purse.self, to, Take(cents: cents, from: sender, at: context.revision),
-                    replied: Given(), refused: Refund())
+                    replied: Given(to: receiver, at: context.revision),
+                    refused: Refund(to: receiver, at: context.revision))
         }
     }
 
@@ -128,17 +131,24 @@ struct Purse<Code: PurseCode>: Entity {
     // Only the receiver's answer has the amount, so money is lost if a follow-up sees none or another.
 
     struct Refund: Command {
+        var to: String
+        var at: UInt64
+
         func decide(_: Purse, in context: Context) -> Decision<Event, Done> {
-            Decision(.refunded(context.refusal(of: Take.self)?.cents ?? 0))
+            Decision(.refunded(context.refusal(of: Take.self)?.cents ?? 0), .heard(from: to, at: at))
         }
     }
 
     struct Given: Command {
+        var to: String
+        var at: UInt64
+
         func decide(_: Purse, in context: Context) -> Decision<Event, Done> {
             let cents = context.reply(to: Take.self) ?? 0
             // Some flows have a second step.
-            guard cents == 1 else { return Decision(.completed(cents)) }
-            return Decision(.completed(cents), .asked).perform(Word(), done: Told(), failed: Told())
+            guard cents == 1 else { return Decision(.completed(cents), .heard(from: to, at: at)) }
+            return Decision(.completed(cents), .heard(from: to, at: at), .asked)
+                .perform(Word(), done: Told(), failed: Told())
         }
     }
 
@@ -212,6 +222,8 @@ private struct PurseBook {
     private var earliest: [[UInt8]: Int64] = [:]
     /// The newest gift that each receiver accepted from each sender.
     private var accepted: [[UInt8]: [String: UInt64]] = [:]
+    /// The newest gift whose answer each sender has from each receiver.
+    private var heard: [[UInt8]: [String: UInt64]] = [:]
     private var openEffects: [[UInt8]: Int] = [:]
     private(set) var problem: String?
 
@@ -263,6 +275,10 @@ private struct PurseBook {
                     ?? "\(record.entity.text) took what \(from) gave at \(revision) after what it gave at \(last)"
             }
             accepted[record.entity, default: [:]][from] = revision
+        case .heard(let from, let revision):
+            if let last = heard[record.entity, default: [:]].updateValue(revision, forKey: from), last >= revision {
+                problem = problem ?? "\(record.entity.text) heard of its gift at \(revision) after that at \(last)"
+            }
         case .asked: openEffects[record.entity, default: 0] += 1
         case .told: openEffects[record.entity, default: 0] -= 1
         default: break

@@ -156,7 +156,9 @@ extension Simulation {
 
     private func meet(_ host: SimulatedHost, _ other: SimulatedHost) {
         let start = other.disk.identity.starts.count
-        turn(host) { $0.peerConnected(other.node!, startCounter: start, version: UInt16(FormatVersion.newestOnWire)) }
+        let isOlder = hosts.prefix(scenario.olderHosts).contains { $0 === other }
+        let version = UInt16(FormatVersion.newestOnWire) - (isOlder ? 1 : 0)
+        turn(host) { $0.peerConnected(other.node!, startCounter: start, version: version) }
     }
 
     /// Whether both sides accept each other. A process ends if it learns that its file is an old copy.

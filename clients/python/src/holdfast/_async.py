@@ -280,12 +280,15 @@ class AsyncLedger(AsyncEntity[LedgerState]):
 class AsyncClient(AsyncCluster):
     """The built-in kinds, for asyncio. Close it with `async with` or `aclose`."""
 
-    async def batch(self, requests: Iterable[Prepared[_Result]]) -> list[_Result | HoldfastError]:
+    async def batch(
+        self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
+    ) -> list[_Result | HoldfastError]:
         """Sends any number of requests in parts, and returns the result or error of each, in their order.
 
         A batch is not atomic. If it is cancelled, pass the same objects again: they have the keys.
+        `wait`: each part waits up to so many seconds for the end of its commands' messages and effects.
         """
-        return await _perform_batch(self, requests)
+        return await _perform_batch(self, requests, wait=wait)
 
     @contextlib.asynccontextmanager
     async def reserve(

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
+from ._arguments import _require, _search
 from ._attempts import _Failure, _Request
 from ._errors import HoldfastError
 from ._results import Prepared, _Result
@@ -27,16 +28,22 @@ class _Item:
 
 
 async def _perform_batch(
-    caller: _Caller, requests: Iterable[Prepared[_Result]], deadline: float = math.inf, is_urgent: bool = False
+    caller: _Caller,
+    requests: Iterable[Prepared[_Result]],
+    deadline: float = math.inf,
+    is_urgent: bool = False,
+    wait: int | None = None,
 ) -> list[_Result | HoldfastError]:
+    _require("wait", wait or 0, 0, math.inf)
+    head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
     items = [_Item(request) for request in requests]
     waiting = collections.deque(items)
     bytes_max = caller._batch_bytes_max
     answered_at = time.monotonic()
     while waiting:
         part = _take_part(waiting, caller._batch_count_max, bytes_max)
-        attempts = _Attempts(caller, deadline=deadline)
-        too_large = await _perform_part(caller, attempts, part, is_urgent)
+        attempts = _Attempts(caller, head.wait, deadline)
+        too_large = await _perform_part(caller, attempts, part, head)
         if too_large:
             waiting.extendleft(reversed(too_large))
             bytes_max = len(_batch_body(too_large)) // 2
@@ -51,10 +58,10 @@ async def _perform_batch(
     return [item.result for item in items]
 
 
-async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], is_urgent: bool) -> list[_Item]:
+async def _perform_part(caller: _Caller, attempts: _Attempts, items: list[_Item], head: _Request) -> list[_Item]:
     """Repeats the requests that have no final answer yet. Returns those that must be sent in smaller parts."""
     while True:
-        request = _Request("POST", "/v1/batch", "results", _batch_body(items), is_urgent=is_urgent)
+        request = replace(head, content=_batch_body(items))
         try:
             document = await attempts.make(request, [item.command for item in items if item.command])
             outcomes = _outcomes(document["results"], len(items))
@@ -84,7 +91,7 @@ def _outcomes(results: Any, count: int) -> list[Any]:
         raise _Failure(0, {"message": "HTTP status 200, not from a node: the results do not match the batch"})
     return [
         result["body"] | {"replayed": result.get("replayed", False)}
-        if result["status"] == 200
+        if result["status"] in (200, 202)
         else _Failure(result["status"], result["body"]["error"])
         for result in results
     ]

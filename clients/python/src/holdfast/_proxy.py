@@ -139,7 +139,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def _items(self, body: bytes, node: http.client.HTTPConnection) -> list[_Command | None]:
         """The request's commands, with None for each read in a batch."""
-        if self.path == "/v1/batch":
+        if self.path.partition("?")[0] == "/v1/batch":
             with contextlib.suppress(ValueError, LookupError, TypeError):
                 items = json.loads(body)["requests"]
                 return [(each["kind"], each["id"], each.get("key")) if "command" in each else None for each in items]
@@ -160,7 +160,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def _fail(self, status: int, items: Sequence[_Command | None]) -> None:
         document = _error(status)
-        if self.path == "/v1/batch":
+        if self.path.partition("?")[0] == "/v1/batch":
             statuses = [status if item else 503 for item in items]
             status, document = 200, {"results": [{"status": each, "body": _error(each)} for each in statuses]}
         body = json.dumps(document).encode()

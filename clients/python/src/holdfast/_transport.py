@@ -311,9 +311,12 @@ class Cluster(_Caller):
             items, page = page.turn(self._call(page.method, page.path, page.member, page.body))
             yield from items
 
-    def _batch(self, requests: Iterable[Prepared[_Result]]) -> list[_Result | HoldfastError]:
+    def _batch(
+        self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
+    ) -> list[_Result | HoldfastError]:
         """Sends any number of requests in parts, and returns the result or error of each, in their order.
 
         A batch is not atomic.
+        `wait`: each part waits up to so many seconds for the end of its commands' messages and effects.
         """
-        return _result_of(_perform_batch(self, requests))
+        return _result_of(_perform_batch(self, requests, wait=wait))

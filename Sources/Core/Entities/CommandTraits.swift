@@ -1,0 +1,101 @@
+import HoldfastJSON
+
+// What a kind can declare so that HTTP treats it as it does counters and ledgers: limits of tokens, `Retry-After`, and
+// the answer to a caller who waits.
+
+/// A command whose messages change entities that its caller chooses, or that has an amount whose sign matters.
+///
+/// Over HTTP, the caller's token must allow all targets. Only a node that runs the command can check that, so other
+/// nodes refuse it for a token with limits.
+///
+/// ```swift
+/// struct Transfer: TargetedCommand {
+///     var to: String
+///     func targets(of id: String) -> [CommandTarget] {
+///         [CommandTarget(kind: Account.kind, id: to, commands: ["deposit"], member: "to")]
+///     }
+/// ```
+public protocol TargetedCommand<Target>: Command {
+    /// What the command changes if it is sent to the entity `id`. List that entity only to give its amount.
+    func targets(of id: String) -> [CommandTarget]
+}
+
+/// An entity that a command changes, as if its caller had sent a command there.
+public struct CommandTarget: Hashable, Sendable {
+    /// The entity's kind.
+    public var kind: String
+    /// The entity's id.
+    public var id: String
+    /// A token that is limited to some commands must have one of these.
+    public var commands: [String]
+    /// For a token that may only subtract from some ids, or only add to them; nil if those limits do not apply.
+    public var amount: Int64?
+    /// The command's member that names the entity, for the error message.
+    public var member: String?
+
+    /// A change of the entity `id`.
+    public init(kind: String, id: String, commands: [String], amount: Int64? = nil, member: String? = nil) {
+        self.kind = kind
+        self.id = id
+        self.commands = commands
+        self.amount = amount
+        self.member = member
+    }
+}
+
+/// A refusal that holds until the next of the entity's ``Entity/timersBeforeCommands`` fires, as a rate limit's does.
+public protocol ExpiringRefusal: Error, Codable {
+    /// When that timer is due; nil if none is pending. The shard sets it, and HTTP answers with `Retry-After`.
+    var expiresAt: Moment? { get set }
+    /// A sentence to add to the refusal's message if no timer is pending.
+    var adviceWithoutExpiry: String? { get }
+}
+
+extension ExpiringRefusal {
+    /// Nil.
+    public var adviceWithoutExpiry: String? { nil }
+}
+
+/// A query that tells which messages of a command their receivers have refused.
+///
+/// If a kind lists one, a caller who waits over HTTP gets those refusals with the status 202.
+public protocol RefusedMessagesQuery<Target>: Query {
+    /// Asks about the command that has this revision in its receipt.
+    init(of revision: UInt64?)
+    /// One clause for each refusal, to follow “the command took effect, but”.
+    static func refusals(in reply: Reply) -> [String]
+}
+
+extension Command {
+    /// The refusal with its `expiresAt`, if it has one.
+    package static func refusal(_ refusal: Refusal, expiringAt moment: Moment?) -> (refusal: Refusal, advice: String?) {
+        guard var expiring = refusal as? any ExpiringRefusal else { return (refusal, nil) }
+        expiring.expiresAt = moment
+        return (expiring as? Refusal ?? refusal, moment == nil ? expiring.adviceWithoutExpiry : nil)
+    }
+
+    /// Nil if the command's refusals do not expire.
+    package static func expiringRefusal(from json: [UInt8]) -> (any ExpiringRefusal)? {
+        guard Refusal.self is any ExpiringRefusal.Type else { return nil }
+        return (try? JSON.decode(Refusal.self, from: json)) as? any ExpiringRefusal
+    }
+}
+
+extension Entity {
+    package static func command(named name: String) -> (any Command.Type)? {
+        commands.listed.first { $0.name == name }?.type
+    }
+
+    package static var refusedMessagesQuery: (any RefusedMessagesQuery.Type)? {
+        queries.listed.lazy.compactMap { $0.type as? any RefusedMessagesQuery.Type }.first
+    }
+}
+
+extension Failure {
+    package static func uncheckedTargets(of command: String) -> Failure {
+        Failure(
+            Code("forbidden"),
+            "the token has limits, and the node that got the request cannot check them, as it does not run this version "
+                + "of \(command); nothing happened. Send it to a node that does")
+    }
+}
