@@ -59,7 +59,10 @@ import Testing
                     if steps.load(ordering: .relaxed) <= limit { break }
                 }
             }
-            #expect(seen == ["archive.json", "ends", "erasures", "log", "parts", "searches", "snapshots", "starts"])
+            #expect(
+                seen == [
+                    "archive.json", "ends", "erasures", "log", "parts", "places", "searches", "snapshots", "starts",
+                ])
         }
     }
 
@@ -117,11 +120,11 @@ import Testing
                 let intact = try Data(contentsOf: file)
                 var altered = intact
                 altered[intact.count / 3] ^= 0x40
-                // Markers have no content, and the log is whole without that of its end.
-                let isMarker = name.hasPrefix("snapshots/") || name.hasPrefix("ends/")
+                // Markers have no content. The log is whole without that of its end, and only archivers read its place.
+                let isHarmless = name.hasPrefix("ends/") || name.hasPrefix("places/")
+                let isMarker = name.hasPrefix("snapshots/") || isHarmless
                 for damaged in isMarker ? [nil] : [nil, intact.prefix(intact.count / 2), altered] {
                     if let damaged { try damaged.write(to: file) } else { try FileManager.default.removeItem(at: file) }
-                    let isHarmless = name.hasPrefix("ends/")
                     // Shards that are not trimmed need no snapshot, and the log has the UUIDs and the erasure.
                     if !name.hasPrefix("log/") {
                         #expect(try await test.restored(["a", "alice"]) == [3, 0], "\(name)")

@@ -95,6 +95,12 @@ import Testing
                 #expect(try await test.hasFetched(60))
                 try await test.awaitTrimming(through: 30)
             }
+            // A copy job puts the new archive over the copy of the lost one.
+            let both = FolderStore(test.folder + "/lost")
+            try await both.delete("archive.json")
+            try await copy(test, to: both) { !$0.hasPrefix("places/") }
+            let status = try await Archive.open(both).verify()
+            #expect(status.problems == [] && status.histories.count == 2)
         }
     }
 
@@ -149,9 +155,29 @@ import Testing
             #expect(await second.problemTypes == [.archiveDamaged])
             #expect(try await test.restored(from: target) == [15])
 
-            let reads = store.names(.get).count { $0 == cut }
+            let (before, copied) = (store.names(.get).count, try await test.objects("log/"))
             try await test.archiver(to: store).round()
-            #expect(store.names(.get).count { $0 == cut } == reads, "the next archiver does not read it all again")
+            let read = Set(store.names(.get).dropFirst(before))
+            #expect(!read.isSuperset(of: copied), "the next archiver does not read it all again")
+        }
+    }
+
+    @Test func `an archiver reads the files that were replaced at the same address`() async throws {
+        try await ArchivedNode.run { test in
+            let first = test.archiver()
+            for _ in 0..<3 {
+                try await test.add(5)
+                try await first.round()
+            }
+            let (store, cut) = (FolderStore(test.path), try await test.objects("log/")[1])
+            let bytes = try #require(try await store.get(cut))
+            try await test.add(5)
+            try await store.delete(cut)
+            try await store.put(cut, bytes: Array(bytes.prefix(50)))
+            let second = test.archiver()
+            try await second.round()
+            #expect(await second.problemTypes == [.archiveDamaged])
+            #expect(try await test.restored() == [20])
         }
     }
 

@@ -78,9 +78,14 @@ package struct Archive: Sendable {
         return found
     }
 
+    /// A cluster's archives share the first half of their UUIDs. A copy job may put them into one folder, which then
+    /// reads as one archive with the histories of all.
     /// - Returns: the archive that the store has afterwards, which another archiver may have created.
-    static func create(in store: any ObjectStore, for cluster: UniqueID) async throws -> Archive {
-        try await Archive(store: store, cluster: cluster, id: .random()).putIdentity()
+    static func create(in store: any ObjectStore, for cluster: UniqueID, after former: UniqueID?) async throws
+        -> Archive
+    {
+        let id = UniqueID(high: (former ?? cluster).high, low: UniqueID.random().low)
+        try await Archive(store: store, cluster: cluster, id: id).putIdentity()
         return try await open(store)
     }
 
@@ -114,7 +119,7 @@ package struct Archive: Sendable {
         for object in try await store.list(Name.folder + "/") {
             guard let name = Name(object.name) else { continue }
             found[name] = object.bytes
-            tags[object.name] = object.hashValue
+            tags[object.name] = [object.tag, String(object.bytes)].hashValue
         }
         return found
     }

@@ -145,10 +145,13 @@ extension Piece {
         return (try? reader.readBytes(signature.count)) == signature ? try? reader.readUniqueID() : nil
     }
 
-    /// Verifies the chain of checksums within each run.
+    /// Verifies the chain of checksums within each run. Accepts the pieces of an archive that `archive` has replaced, or
+    /// that has replaced it; see `Archive.create`.
     init(encoded bytes: [UInt8], of archive: UniqueID) throws(MalformedBytes) {
         var reader = ByteReader(bytes)
-        guard try reader.readBytes(Self.signature.count) == Self.signature, try reader.readUniqueID() == archive else {
+        guard try reader.readBytes(Self.signature.count) == Self.signature,
+            try reader.readUniqueID().high == archive.high
+        else {
             throw MalformedBytes("it is not a piece of this archive")
         }
         _ = try reader.read(UInt64.self)

@@ -1,5 +1,6 @@
 import Foundation
 package import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastProcesses
 
 /// Objects as files below a folder. Each is written as a draft, flushed, and then linked to its name.
@@ -169,14 +170,16 @@ package struct FolderStore: ObjectStore {
                 continue
             }
             #if canImport(Darwin)
-                let changed = status.st_mtimespec
+                let (written, changed) = (status.st_mtimespec, status.st_ctimespec)
             #else
-                let changed = status.st_mtim
+                let (written, changed) = (status.st_mtim, status.st_ctim)
             #endif
             entries.append(
                 StoredObject(
                     name: status.st_mode & S_IFMT == S_IFDIR ? name + "/" : name, bytes: Int64(status.st_size),
-                    tag: "\(changed.tv_sec).\(changed.tv_nsec)"))
+                    tag: "\(written.tv_sec).\(written.tv_nsec)",
+                    changedAt: WallTime(
+                        milliseconds: Int64(changed.tv_sec) &* 1_000 &+ Int64(changed.tv_nsec) / 1_000_000)))
             call.noteProgress()
         }
         return entries.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }

@@ -102,6 +102,7 @@ package actor Archiver {
         state = .resuming
         restorable = nil
         upkeep.hasChecked = false
+        upkeep.knowsChanges = false
         upkeep.hasChanges = true
         do {
             try await lease.begin(archive: try await open(expecting: lease.archive, orNew: lease.mayBeginArchive).id)
@@ -207,7 +208,7 @@ package actor Archiver {
             try await found?.repairIdentity()
             upkeep.noteRepair(of: damage)
         }
-        if found == nil, acceptsAny { found = try await Archive.create(in: store, for: own) }
+        if found == nil, acceptsAny { found = try await Archive.create(in: store, for: own, after: expected) }
         if let found { try requireOwn(found, own) }
         // An empty place may be a mount point without its disk, which is no damage that a new history would repair.
         guard let found, acceptsAny || found.id == expected else {
@@ -355,7 +356,7 @@ package actor Archiver {
         upkeep.isSearchCurrent = false
         try await loadErasures(of: archive, for: contents, expecting: lists)
         try await repairErasures(of: archive)
-        try await checkIfCopied(archive, contents)
+        try await checkChanges(in: archive, contents)
         let coverage = Coverage(intact(contents))
         // Another archiver may have begun a new history already.
         if case .broken(let history, let reason) = state, (coverage.histories.last?.id ?? 0) <= history {

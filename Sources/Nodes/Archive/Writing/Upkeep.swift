@@ -8,6 +8,8 @@ import Logging
 struct Upkeep {
     /// Whether it has checked the objects since it took the lease.
     var hasChecked = false
+    /// Whether it has read what was changed while it did not have the lease.
+    var knowsChanges = false
     /// Whether anything was stored since the last listing.
     var hasChanges = true
     var objects = 0
@@ -169,17 +171,23 @@ extension Archiver {
     /// Without the objects that are known to be damaged.
     func intact(_ contents: Contents) -> Contents { contents.without(Set(upkeep.damaged.keys)) }
 
-    /// Reads all objects of an archive that was written at another address, as a copy can have files that are cut short.
-    func checkIfCopied(_ archive: Archive, _ contents: Contents) async throws {
+    /// Reads the files that were changed after the last round, and all objects at a new address. A copy can have files
+    /// that are cut short, which their names do not show.
+    func checkChanges(in archive: Archive, _ contents: Contents) async throws {
+        guard !upkeep.knowsChanges else { return }
         let (places, own) = (try await archive.names(PlaceName.self), PlaceName(address: archive.address))
-        guard places[own] == nil else { return }
-        if !places.isEmpty {
-            logger.info(
-                "reading all objects first, as the archive was copied", metadata: ["archive": "\(archive.address)"])
-            upkeep.tags = [:]
+        let isMoved = places[own] == nil && !places.isEmpty
+        let lastRound = contents.ends.keys.max()?.through ?? .zero
+        let changed = try await archive.store.list("").filter {
+            contents.tags[$0.name] != nil && (isMoved || $0.changedAt ?? .zero > lastRound)
+        }
+        if !changed.isEmpty {
+            logger.info("reading the objects that are new in this place", metadata: ["objects": "\(changed.count)"])
+            for object in changed { upkeep.tags?[object.name] = nil }
             try await check(archive, contents, except: [])
         }
-        try await archive.mark(own)
+        if places[own] == nil { try await archive.mark(own) }
+        upkeep.knowsChanges = true
     }
 
     /// Reads the objects that are new or were changed since the last listing, and one of the others in turn.

@@ -223,7 +223,7 @@ struct ArchiveFetch: AsyncParsableCommand {
                 fetched,
                 lines: ["\(to): \(counted(fetched.entries, "entry", "entries"))"] + fetched.notes
                     + (until == nil ? ["The archive ends at \(fetched.through)."] : [])
-                    + ["Read it with: sqlite3 \(to) 'SELECT * FROM events'"])
+                    + ["Read it with: sqlite3 -readonly \(to) 'SELECT * FROM events'"])
         } catch {
             throw folder.explaining(error)
         }
