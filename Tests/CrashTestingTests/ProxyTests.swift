@@ -139,10 +139,29 @@ import Testing
             let taken = (0..<40).compactMap { _ in
                 faults.heal()
                 faults.mode = mode
-                return (0..<9).first { !faults.choose(for: add(to: "e\($0)", key: "k"), at: 0).isEmpty }
+                return (0..<9).first { number in
+                    var request = add(to: "e\(number)", key: "k")
+                    request.isOfServer = true
+                    return !faults.choose(for: request, at: 0).isEmpty
+                }
             }
             #expect(Set(taken) == [0, 1, 2, 3])
         }
+    }
+
+    @Test func `the test's own commands are not stalled in place of its server's`() {
+        var faults = AnswerFaults(seed: 1)
+        faults.mode = .stalling(afterCommit: true)
+        #expect((0..<9).allSatisfy { faults.choose(for: add(to: "a", key: "k\($0)"), at: 0).isEmpty })
+    }
+
+    @Test func `entities with one command each share the answers of withhold, or the verdict names them`() {
+        var faults = AnswerFaults(seed: 1)
+        for number in 0..<3 { _ = faults.choose(for: add(to: "order:\(number)", key: "k"), at: 0) }
+        #expect(faults.partlyWithheld == ["add on counter `order:…`"])
+        faults.mode = .withholding(round: 0)
+        let given = (3..<9).flatMap { faults.choose(for: add(to: "order:\($0)", key: "k"), at: 0).values }
+        #expect(Set(given) == Set(AnswerFaults.withholdings) && faults.partlyWithheld.isEmpty)
     }
 
     @Test func `the report names the commands that never got an answer`() {

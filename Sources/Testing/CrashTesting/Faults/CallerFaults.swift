@@ -46,6 +46,9 @@ extension Nemesis {
         report.missed = coverage.missed(
             of: settings.faults.filter { $0 != .reads || hasReads || areRequired }, struck: await workload.faultsMet(),
             areRequired: areRequired, skipNote: skipNote)
+        if settings.faults.contains(.reads), hasRepeatedReads {
+            report.readsSpared = fleet.proxy?.changeFaults { $0.rareReadCount } ?? 0
+        }
         if coverage.lacking(.withhold).isEmpty {
             report.partlyWithheld = fleet.proxy?.changeFaults { $0.partlyWithheld } ?? []
         }
@@ -134,7 +137,11 @@ extension Nemesis {
         guard let workload = test.workload else { return }
         guard settings.isTest else { return record.hasHappened = try await killAndStart(workload, step) }
         // While it acts on an answer.
-        await workload.waitUntilActive(since: workload.activity(), within: Self.patience)
+        if let proxy = fleet.proxy, case let calls = proxy.serverCallCount, calls > 0 {
+            try await wait(Self.patience) { proxy.serverCallCount != calls }
+        } else {
+            await workload.waitUntilActive(since: workload.activity(), within: Self.patience)
+        }
         record.hasHappened = try await killAndStart(workload, step)
         // While it waits for one. Each stall needs its own kill, as a caller that waits meets only the first.
         for afterCommit in [true, false] {

@@ -56,7 +56,8 @@ struct Coverage {
                 let seconds = NemesisPlan.secondsOfRound(of: faults) * Int64(lacking.count)
                 reasons.append("\(name): use three callers on one entity at once, or run about \(seconds) s longer")
             } else if tried.contains(fault), hasStruck || fault.needsHTTPCommands {
-                reasons.append("\(name): too few commands came over HTTP. Send several a second, to HOLDFAST_URLS")
+                let commands = fault == .workload ? "of the server's commands" : "commands"
+                reasons.append("\(name): too few \(commands) came over HTTP. Send several a second, to HOLDFAST_URLS")
             } else {
                 late.append(fault)
             }

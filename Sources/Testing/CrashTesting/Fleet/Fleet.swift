@@ -17,6 +17,8 @@ actor Fleet {
     nonisolated let addresses: [String]
     /// The nodes' HTTP ports for callers, on 127.0.0.1; empty without HTTP callers.
     nonisolated let httpPorts: [Int]
+    /// Further ports for a test's server, so that the proxy can tell its requests from the test's.
+    nonisolated let serverPorts: [Int]
     /// Listens on those ports, if the run has a workload or drops answers.
     nonisolated let proxy: HTTPProxy?
     /// Connects the nodes, if the run has network faults.
@@ -70,9 +72,12 @@ actor Fleet {
         let httpPorts = hasHTTP ? try FreePorts.pick(settings.nodes) : []
         let proxyPorts = hasProxy ? try FreePorts.pick(settings.nodes) : nil
         self.httpPorts = proxyPorts ?? httpPorts
+        let serverPorts = settings.workload?.server == nil ? [] : try FreePorts.pick(settings.nodes)
+        self.serverPorts = serverPorts
         proxy = try proxyPorts.map {
             try HTTPProxy(
-                targets: httpPorts, ports: $0, queries: settings.workload?.queries ?? [:], seed: settings.seed)
+                targets: httpPorts, ports: $0, serverPorts: serverPorts, queries: settings.workload?.queries ?? [:],
+                seed: settings.seed)
         }
         launches = ports.enumerated().map { position, port in
             let name = nodeName(position)

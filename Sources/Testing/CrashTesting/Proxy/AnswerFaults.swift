@@ -33,7 +33,7 @@ struct AnswerFaults: Sendable {
         case errors
         /// Chooses the commands of the fault `withhold`, which stay withheld in later modes.
         case withholding(round: Int)
-        /// Commands get no answer, and their connections break when the stall is over.
+        /// The server's commands get no answer, and their connections break when the stall is over.
         case stalling(afterCommit: Bool)
 
         /// Whether it begins a fault that takes only one command of each caller.
@@ -67,6 +67,19 @@ struct AnswerFaults: Sendable {
         /// Without its key.
         var command: ProxiedCommand
         var isBatch: Bool
+
+        /// Stands for the entities whose ids begin with the same word, such as `order:17` and `order:18`; or with none.
+        var family: Subject {
+            var family = self
+            let word = command.id.prefix(while: \.isLetter)
+            let separator = command.id.dropFirst(word.count).first.flatMap { $0.isNumber ? nil : $0 }
+            family.command.id = (separator.map { word + [$0] } ?? "") + "…"
+            return family
+        }
+
+        var text: String {
+            (isBatch ? "batches that begin with " : "") + "\(command.name) on \(command.kind) `\(command.id)`"
+        }
     }
 
     private struct Sent {
@@ -74,16 +87,24 @@ struct AnswerFaults: Sendable {
         var count = 0
         var lastKey: String?
         var withholdings: Set<AnswerFault> = []
+
+        /// Too few for each answer of `withhold`. Such entities share the answers with their family.
+        var areFew: Bool { count < AnswerFaults.withholdings.count }
     }
 
     var mode = Mode.none {
         didSet {
             turns = [:]
+            firstTurns = [:]
+            familyTurns = [:]
             failedReads = []
             toPass = mode.stopsCallers ? Int.random(in: 0...Self.passedMax, using: &generator) : 0
         }
     }
     private var turns: [Subject: Int] = [:]
+    /// For `withhold`: with which answer an entity has begun, and with which the next one of a family will.
+    private var firstTurns: [Subject: Int] = [:]
+    private var familyTurns: [Subject: Int] = [:]
     /// Commands before the mode begins. Without them, it would always take the first command of an idle server's call.
     private var toPass = 0
     private var failedReads: Set<Substring> = []
@@ -92,6 +113,8 @@ struct AnswerFaults: Sendable {
     private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64)] = [:]
     /// For the whole run.
     private var subjects: [Subject: Sent] = [:]
+    /// The answers of `withhold` to entities with few commands, for the whole run.
+    private var familyWithholdings: [Subject: Set<AnswerFault>] = [:]
     /// By path, for the whole run.
     private var readCounts: [Substring: Int] = [:]
     /// The paths of the fault `reads`.
@@ -105,16 +128,18 @@ struct AnswerFaults: Sendable {
     /// When the last withheld command can get its answer, on the run's clock.
     var withheldUntil: Int64? { withheld.values.map(\.until).max() }
 
-    /// The commands of entities that were sent often enough for each answer of `withhold`, and lack one.
+    /// The commands that lack an answer of `withhold`, of the entities or families that were sent enough for each.
     var partlyWithheld: [String] {
-        let all = Self.withholdings.count
-        let partly = subjects.filter { $0.value.count >= all && $0.value.withholdings.count < all }
-        return partly.keys.map {
-            ($0.isBatch ? "batches that begin with " : "")
-                + "\($0.command.name) on \($0.command.kind) `\($0.command.id)`"
-        }.sorted()
+        var all = subjects.filter { !$0.value.areFew }
+        for (subject, sent) in subjects where sent.areFew {
+            all[subject.family, default: Sent(withholdings: familyWithholdings[subject.family] ?? [])].count += 1
+        }
+        return all.filter { !$0.value.areFew && $0.value.withholdings.count < Self.withholdings.count }.keys
+            .map(\.text).sorted()
     }
 
+    /// How many entities the fault `reads` spares.
+    var rareReadCount: Int { readCounts.count - repeatedReads.count }
     var hasReads: Bool { !readCounts.isEmpty }
     var repeatedReads: Set<Substring> { Set(readCounts.filter { $0.value >= Self.repeatedReadsMin }.keys) }
 
@@ -164,6 +189,7 @@ struct AnswerFaults: Sendable {
         }
         let retries = request.commands.compactMapValues { withheld[$0] }.filter { now < $0.value.until }
         guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }
+        if isStalling, !request.isOfServer { return [:] }
         guard let (position, command) = commands.randomElement(using: &generator) else { return [:] }
         guard toPass == 0 else {
             toPass -= 1
@@ -180,7 +206,13 @@ struct AnswerFaults: Sendable {
             let turn = turns[subject] ?? 0
             guard turn < Self.withholdings.count, turn > 0 || turns.count < Self.entitiesMax else { return [:] }
             turns[subject] = turn + 1
-            let fault = Self.withholdings[(round + turn) % Self.withholdings.count]
+            let areFew = subjects[subject]?.areFew ?? true
+            if turn == 0, areFew {
+                firstTurns[subject] = familyTurns[subject.family]
+                familyTurns[subject.family, default: 0] += 1
+            }
+            let fault = Self.withholdings[(round + (firstTurns[subject] ?? 0) + turn) % Self.withholdings.count]
+            if areFew { familyWithholdings[subject.family, default: []].insert(fault) }
             subjects[subject]?.withholdings.insert(fault)
             if command.key != nil { withheld[command] = (fault, now + Self.withholdTime.nanoseconds) }
             return [position: fault]

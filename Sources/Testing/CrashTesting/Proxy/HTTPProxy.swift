@@ -8,6 +8,8 @@ import Synchronization
 final class HTTPProxy: Sendable {
     struct Record: Sendable {
         var calls = 0
+        /// Those of a test's server.
+        var serverCalls = 0
         var timeline = Timeline()
         /// Also those of dropped answers.
         var receipts = Receipts()
@@ -53,18 +55,22 @@ final class HTTPProxy: Sendable {
 
     /// Starts at once.
     /// - Parameter targets: the nodes' HTTP ports.
-    init(targets: [Int], ports: [Int], queries: [String: [String]], seed: UInt64) throws(ChildError) {
+    init(targets: [Int], ports: [Int], serverPorts: [Int], queries: [String: [String]], seed: UInt64) throws(ChildError)
+    {
         self.queries = queries
         state = Mutex(State(faults: AnswerFaults(seed: seed)))
         signal(SIGPIPE, SIG_IGN)
-        for (target, port) in zip(targets, ports) {
+        for (target, port) in Array(zip(targets, ports)) + zip(targets, serverPorts) {
             let listener = try Sockets.listen(port, backlog: Self.backlog)
-            Thread.detachNewThread { self.accept(on: port, listener, for: target) }
+            Thread.detachNewThread {
+                self.accept(on: port, listener, for: target, isOfServer: serverPorts.contains(port))
+            }
         }
     }
 
     var record: Record { state.withLock { $0.record } }
     var callCount: Int { state.withLock { $0.record.calls } }
+    var serverCallCount: Int { state.withLock { $0.record.serverCalls } }
     var answersDropped: Int { state.withLock { $0.record.answersDropped } }
     var injected: [AnswerFault: Int] { state.withLock { $0.record.injected } }
     var isOver: Bool { hasEnded.load(ordering: .relaxed) }
@@ -99,6 +105,7 @@ final class HTTPProxy: Sendable {
             let from = state.clock.time(of: since)
             let isAnswered = (ending.status ?? 500) < 500 && ending.faults.isEmpty
             state.record.calls += 1
+            if request.isOfServer { state.record.serverCalls += 1 }
             state.record.timeline.add(Timeline.Call(from: from, to: state.clock.now, isAnswered: isAnswered))
             for fault in ending.faults.values where !request.isRead { state.record.injected[fault, default: 0] += 1 }
             for (position, command) in request.commands {
@@ -119,7 +126,7 @@ final class HTTPProxy: Sendable {
     /// How often a thread looks for the end, and for a node that is back.
     private static let tickMilliseconds: Int32 = 10
 
-    private func accept(on port: Int, _ first: Int32, for target: Int) {
+    private func accept(on port: Int, _ first: Int32, for target: Int, isOfServer: Bool) {
         var listener: Int32? = first
         while !isOver {
             guard let open = listener else {
@@ -137,7 +144,9 @@ final class HTTPProxy: Sendable {
                 continue
             }
             if let node = connect(target) {
-                Thread.detachNewThread { ProxyConnection(self, caller: caller, node: node).run() }
+                Thread.detachNewThread {
+                    ProxyConnection(self, caller: caller, node: node, isOfServer: isOfServer).run()
+                }
             } else {
                 Sockets.reset(caller)
                 close(open)

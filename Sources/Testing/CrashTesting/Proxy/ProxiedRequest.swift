@@ -24,6 +24,8 @@ struct ProxiedRequest {
     }
 
     let message: HTTPMessage
+    /// Whether the command of `--serve` has sent it.
+    var isOfServer = false
     private(set) var commands: [Int: ProxiedCommand] = [:]
     /// Whether it reads an entity from its owner.
     private(set) var isRead = false

@@ -6,6 +6,7 @@ final class ProxyConnection {
     private let proxy: HTTPProxy
     private let caller: Int32
     private let node: Int32
+    private let isOfServer: Bool
     /// Twice what a node takes.
     private var requests = HTTPReader(bytesMax: 2 << 20)
     private var answers = HTTPReader(bytesMax: 64 << 20)
@@ -19,8 +20,9 @@ final class ProxyConnection {
     /// Keeps a caller that retries without a pause from taking all processor time.
     private static let errorDelayMicroseconds: UInt32 = 50_000
 
-    init(_ proxy: HTTPProxy, caller: Int32, node: Int32) {
+    init(_ proxy: HTTPProxy, caller: Int32, node: Int32, isOfServer: Bool) {
         self.proxy = proxy
+        self.isOfServer = isOfServer
         self.caller = caller
         self.node = node
     }
@@ -86,7 +88,9 @@ final class ProxyConnection {
             _ = writeAll(Array("HTTP/1.1 100 Continue\r\n\r\n".utf8), to: caller)
         }
         message.body = try requests.body(after: message, from: nextFromCaller)
-        return ProxiedRequest(message, queries: proxy.queries)
+        var request = ProxiedRequest(message, queries: proxy.queries)
+        request.isOfServer = isOfServer
+        return request
     }
 
     private func readAnswer(to request: HTTPMessage) throws(HTTPReader.Stop) -> HTTPMessage {

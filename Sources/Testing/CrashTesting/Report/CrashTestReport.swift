@@ -28,6 +28,8 @@ package struct CrashTestReport: Encodable, Sendable {
     var missed: MissedFaults?
     /// If the test has met `withhold`: the commands of entities that have not got each of its answers.
     var partlyWithheld: [String] = []
+    /// The entities that `reads` has spared, if it had others to fail.
+    var readsSpared = 0
     /// Why the crash test itself could not go on.
     package var toolFailure: String?
     var isInterrupted = false
@@ -70,7 +72,8 @@ package struct CrashTestReport: Encodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
-        case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, toolFailure
+        case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, readsSpared
+        case toolFailure
         case isInterrupted
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,

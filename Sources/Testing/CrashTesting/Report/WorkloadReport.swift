@@ -82,6 +82,11 @@ extension CrashTestReport {
             let more = partlyWithheld.count > 1 ? " and \(partlyWithheld.count - 1) more" : ""
             texts.append("not fully tested: withhold for \(first)\(more)")
         }
+        if readsSpared > 0 {
+            let entities = readsSpared == 1 ? "1 entity that was" : "\(readsSpared) entities that were"
+            texts.append(
+                "not fully tested: reads for \(entities) read fewer than \(AnswerFaults.repeatedReadsMin) times")
+        }
         // Only the long faults explain so long a silence; a server that hangs does.
         if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
             texts.append("no HTTP request was answered in the last \(seconds) s")

@@ -66,7 +66,9 @@ actor ShellWorkload {
     /// Starts what does not run: all at first, and later what a fault has killed.
     func start() async throws(ChildError) {
         activityAtStart = await activity()
-        if server == nil, let command = settings.server { server = try begin(command, log: "server.log") }
+        if server == nil, let command = settings.server {
+            server = try begin(command, log: "server.log", ports: fleet.serverPorts)
+        }
         guard job == nil else { return }
         job = try begin(settings.command, log: log)
         if settings.isTest { deadline = .now + run.duration }
@@ -182,9 +184,9 @@ actor ShellWorkload {
 
     // MARK: Processes
 
-    private func begin(_ command: String, log: String) throws(ChildError) -> ShellJob {
+    private func begin(_ command: String, log: String, ports: [Int]? = nil) throws(ChildError) -> ShellJob {
         let environment = [
-            "HOLDFAST_URLS": fleet.httpPorts.map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
+            "HOLDFAST_URLS": (ports ?? fleet.httpPorts).map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
             "HOLDFAST_CONNECT": fleet.addresses.joined(separator: ","),
         ]
         return try ShellJob(command, environment: environment, logFile: "\(run.folder)/\(log)")
