@@ -117,6 +117,24 @@ import Testing
         #expect(behind == [slow])
     }
 
+    @Test func `a shard is behind if others wrote before the silence of its owner was noticed`() throws {
+        let cluster = try cluster(shards: 3)
+        let (late, slow) = (cluster.engines[2], GroupID(1))
+        let owner = try #require(late.raft(of: slow)?.leader)
+        var behind: [GroupID: Bool] = [:]
+        cluster.performs = { engine, outputs in
+            if engine === late { behind.merge(outputs.batch?.isBehind ?? [:]) { $1 } }
+            return false
+        }
+        cluster.brokenLinks = [[late.node, owner]]
+        try cluster.pass(.milliseconds(100))
+        try send("ring", to: cluster)
+        try cluster.pass(.milliseconds(100))
+        cluster.deaf = [late.node]
+        try cluster.pass(.seconds(3))
+        #expect(behind[slow] == true)
+    }
+
     @Test func `groups at rest send nothing, write nothing and are not visited`() throws {
         let cluster = try cluster()
         try send("ring", to: cluster)

@@ -59,8 +59,8 @@ extension Engine {
     /// Tells the journal whether the replica may lack committed entries. Shards catch up separately, so without this a
     /// file with one new entry would look current.
     ///
-    /// A shard without a leader is marked only when the file gets a newer record. Until then the file is merely old, as
-    /// is that of the last node of a cluster that stops.
+    /// A shard without a leader is marked only if the file has a record that is newer than the last word from that
+    /// leader. Otherwise the file is merely old, as is that of the last node of a cluster that stops.
     func noteLag(of replica: Replica) {
         guard replica.isShard else { return }
         if replica.endedTerm == replica.raft.term {
@@ -74,9 +74,19 @@ extension Engine {
             mark(replica, isBehind: true)
         } else if let leaderCommit = replica.leaderCommit {
             mark(replica, isBehind: replica.raft.commit < leaderCommit)
+        } else if hasRecordSinceSilence(of: replica) {
+            mark(replica, isBehind: true)
         } else {
             disk.outOfTouch.insert(replica.group)
         }
+    }
+
+    /// A silence is noticed late, and other shards may have written meanwhile.
+    private func hasRecordSinceSilence(of replica: Replica) -> Bool {
+        guard replica.endedTerm != replica.raft.term, let newest = disk.newestRecordAt,
+            let heard = replica.lastLeader.flatMap({ peers[$0]?.lastHeard })
+        else { return false }
+        return newest > heard
     }
 
     /// Call it when this node stops serving the group.

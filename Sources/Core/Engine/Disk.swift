@@ -13,6 +13,8 @@ struct Disk {
     var after = AfterWrite()
     /// Shards that are to be marked as behind with the next record; see `Engine.noteLag`.
     var outOfTouch: Set<GroupID> = []
+    /// When a shard's record was last applied.
+    var newestRecordAt: Instant?
     /// What waits for each of the batches under way, the oldest first.
     private(set) var underWay: Deque<AfterWrite> = []
     private(set) var batchesDurable: UInt64 = 0

@@ -212,6 +212,7 @@ extension Engine {
                 announceCheckpoint(of: replica)
             }
             if entry.type == .record { replica.lastRecord = entry.index }
+            if entry.type == .record, replica.isShard { disk.newestRecordAt = now }
             directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
             if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
         }
