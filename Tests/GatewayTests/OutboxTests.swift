@@ -45,6 +45,35 @@ import Testing
         }
     }
 
+    @Test func `waiting callers leave the request slots to others, and are bounded themselves`() async throws {
+        var effects = EffectHandlers()
+        let (started, start) = AsyncStream.makeStream(of: Void.self)
+        let isOver = Mutex(false)
+        effects.handle(Note.Print.Paper.self) { _, _ in
+            start.yield()
+            while !isOver.withLock({ $0 }) { try await Task.sleep(for: .milliseconds(10)) }
+        }
+        try await GatewayStage.runNode(effects: effects, change: { $0.requestsMax = 1 }) { address in
+            try await withThrowingTaskGroup(of: Int.self) { callers in
+                var starts = started.makeAsyncIterator()
+                for note in 1...9 {
+                    callers.addTask {
+                        try await HTTPAnswer.to(
+                            "POST", "/v1/entities/note/\(note)/print?wait=60", body: "{}", at: address
+                        )
+                        .status
+                    }
+                    await starts.next()
+                    // The effect may start before the caller's wait does.
+                    while try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address).status == 503 {}
+                }
+                #expect(try await callers.next() == 202)
+                isOver.withLock { $0 = true }
+                #expect(try await callers.reduce(into: []) { $0.append($1) } == Array(repeating: 200, count: 8))
+            }
+        }
+    }
+
     @Test func `parked work is retried in bulk: by kind, by handler or all of it`() async throws {
         let printer = Printer()
         try await GatewayStage.runNode(effects: printer.handlers) { address in

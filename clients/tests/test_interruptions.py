@@ -180,6 +180,14 @@ def test_calls_to_a_failed_shard_make_room_for_others(clients: Clients) -> None:
     clients.each(test)
 
 
+def test_a_wait_for_further_changes_does_not_change_what_counts_as_slow() -> None:
+    with mocks.running(["mock"], Script([ok])) as urls, Client(urls) as client:
+        with client.reserve({"a": {"by": -100}}) as hold:
+            hold.also = [{"id": "b", "by": 1}]
+            before = client._progress.slow_seconds
+        assert client._progress.slow_seconds == before > 0
+
+
 @pytest.fixture
 def alarm() -> Iterator[Answer]:
     """Does not answer, and interrupts the caller as its own time limit would."""

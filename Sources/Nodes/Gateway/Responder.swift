@@ -3,6 +3,7 @@ internal import HoldfastClient
 internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastTransport
+internal import NIOCore
 internal import Synchronization
 internal import Tracing
 
@@ -22,6 +23,8 @@ final class Responder: Sendable {
     let accepting = AcceptWatch()
     let requests: Quota
     let batched: BatchQuota
+    /// Requests that wait for the end of their commands' messages and effects.
+    private let waiters: Quota
     /// The memory of bodies being received: a single one may be large, but not all at once.
     let arrivingBytes: Quota
     let streams: StreamTable
@@ -45,6 +48,7 @@ final class Responder: Sendable {
         kinds = KindNames(backend)
         requests = Quota(configuration.requestsMax)
         batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
+        waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
         shards = ShardQuota(configuration.requestsMax, backend)
@@ -81,8 +85,11 @@ final class Responder: Sendable {
     // MARK: Answers
 
     /// Begins to answer a request. The caller takes the steps from `firstStep`, and passes their answer to `close`.
-    func open(_ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop) -> OpenRequest {
-        OpenRequest(head, body, id: requestID(head.fields), on: loop)
+    func open(
+        _ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop,
+        from connection: ConnectionHandler.Bound? = nil
+    ) -> OpenRequest {
+        OpenRequest(head, body, id: requestID(head.fields), on: loop, from: connection)
     }
 
     func firstStep(of request: OpenRequest) -> AnswerStep {
@@ -97,10 +104,26 @@ final class Responder: Sendable {
         }
     }
 
+    /// Counts a request whose commands are answered among the waiters instead. Its slots are then free for others, as
+    /// its wait may last as long as a receiver is away.
+    /// - Returns: when the wait ends; now, if there are too many waiters.
+    func beginWait(of request: OpenRequest, seconds: UInt64, commands: Int = 1) -> ContinuousClock.Instant {
+        // A batch keeps all its results in memory.
+        let weight = 1 + commands / 100
+        guard waiters.acquire(weight) else { return .now }
+        request.routing.withLock { routing in
+            shards.release(routing.slot.take())
+            routing.waiterWeight = weight
+        }
+        request.connection?.value.releaseSlot()
+        return .now + .seconds(seconds)
+    }
+
     /// Counts the request as answered, and completes its answer.
     func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
         let routing = request.routing.withLock { $0 }
         shards.release(routing.slot)
+        if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
         durations.record(routing.label, answer.status, .now - request.begun)
         return complete(answer, request.id, request.head.fields)
     }

@@ -35,6 +35,8 @@ export class _Attempts {
   private deadline: number;
   private readonly local: _Node;
   private last: _Attempt | undefined;
+  /** Whether its time is typical. A request that waits for messages takes as long as their receiver. */
+  private isTypical = false;
   private untried: _Node[];
   private readonly untrusted = new globalThis.Set<_Node>();
   private hasAnswer = false;
@@ -91,7 +93,7 @@ export class _Attempts {
   }
 
   noteFinalAnswer(): void {
-    this.caller.progress.noteAnswer(this.isSlow, this.last?.mayGiveWay ? this.last.began : undefined);
+    this.caller.progress.noteAnswer(this.isSlow, this.isTypical ? this.last?.began : undefined);
   }
 
   /** The attempt begins only now, so that the wait for a connection is not taken for the node's silence. */
@@ -105,6 +107,7 @@ export class _Attempts {
     this.last = this.attempt(node, request, isRepeatable);
     this.last.place = place;
     this.last.mayGiveWay = isRepeatable && !isLong;
+    this.isTypical = this.last.mayGiveWay && !request.waitMilliseconds;
     const answer = await this.last.exchange(request);
     if (answer instanceof _Failure) return answer;
     node.noteAnswer();

@@ -224,6 +224,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
         exchange?.acquireSlot(in: responder.requests) == false ? .tooManyRequests(responder.requests.limit) : nil
     }
 
+    func releaseSlot() { exchange?.releaseSlot(in: responder.requests) }
+
     /// Answers with an error without starting any work.
     private func refuse(_ error: GatewayError) {
         exchange?.stage = .working
@@ -251,7 +253,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     // MARK: Work
 
-    private typealias Bound = NIOLoopBound<ConnectionHandler>
+    typealias Bound = NIOLoopBound<ConnectionHandler>
 
     /// Starts to answer the current request, unless that has begun. A loop, as pipelined requests may all be answered
     /// at once.
@@ -260,7 +262,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             exchange.stage = .working
             isWorking = true
             let bound = Bound(self, eventLoop: context.eventLoop)
-            let request = responder.open(head, Self.body(of: exchange, bound), on: loop)
+            let request = responder.open(head, Self.body(of: exchange, bound), on: loop, from: bound)
             take(responder.firstStep(of: request), of: request, bound)
         }
         if !isWorking, context == nil { unregister() }
@@ -317,7 +319,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
                 context?.writeAndFlush(
                     wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
             }
-            exchange?.releaseSlot(in: responder.requests)
+            releaseSlot()
         }
         body.notify(waiter)
     }

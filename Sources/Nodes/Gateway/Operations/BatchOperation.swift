@@ -70,7 +70,10 @@ struct Batch {
         }
         Self.keepOrder(of: &admitted)
         let responses = await perform(admitted.map { ($0.request, $0.slot) })
-        if let wait { await waitForFlows(of: &admitted, responses, until: .now + .seconds(wait)) }
+        if let wait {
+            let deadline = http.responder.beginWait(of: http.open, seconds: wait, commands: admitted.count)
+            await waitForFlows(of: &admitted, responses, until: deadline)
+        }
         return Answer(encoded: json(of: responses, to: admitted, among: refusals))
     }
 

@@ -90,7 +90,8 @@ private func send(_ command: consuming EntityCommand, of request: APIRequest, re
         guard let wait, case .replied(let receipt) = CommandResponse(response, kind: request.target.kind) else {
             return .answer(request.answer(to: response, hasKey: hasKey))
         }
-        let flow = CommandFlow(entity: request.target.id, receipt: receipt, deadline: .now + .seconds(wait))
+        let deadline = request.responder.beginWait(of: request.open, seconds: wait)
+        let flow = CommandFlow(entity: request.target.id, receipt: receipt, deadline: deadline)
         // Most flows end well, and need no task.
         return .call(flow.request) { progress in
             if flow.hasEndedWell(progress) { return .answer(request.answer(to: response, hasKey: hasKey)) }

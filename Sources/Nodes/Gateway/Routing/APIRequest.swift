@@ -12,7 +12,7 @@ final class APIRequest: Sendable {
     /// Nil if no token is needed.
     let caller: AccessCaller?
     let responder: Responder
-    private let open: OpenRequest
+    let open: OpenRequest
 
     init(_ open: OpenRequest, target: RequestTarget, caller: AccessCaller?, responder: Responder) {
         self.open = open

@@ -24,6 +24,8 @@ final class OpenRequest: Sendable {
         /// The route in metrics and spans.
         var label = "none"
         var slot: ShardQuota.Slot?
+        /// See `Responder.beginWait`.
+        var waiterWeight = 0
     }
 
     let head: RequestHead
@@ -31,10 +33,14 @@ final class OpenRequest: Sendable {
     /// As in `X-Request-ID`.
     let id: String
     let loop: GatewayLoop
+    /// Nil in an application's own server.
+    let connection: ConnectionHandler.Bound?
     let begun = ContinuousClock.now
     let routing = Mutex(Routing())
 
-    init(_ head: RequestHead, _ body: Body, id: String, on loop: GatewayLoop) {
+    init(_ head: RequestHead, _ body: Body, id: String, on loop: GatewayLoop, from connection: ConnectionHandler.Bound?)
+    {
+        self.connection = connection
         self.head = head
         self.body = body
         self.id = id

@@ -54,6 +54,8 @@ class _Attempts:
         self._deadline = min(deadline, time.monotonic() + caller._timeout + wait)
         self._local = caller._local
         self._last: _Attempt | None = None
+        # When it began, if its time is typical. A request that waits for messages takes as long as their receiver.
+        self._typical_since: float | None = None
         self._untried = list(caller._nodes)
         self._untrusted: set[_Node] = set()
         self._has_answer = False
@@ -101,7 +103,7 @@ class _Attempts:
 
     def note_final_answer(self) -> None:
         if self._last:
-            self._caller._progress.note_answer(self._is_slow, self._last.began if self._last.may_give_way else None)
+            self._caller._progress.note_answer(self._is_slow, self._typical_since)
 
     async def _send(self, node: _Node, place: _Place, request: _Request, commands: Sequence[_Command]) -> Any:
         """The attempt begins only now, so that the wait for a connection is not taken for the node's silence."""
@@ -114,6 +116,7 @@ class _Attempts:
         attempt.place = place
         attempt.may_give_way = is_repeatable and not is_long
         self._last = attempt
+        self._typical_since = attempt.began if attempt.may_give_way and not request.wait else None
         try:
             answer = await caller._exchange(attempt)
         except builtins.BaseException as error:
