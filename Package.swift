@@ -63,7 +63,7 @@ let package = Package(
         .module("Core/Entities", ["HoldfastPrimitives", "HoldfastJSON"]),
         // Without package access, so that it uses only what an application can.
         .target(
-            name: "HoldfastLedger", dependencies: ["HoldfastEntities"], path: "Sources/Core/Ledger",
+            name: "HoldfastLedger", dependencies: ["HoldfastEntities", "HoldfastJSON"], path: "Sources/Core/Ledger",
             packageAccess: false),
         .module("Core/Raft", ["HoldfastPrimitives", .dequeModule]),
         .module("Core/Directory", ["HoldfastPrimitives", "HoldfastJSON"]),

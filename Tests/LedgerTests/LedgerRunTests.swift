@@ -1,4 +1,5 @@
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastLedger
 import HoldfastPrimitives
 import HoldfastTesting
@@ -19,6 +20,29 @@ import Testing
         case 4, 5: Ledger.Settle(hold: hold, by: -amount, also: [Ledger.Change(id: receiver, by: amount)])
         case 6: Ledger.Add(by: -amount, min: -300, also: [Ledger.Change(id: receiver, by: amount)])
         default: Ledger.Release(hold: hold)
+        }
+    }
+
+    @Test(arguments: [false, true]) func `events have the JSON that Codable gives them`(hasOptions: Bool) throws {
+        let (note, from): (String?, String?) = hasOptions ? ("a \"b\"\n/ü", "other") : (nil, nil)
+        let change = Ledger.Change(kind: hasOptions ? .ledger : nil, id: "x", by: .min, hold: hasOptions ? "h" : nil)
+        let (also, until) = (hasOptions ? [change, change] : nil, Moment(milliseconds: 4))
+        let events: [Ledger.Event] = [
+            .added(by: -1, balance: .max, note: note, from: from, also: also),
+            .reserved(by: 1, balance: 2, hold: "h", estimate: 3, until: until, note: note),
+            .extended(by: 1, balance: 2, hold: "h", estimate: 3, until: until, note: note),
+            .settled(
+                by: 1, balance: 2, hold: "h", estimate: 3, late: hasOptions ? true : nil, note: note, from: from,
+                also: also),
+            .released(by: 1, balance: 2, hold: "h", estimate: 3), .expired(by: 1, balance: 2, hold: "h", estimate: 3),
+            .forgotten(by: 1, balance: 2, through: until),
+            .undelivered(by: 1, balance: 2, revision: .max, change: change, reason: "why"),
+        ]
+        let coder = JSONCoder<Ledger.Event>()
+        for event in events {
+            let bytes = try JSON.encode(event)
+            #expect(try coder.encode(event) == bytes)
+            #expect(try coder.decode(bytes, isWhole: true) == event)
         }
     }
 

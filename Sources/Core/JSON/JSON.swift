@@ -100,12 +100,12 @@ extension Document {
             }
             output.append(ASCII.closeBracket)
         case .object:
-            var members = children(of: index).map { (key: Array(text(at: $0).utf8), index: $0) }
-            members.sort { $0.key.lexicographicallyPrecedes($1.key) }
+            var members = children(of: index).map { (key: text(at: $0), index: $0) }
+            members.sort { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
             output.append(ASCII.openBrace)
             for (position, member) in members.enumerated() {
                 if position > 0 { output.append(ASCII.comma) }
-                output.appendJSON(text(at: member.index))
+                output.appendJSON(member.key)
                 output.append(ASCII.colon)
                 appendCanonical(member.index + 1, to: &output)
             }
