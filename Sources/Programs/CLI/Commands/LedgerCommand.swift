@@ -211,8 +211,9 @@ struct LedgerSender: ParsableArguments {
 
 extension Cluster {
     /// False if the cluster's kind `ledger` is an application's own, and so lacks the built-in one's query.
-    func hasBuiltInLedgers(timeout: Duration) async throws(Failure) -> Bool {
-        try await reply(to: Ledger.UndeliveredChanges(of: 0), of: Array("any".utf8), timeout: timeout) != nil
+    /// - Parameter id: the ledger to ask, whose shard must be available.
+    func hasBuiltInLedgers(asking id: String = "any", timeout: Duration) async throws(Failure) -> Bool {
+        try await reply(to: Ledger.UndeliveredChanges(of: 0), of: Array(id.utf8), timeout: timeout) != nil
     }
 }
 
@@ -222,7 +223,7 @@ extension ClusterOptions {
         let entity = try EntityID(id)
         try await withCluster { cluster in
             try await cluster.waitForKind(Ledger.kind, timeout: limit)
-            guard try await cluster.hasBuiltInLedgers(timeout: limit) else {
+            guard try await cluster.hasBuiltInLedgers(asking: id, timeout: limit) else {
                 throw CommandFailure.usage(
                     "the cluster's kind “ledger” is an application's own; use `holdfast entity`. Nothing was done.")
             }
