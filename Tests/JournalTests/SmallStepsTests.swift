@@ -24,6 +24,7 @@ import Testing
         "scalarBytesMax": "a limit that users see",
         "callsMax": "a limit that users see",
         "checksMax": "a limit that users see",
+        "patternBytesMax": "it only chooses between two ways to the same result",
         "stepsPerCheck": "no threshold",
         "bytesPerUnit": "no threshold",
         "entriesPerWindow": "`scrubRowsMax` ends a slice in the same way",
