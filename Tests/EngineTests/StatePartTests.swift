@@ -1,3 +1,4 @@
+import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastRaft
@@ -253,5 +254,33 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
         }
         #expect(kept == [601, nil, nil, 701])
         #expect(isLeaving == [false, true, true, false])
+    }
+
+    @Test func `a pause is confirmed only when the trim before it is written`() throws {
+        var settings = EngineSettings()
+        (settings.checkpointEntries, settings.retainedEntries, settings.unreadEntriesMax) = (5, 5, 0)
+        let node = try LoneNode(settings: settings)
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        let increment = EntityCommand(
+            kind: "counter", entity: [97], name: "increment", payload: Array(#"{"by":1}"#.utf8), request: nil)
+        // It ends at once, so that the next tick trims again.
+        let pause = ReplicaInquiry(
+            node: NodeID(1), group: .directory, .pauseTrimming(ReplicaInquiry.TrimPause(backup: 1, milliseconds: 0)))
+        var postponed = 0
+        for token in UInt64(1_000)..<1_030 {
+            _ = node.ask(.command(increment))
+            node.turn(after: .seconds(1)) { engine in
+                engine.tick()
+                engine.request(.cluster(.replica(pause)), token: token)
+                var outputs = EngineOutputs()
+                engine.flush(into: &outputs)
+                if replica.retention.trimming > replica.raft.firstAvailable {
+                    #expect(outputs.localResponses.isEmpty)
+                }
+                if outputs.batch != nil { engine.persisted() }
+            }
+            if node.responses[token] != nil { postponed += 1 }
+        }
+        #expect(postponed > 0 && replica.raft.firstAvailable > LogIndex(1))
     }
 }

@@ -95,6 +95,7 @@ struct AfterWrite {
     var trims: [(group: GroupID, index: LogIndex)] = []
     var messages: [(to: NodeID, group: GroupID, message: Message)] = []
     var reads: [JournalRead] = []
+    var answers: [(origin: Origin, response: Response)] = []
     var spans: [TraceSpan] = []
 }
 

@@ -115,6 +115,7 @@ extension Engine {
             return "a request waits at node \(item.to), which is silent"
         }
         for origin in flowWaiters.origins { add(origin) }
+        for answer in (disk.underWay + [disk.after]).flatMap(\.answers) { add(answer.origin) }
         for read in reads.all { add(read.origin) }
         for pending in crashGuard.requests { add(pending.origin) }
         if (count, bytes) != (admission.count, admission.bytes) {

@@ -145,6 +145,7 @@ extension Engine {
         for item in waiting.parts { partStored(item.group, digest: item.digest) }
         for item in waiting.retained { retainedStored(item.group, digest: item.digest) }
         for item in waiting.trims { replica(item.group)?.raft.trimmed(before: item.index) }
+        for item in waiting.answers { respond(to: item.origin, item.response) }
     }
 
     /// Entries from the journal for a follower that is far behind; empty if they could not be read.

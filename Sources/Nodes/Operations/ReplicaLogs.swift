@@ -106,7 +106,7 @@ package struct ReplicaLogs: Sendable {
             if before == point.index { return LogPlace(index: before, term: point.term, checksum: point.checksum) }
             guard before < point.index else { throw Self.trimmed(before) }
             do { return LogPlace(index: before, checksum: try await checksum(of: group, at: before, on: node)) } catch {
-                // A trim that began before trimming was paused is in the file a moment before the node reports it.
+                // Release 0.5 confirms a pause while a trim is being written, and reports that trim a moment later.
                 guard ContinuousClock.now < limit else { throw error }
                 try await Task.sleep(for: .milliseconds(20))
             }

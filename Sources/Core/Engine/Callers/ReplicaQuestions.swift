@@ -21,7 +21,9 @@ extension Engine {
         case .status: respond(to: pending.origin, .json(status))
         case .pauseTrimming(let pause):
             pauseTrimming(pause)
-            respond(to: pending.origin, .json(status))
+            // A trim that is being written would remove entries that the caller has counted on.
+            let answer = (origin: pending.origin, response: Response.json(status))
+            if !disk.onceDurable({ $0.answers.append(answer) }) { respond(to: answer.origin, answer.response) }
         // Only durable entries can be compared with the disk.
         case .entries(let from, let through) where from > .zero && from <= through && through <= committed:
             read(.entries(from: from, through: through), of: replica, for: pending.origin)
