@@ -120,8 +120,8 @@ import Testing
                 let intact = try Data(contentsOf: file)
                 var altered = intact
                 altered[intact.count / 3] ^= 0x40
-                // Markers have no content. The log is whole without that of its end, and only archivers read its place.
-                let isHarmless = name.hasPrefix("ends/") || name.hasPrefix("places/")
+                // Markers have no content. The log is whole without that of its end, and only archivers read the sizes.
+                let isHarmless = name.hasPrefix("ends/") || name.hasPrefix("sizes/")
                 let isMarker = name.hasPrefix("snapshots/") || isHarmless
                 for damaged in isMarker ? [nil] : [nil, intact.prefix(intact.count / 2), altered] {
                     if let damaged { try damaged.write(to: file) } else { try FileManager.default.removeItem(at: file) }

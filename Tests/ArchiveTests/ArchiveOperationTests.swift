@@ -162,18 +162,24 @@ import Testing
         }
     }
 
-    @Test func `an archiver reads the files that were replaced at the same address`() async throws {
+    @Test(arguments: [false, true], [false, true])
+    func `the next archiver finds a file that was cut short, whenever that happened`(
+        wasChecked: Bool, hasLaterRound: Bool
+    ) async throws {
         try await ArchivedNode.run { test in
-            let first = test.archiver()
+            let first = test.archiver { $0.roundsPerMerge = 16 }
             for _ in 0..<3 {
                 try await test.add(5)
                 try await first.round()
             }
+            if wasChecked { #expect(await first.keepUp()) }
             let (store, cut) = (FolderStore(test.path), try await test.objects("log/")[1])
             let bytes = try #require(try await store.get(cut))
-            try await test.add(5)
             try await store.delete(cut)
             try await store.put(cut, bytes: Array(bytes.prefix(50)))
+            _ = try await test.moment()
+            try await test.add(5)
+            if hasLaterRound { try await first.round() }
             let second = test.archiver()
             try await second.round()
             #expect(await second.problemTypes == [.archiveDamaged])
@@ -224,7 +230,8 @@ import Testing
                 if step > 1 { try await test.awaitTrimming(through: UInt64(step * 15 - 25)) }
                 for _ in 0..<2 {
                     try await copy(test, to: target)
-                    #expect(await archiver.keepUp())
+                    await archiver.keepUp()
+                    #expect(await archiver.upkeep.failing == [])
                 }
             }
             try await copy(test, to: target)

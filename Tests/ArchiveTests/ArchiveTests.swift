@@ -15,15 +15,17 @@ import Testing
         try await ArchivedNode.run { test in
             let store = WatchedStore(test.path)
             try await test.add(20)
-            try await test.archiver(to: store).round()
-            let first = store.names(.put)
+            let earlier = test.archiver(to: store)
+            try await earlier.round()
+            #expect(await earlier.keepUp())
+            let (first, deleted) = (store.names(.put), store.names(.delete))
             // As after a failover.
             let archiver = test.archiver(to: store)
             for _ in 0..<2 {
                 try await archiver.round()
                 #expect(await archiver.keepUp())
             }
-            #expect(store.names(.put) == first && store.names(.delete).isEmpty)
+            #expect(store.names(.put) == first && store.names(.delete) == deleted)
 
             try await test.add()
             try await archiver.round()

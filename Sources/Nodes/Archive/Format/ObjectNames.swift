@@ -181,14 +181,20 @@ extension AlteredName {
     }
 }
 
-/// Says that an archiver has written or read the objects at an address, so that a copy elsewhere is recognized.
-struct PlaceName: ObjectName {
-    static let folder = "places"
-    /// XXH64 of the address.
-    var numbers: [UInt64]
+/// Lists the objects that were found whole, with their sizes; see `CheckedSizes`.
+struct SizesName: ObjectName {
+    static let folder = "sizes"
+    var id = uniqueTime(.now)
+    var hash: UInt64
 
-    init(address: String) { numbers = [Checksum.xxh64(Array(address.utf8))] }
-    init(numbers: [UInt64]) { self.numbers = numbers }
+    var numbers: [UInt64] { [id, hash] }
+}
+
+extension SizesName {
+    init?(numbers n: [UInt64]) {
+        guard n.count == 2 else { return nil }
+        self.init(id: n[0], hash: n[1])
+    }
 }
 
 /// Lists the pieces that were searched for the entities of this many erasures, and have none of them.

@@ -170,16 +170,14 @@ package struct FolderStore: ObjectStore {
                 continue
             }
             #if canImport(Darwin)
-                let (written, changed) = (status.st_mtimespec, status.st_ctimespec)
+                let written = status.st_mtimespec
             #else
-                let (written, changed) = (status.st_mtim, status.st_ctim)
+                let written = status.st_mtim
             #endif
             entries.append(
                 StoredObject(
                     name: status.st_mode & S_IFMT == S_IFDIR ? name + "/" : name, bytes: Int64(status.st_size),
-                    tag: "\(written.tv_sec).\(written.tv_nsec)",
-                    changedAt: WallTime(
-                        milliseconds: Int64(changed.tv_sec) &* 1_000 &+ Int64(changed.tv_nsec) / 1_000_000)))
+                    tag: "\(written.tv_sec).\(written.tv_nsec)"))
             call.noteProgress()
         }
         return entries.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }

@@ -1,6 +1,6 @@
 import Foundation
 package import HoldfastOperations
-package import HoldfastPrimitives
+import HoldfastPrimitives
 import HoldfastProcesses
 
 /// Where an archive is kept: a folder, or a prefix in an S3 bucket.
@@ -31,14 +31,11 @@ package struct StoredObject: Hashable, Sendable {
     package var bytes: Int64
     /// Changes when the object is overwritten: its ETag, or the time of its file.
     package var tag: String
-    /// When its file last changed, which a copy cannot preserve. Nil in S3, where no object is stored in part.
-    package var changedAt: WallTime?
 
-    package init(name: String, bytes: Int64, tag: String, changedAt: WallTime? = nil) {
+    package init(name: String, bytes: Int64, tag: String) {
         self.name = name
         self.bytes = bytes
         self.tag = tag
-        self.changedAt = changedAt
     }
 }
 

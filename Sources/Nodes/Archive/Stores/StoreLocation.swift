@@ -42,7 +42,9 @@ package struct StoreLocation: Sendable {
         guard let separator = text.range(of: "://") else {
             guard !text.isEmpty else { throw .usage("the archive's address is empty: name a folder or \(Self.form)") }
             guard options == S3Options() else {
-                throw .usage("the s3 options apply only to \(Self.form), and \(text) is a folder: leave them out")
+                throw .usage(
+                    "the s3 options apply only to \(Self.form), and \(text) is a folder: leave them out, and unset "
+                        + "HOLDFAST_S3_ENDPOINT and the other HOLDFAST_S3_* variables")
             }
             store = FolderStore(text)
             return

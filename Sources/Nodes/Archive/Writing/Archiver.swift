@@ -102,7 +102,7 @@ package actor Archiver {
         state = .resuming
         restorable = nil
         upkeep.hasChecked = false
-        upkeep.knowsChanges = false
+        upkeep.sizes = nil
         upkeep.hasChanges = true
         do {
             try await lease.begin(archive: try await open(expecting: lease.archive, orNew: lease.mayBeginArchive).id)
@@ -356,7 +356,7 @@ package actor Archiver {
         upkeep.isSearchCurrent = false
         try await loadErasures(of: archive, for: contents, expecting: lists)
         try await repairErasures(of: archive)
-        try await checkChanges(in: archive, contents)
+        try await checkOnTakeover(of: archive, contents)
         let coverage = Coverage(intact(contents))
         // Another archiver may have begun a new history already.
         if case .broken(let history, let reason) = state, (coverage.histories.last?.id ?? 0) <= history {

@@ -8,8 +8,8 @@ import Logging
 struct Upkeep {
     /// Whether it has checked the objects since it took the lease.
     var hasChecked = false
-    /// Whether it has read what was changed while it did not have the lease.
-    var knowsChanges = false
+    /// Nil until it has read the objects that are not in the stored list, after it took the lease.
+    var sizes: CheckedSizes?
     /// Whether anything was stored since the last listing.
     var hasChanges = true
     var objects = 0
@@ -171,29 +171,30 @@ extension Archiver {
     /// Without the objects that are known to be damaged.
     func intact(_ contents: Contents) -> Contents { contents.without(Set(upkeep.damaged.keys)) }
 
-    /// Reads the files that were changed after the last round, and all objects at a new address. A copy can have files
-    /// that are cut short, which their names do not show.
-    func checkChanges(in archive: Archive, _ contents: Contents) async throws {
-        guard !upkeep.knowsChanges else { return }
-        let (places, own) = (try await archive.names(PlaceName.self), PlaceName(address: archive.address))
-        let isMoved = places[own] == nil && !places.isEmpty
-        let lastRound = contents.ends.keys.max()?.through ?? .zero
-        let changed = try await archive.store.list("").filter {
-            contents.tags[$0.name] != nil && (isMoved || $0.changedAt ?? .zero > lastRound)
+    /// Reads the objects that no archiver has found whole at their present size, before it continues their history.
+    func checkOnTakeover(of archive: Archive, _ contents: Contents) async throws {
+        guard upkeep.sizes == nil else { return }
+        let sizes = try await CheckedSizes(in: archive, contents)
+        if contents.sizes.allSatisfy(sizes.has) {
+            upkeep.sizes = sizes
+        } else {
+            try await check(archive, contents, except: [], known: sizes)
         }
-        if !changed.isEmpty {
-            logger.info("reading the objects that are new in this place", metadata: ["objects": "\(changed.count)"])
-            for object in changed { upkeep.tags?[object.name] = nil }
-            try await check(archive, contents, except: [])
-        }
-        if places[own] == nil { try await archive.mark(own) }
-        upkeep.knowsChanges = true
     }
 
-    /// Reads the objects that are new or were changed since the last listing, and one of the others in turn.
-    private func check(_ archive: Archive, _ contents: Contents, except merged: Set<String>) async throws {
-        let all = (contents.pieces.map(\.text) + contents.erasureLists.map(\.text)).sorted()
-        var wanted = upkeep.tags.map { tags in all.filter { tags[$0] != contents.tags[$0] } } ?? []
+    /// Reads the objects that are new or were changed since they were checked, and one of the others in turn.
+    private func check(
+        _ archive: Archive, _ contents: Contents, except merged: Set<String>, known: CheckedSizes? = nil
+    ) async throws {
+        var checked =
+            if let sizes = known ?? upkeep.sizes { sizes } else { try await CheckedSizes(in: archive, contents) }
+        let sizes = contents.sizes
+        let all = sizes.keys.sorted()
+        var wanted = all.filter { name in
+            let isChanged = upkeep.tags.map { $0[name] != contents.tags[name] } ?? false
+            return isChanged || (upkeep.damaged[name] == nil && !checked.has(name, size: sizes[name] ?? 0))
+        }
+        var whole = sizes.filter { !merged.contains($0.key) }
         if upkeep.tags == nil { upkeep.tags = contents.tags }
         if !upkeep.hasChecked {
             upkeep.marked = Set(try await archive.names(AlteredName.self).keys)
@@ -203,6 +204,7 @@ extension Archiver {
         for name in wanted where !merged.contains(name) {
             try Task.checkCancellation()
             let damage = try await archive.damage(of: name)
+            if damage != nil { whole[name] = nil }
             let hasNewTag = upkeep.tags?[name].map { $0 != contents.tags[name] } ?? false
             if ErasuresName(name) != nil {
                 upkeep.erasuresDamage = damage ?? upkeep.erasuresDamage
@@ -219,6 +221,8 @@ extension Archiver {
         for marker in markers.subtracting(upkeep.marked) { try await archive.mark(marker) }
         try await archive.delete(upkeep.marked.subtracting(markers))
         upkeep.marked = markers
+        try await checked.replace(by: whole.filter { upkeep.damaged[$0.key] == nil }, in: archive)
+        upkeep.sizes = checked
     }
 
     private func noteDamage(in contents: Contents) {
