@@ -142,6 +142,22 @@ import Testing
         #expect(node.engine.obstacles == ["disk-full: a disk has less free space than its reserve (node 1)"])
     }
 
+    @Test func `a shard whose time is ahead of the clocks is reported, until they have caught up`() throws {
+        let node = try LoneNode()
+        node.wall = WallTime(milliseconds: 3_600_000)
+        let command = EntityCommand(
+            kind: "counter", entity: Array("a".utf8), name: "increment", payload: Array(#"{"by":1}"#.utf8),
+            request: nil)
+        _ = node.ask(.command(command))
+        #expect(try problems(node).isEmpty)
+        node.wall = .zero
+        #expect(try problems(node).isEmpty, "it may be over in a moment")
+        for _ in 0..<100 { node.turn(after: .milliseconds(100)) { $0.tick() } }
+        #expect(try problems(node) == ["shard-time-ahead: counter/0 on node 1 is 3600 s ahead of the clocks"])
+        node.wall = WallTime(milliseconds: 3_600_000)
+        #expect(try problems(node).isEmpty)
+    }
+
     @Test func `effects that fill their bound, fail or are parked are reported`() throws {
         var settings = EngineSettings()
         settings.shard.workMax = 2

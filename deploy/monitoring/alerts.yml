@@ -163,6 +163,13 @@ groups:
         annotations:
           summary: 'clocks are more than a second apart'
           runbook: 'Synchronize them with NTP: timers, certificates and event times depend on them.'
+      - alert: HoldfastShardTimeAhead
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="shard-time-ahead"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a shard''s time is ahead, as clocks once were, so its timers, holds and windows last twice as long'
+          runbook: 'Check that the clocks are right now. The shard''s time runs at half speed until they have caught up. Until then `Retry-After` is too long by the difference, and `--at` goes by the shard''s time.'
       - alert: HoldfastSharedHost
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="shared-host"})'
         for: 2m
@@ -283,7 +290,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Stop no other node meanwhile.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 33 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 33)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 34 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 34)'
         for: 30m
         labels: {severity: warning}
         annotations:

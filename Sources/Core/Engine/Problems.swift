@@ -174,20 +174,26 @@ extension Engine {
         }
     }
 
+    /// More than clocks differ by before they are reported themselves.
+    private static let aheadMax = Span.seconds(5)
+
     /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.
     private var shardProblems: [Problem] {
         var found: [Problem] = []
         for replica in replicas where replica.servingTerm != nil && replica.isShard {
+            let ahead = replica.shard!.time - time
+            let isAhead = ahead > Self.aheadMax
             // The other problems keep a replica active.
             guard
                 replica.isActive || !replica.shard!.quarantines.isEmpty || !quarantine[replica.group].isEmpty
-                    || hasManyKeys(replica)
+                    || hasManyKeys(replica) || isAhead
             else { continue }
             func add(_ type: ProblemType, target: String = "", _ message: String) {
                 let subject = target.isEmpty ? replica.kind : "\(replica.kind)/\(target)"
                 found.append(
                     Problem(type, nodes: [node], subject: subject, "\(replica.name) on node \(node) \(message)"))
             }
+            if isAhead { add(.shardTimeAhead, "is \(ahead.nanoseconds / 1_000_000_000) s ahead of the clocks") }
             if !mayServe(replica) {
                 let own = replica.isAbsent ? "lacks the kind" : "has other code"
                 add(.kindUnserved, "needs version \(replica.shard!.version), and the node's program \(own)")

@@ -76,6 +76,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case maintenanceBehind = "maintenance-behind"
     case certificateExpiring = "certificate-expiring"
     case clocksApart = "clocks-apart"
+    case shardTimeAhead = "shard-time-ahead"
     case sharedHost = "shared-host"
     case versionsDiffer = "versions-differ"
     case formsDiffer = "forms-differ"
@@ -103,7 +104,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     package var patience: Span {
         switch self {
         case .recoveryUnfinished, .noMajority, .nodeUnreachable, .clocksApart: .seconds(3)
-        case .noOwner, .kindUnserved, .tooFewCopies, .replicaBehind, .sharedHost: .seconds(5)
+        case .noOwner, .kindUnserved, .tooFewCopies, .replicaBehind, .shardTimeAhead, .sharedHost: .seconds(5)
         default: .zero
         }
     }
@@ -252,6 +253,12 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "clocks are more than a second apart",
                 "Synchronize them with NTP: timers, certificates and event times depend on them."
+            )
+        case .shardTimeAhead:
+            (
+                "a shard's time is ahead, as clocks once were, so its timers, holds and windows last twice as long",
+                "Check that the clocks are right now. The shard's time runs at half speed until they have caught up. "
+                    + "Until then `Retry-After` is too long by the difference, and `--at` goes by the shard's time."
             )
         case .sharedHost:
             (

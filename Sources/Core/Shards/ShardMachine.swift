@@ -52,6 +52,8 @@ public struct ShardMachine: Sendable {
     /// Actions to record that concern no entity.
     var notes: [Action] = []
     var clock: ShardClock
+    /// The time of the newest entry applied or proposed.
+    package var time: WallTime { clock.now }
     /// The newest code version that has decided here; older code must not decide after it.
     public internal(set) var version: UInt32
     package internal(set) var forms: ShardForms

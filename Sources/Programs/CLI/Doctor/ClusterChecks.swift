@@ -91,7 +91,7 @@ extension Finding {
             case .diskFull, .diskStalled, .diskLow, .walHeld, .maintenanceBehind: .disks
             case .openFiles: .openFiles
             case .certificateExpiring: .certificates
-            case .clocksApart: .clocks
+            case .clocksApart, .shardTimeAhead: .clocks
             case .versionsDiffer, .formsDiffer: .versions
             case .kindUnserved, .tooFewCopies, .quarantine, .keysFull, .keysHigh: .kinds
             case .backlogFull, .workFailing, .workParked: .outbox
