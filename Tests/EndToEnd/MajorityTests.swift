@@ -1,5 +1,11 @@
 import Foundation
+import Holdfast
+import HoldfastDirectory
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastProtocol
 import HoldfastTesting
 import TestSupport
 import Testing
@@ -29,6 +35,46 @@ extension EndToEnd {
                 #expect(removal.exit == .code(69) && removal.errors.contains("node 2"), "\(removal)")
                 _ = try await stage.restart(second)
                 #expect(try await stage.increment("alice", by: 1, requestID: "one", at: first).line == "4")
+            }
+        }
+
+        @Test func `while a shard is away, commands about other shards work, and the outbox shows what waits for it`()
+            async throws
+        {
+            try await Stage.run { stage in
+                let first = try await stage.startOne(arguments: ["--shards", "1"])
+                // With one replica each, a single node's loss takes some shards away.
+                try await Cluster.connect(to: [first.address]).closing {
+                    _ = try await $0.change(.registerKind(name: "ledger", shards: 4, replication: 1))
+                }
+                var nodes = [first]
+                for name in ["node2", "node3"] {
+                    let launch = try stage.launch(
+                        name, seeds: [first.address], arguments: ["--kinds", "counter,ledger"])
+                    nodes.append(try await stage.start(launch))
+                }
+                _ = try await stage.run(
+                    ["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: first)
+                let status = try await Cluster.connect(to: [first.address]).closing { try await $0.status() }
+                func owner(of id: String) throws -> NodeID? {
+                    let shard = "ledger/\(try EntityID(id).shard(of: 4))"
+                    return status.shards.first { $0.shard == shard }?.owner
+                }
+                let lost = try #require(try owner(of: "any"))
+                let healthy = try #require(try (0..<100).map(String.init).first { try owner(of: $0) != lost })
+                let address = status.members.first { $0.node == lost }?.address
+                try #require(nodes.first { $0.address == address }).kill()
+
+                let also = #"{"by": -5, "also": [{"id": "any", "by": 5}]}"#
+                for words in [["entity", "send", "ledger", healthy, "add", also], ["ledger", "balance", healthy]] {
+                    let result = try await stage.run(words, at: first)
+                    #expect(result.exit == .code(0), "\(result)")
+                }
+                let past = try await stage.run(
+                    ["entity", "get", "ledger", healthy, "--at", "2020-01-01T00:00:00Z"], at: first)
+                #expect(past.exit == .code(0), "\(past)")
+                let list = try await stage.runToTimeout(["outbox", "list"], at: first, saying: "to ledger/any")
+                #expect(list.output.contains("to ledger/any") && list.exit != .code(0), "\(list)")
             }
         }
 

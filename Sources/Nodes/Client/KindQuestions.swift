@@ -61,6 +61,16 @@ package struct KindQuestions: Sendable {
         return found
     }
 
+    /// Each shard's open messages and effects, or why they are unknown.
+    package func outboxes(isParkedOnly: Bool) async -> [(shard: ShardID, work: Result<[ShardWork], Failure>)] {
+        let all = (0..<shards).map { ShardID(kind: kind, number: $0) }
+        // In parallel, as each shard without an owner takes the whole time-out.
+        let outboxes = await concurrently(all) { (shard) async throws(Failure) in
+            try await ShardWork.list(in: shard, .outbox, isParkedOnly: isParkedOnly, ask: ask)
+        }
+        return zip(all, outboxes).map { ($0, $1) }
+    }
+
     /// An entity's timers.
     /// - Parameter name: a timer to cancel; the others are returned.
     /// - Throws: `.notFound` if there is none of that name.

@@ -46,9 +46,12 @@ package struct Program: Sendable {
     var allKinds: [any Entity.Type] { kinds + (isBuiltIn ? [Ledger.self] : []) }
 
     /// This program's code for a kind of a cluster. An application's kind `ledger` is not the built-in one.
-    func code(of kind: String, in cluster: Cluster, timeout: Duration) async throws(Failure) -> (any Entity.Type)? {
+    /// - Parameter id: the command's entity. A command without one needs every shard, so any may be asked.
+    func code(of kind: String, id: String?, in cluster: Cluster, timeout: Duration) async throws(Failure)
+        -> (any Entity.Type)?
+    {
         guard isBuiltIn, kind == Ledger.kind else { return kinds.first { $0.kind == kind } }
-        return try await cluster.hasBuiltInLedgers(timeout: timeout) ? Ledger.self : nil
+        return try await cluster.hasBuiltInLedgers(asking: id ?? "any", timeout: timeout) ? Ledger.self : nil
     }
 
     /// Runs the command that the arguments name, and ends the process with its exit code.

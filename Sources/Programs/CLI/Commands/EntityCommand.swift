@@ -387,7 +387,8 @@ struct RawEntity {
 
     /// The state at a time, as JSON.
     func state(at time: Moment) async throws -> (json: [UInt8], revision: UInt64) {
-        guard let type = try await Program.current.code(of: kind, in: cluster, timeout: timeout) else {
+        let name = String(decoding: id, as: UTF8.self)
+        guard let type = try await Program.current.code(of: kind, id: name, in: cluster, timeout: timeout) else {
             // A misspelt kind gets the cluster's message.
             _ = try await state(.linearizable)
             throw CommandFailure.usage(

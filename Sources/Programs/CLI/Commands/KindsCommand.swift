@@ -32,7 +32,7 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
             for (position, kind) in kinds.enumerated() {
                 // A kind that nobody serves must still be listed.
                 let code = try? await Program.current.code(
-                    of: kind.kind, in: cluster, timeout: min(timeout, .seconds(1)))
+                    of: kind.kind, id: nil, in: cluster, timeout: min(timeout, .seconds(1)))
                 kinds[position].program = code?.version
             }
             return (kinds, status)

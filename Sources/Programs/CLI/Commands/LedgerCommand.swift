@@ -212,7 +212,7 @@ struct LedgerSender: ParsableArguments {
 extension Cluster {
     /// False if the cluster's kind `ledger` is an application's own, and so lacks the built-in one's query.
     /// - Parameter id: the ledger to ask, whose shard must be available.
-    func hasBuiltInLedgers(asking id: String = "any", timeout: Duration) async throws(Failure) -> Bool {
+    func hasBuiltInLedgers(asking id: String, timeout: Duration) async throws(Failure) -> Bool {
         try await reply(to: Ledger.UndeliveredChanges(of: 0), of: Array(id.utf8), timeout: timeout) != nil
     }
 }

@@ -20,7 +20,7 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
             separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
             webhook-id, begins with its id.
 
-            If a kind does not answer, the command lists the others and then fails.
+            If a shard does not answer, the command lists the others and then fails.
             """)
 
     @Flag(help: "Only parked items, which need outbox retry or drop.")
@@ -43,10 +43,14 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
             for kind in kinds {
                 do throws(Failure) {
                     let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
-                    let work = try await questions.work(.outbox, isParkedOnly: parked)
-                    items += work.map { WorkDocument($0.shard, $0.work) }
+                    for (shard, outbox) in await questions.outboxes(isParkedOnly: parked) {
+                        switch outbox {
+                        case .success(let work): items += work.map { WorkDocument(shard, $0) }
+                        // A shard that does not answer is often why the others' messages wait.
+                        case .failure(let error): failure = failure ?? error
+                        }
+                    }
                 } catch {
-                    // A kind that does not answer is often why the others' messages wait.
                     failure = failure ?? error
                 }
             }

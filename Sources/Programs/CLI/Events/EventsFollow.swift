@@ -77,7 +77,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     private var revision: UInt64? { after.flatMap { WholeNumber.parse($0, as: UInt64.self) } }
 
     func run() async throws {
-        if !type.isEmpty, let entity = try await cluster.code(of: kind) {
+        if !type.isEmpty, let entity = try await cluster.code(of: kind, id: id) {
             try EventSelection.check(types: type, against: EntitySchema(entity).eventCases.map(\.name))
         }
         let shown = OutputPosition(after)

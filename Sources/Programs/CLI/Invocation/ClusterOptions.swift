@@ -47,11 +47,11 @@ struct ClusterOptions: ParsableArguments {
     }
 
     /// This program's code for a kind. Connects to the cluster only if the name alone does not tell.
-    func code(of kind: String) async throws -> (any Entity.Type)? {
+    func code(of kind: String, id: String? = nil) async throws -> (any Entity.Type)? {
         let program = Program.current
         if let own = program.kinds.first(where: { $0.kind == kind }) { return own }
         guard program.allKinds.contains(where: { $0.kind == kind }) else { return nil }
-        return try await withCluster { try await program.code(of: kind, in: $0, timeout: limit) }
+        return try await withCluster { try await program.code(of: kind, id: id, in: $0, timeout: limit) }
     }
 
     /// Connects to the cluster for a change that `cluster log` records.
