@@ -170,12 +170,21 @@ extension CheckedFile {
         ("id,by\na,100\nb,200\nGesamtergebnis,301\n", "Line 4 may be a total"),
         ("id,by\na,1\nb,2\nNorth Total,3\nc,9\n", "Line 4 may be a total"),
         ("id,by\na,1\nb,2\nTotal Nord,3\nc,9\n", "Line 4 may be a total"),
-        ("id,by\nTotal,50\nShell,70\n", "--skip-totals leaves such lines out"),
+        ("id,by\nTotal,50\nShell,70\n", "--skip-totals"),
         ("id,by\na,12", "Line 2 has no line end"),
     ])
     func `what is skipped or assumed is noted`(text: String, expected: String) throws {
         let notes = try CheckedFile(bytes: Array(text.utf8)).notes
         #expect(notes.first?.contains(expected) == true, "\(notes)")
+    }
+
+    @Test(arguments: [
+        "row,id,by\nData,a,1\nSubTotal,a,1\nData,b,5\nsub-total,b,5\n",
+        ["Usage", "Usage", "AccountTotal", "Total usage"].map { #"{"id":"a","by":1,"type":"\#($0)"}"# + "\n" }.joined(),
+    ])
+    func `the word total is noted in any cell and spelling`(text: String) throws {
+        let notes = try CheckedFile(bytes: Array(text.utf8)).notes
+        #expect(notes.contains { $0.hasPrefix("Line 3 may be a total, like 1 later line") }, "\(notes)")
     }
 
     @Test func `what only resembles a mistake is read`() throws {

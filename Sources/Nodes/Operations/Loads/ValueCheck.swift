@@ -113,24 +113,45 @@ extension LoadCell {
         let word = text.prefix { $0 != UInt8(ascii: ":") }
         return Self.totalLabels.contains(Array(word)) && ": ".utf8.starts(with: text[word.endIndex...].prefix(2))
     }
+
+    private static let word = Array("total".utf8)
+
+    /// Whether it is a total's label, or a text with that word in it, as `AccountTotal` is.
+    fileprivate var mentionsTotal: Bool {
+        guard !isTyped, column.role != .ignored, column.role != .note else { return false }
+        return isTotalLabel || bytes.indices.contains { bytes[$0...].starts(with: Self.word) { $0.lowercased == $1 } }
+    }
 }
 
-/// Finds totals by their labels, and by their amounts.
+/// Finds totals by their words, and by their amounts.
 ///
 /// Either sign alone may be chance, and gets a note. Labelled rows that amount to the others are a doubt.
 private struct Totals {
+    private struct Rows {
+        var count = 0
+        var sum: Int128 = 0
+        var first: (number: Int, label: [UInt8])?
+
+        mutating func add(_ amount: Int128, line: Int, label: LoadCell?) {
+            guard let label else { return }
+            count += 1
+            sum += amount
+            first = first ?? (line, label.text)
+        }
+
+        var later: String { count == 1 ? "" : ", like \(counted(count - 1, "later line"))" }
+    }
+
     private typealias Row = (line: LoadLine, amount: Int128)
 
     private var first: Row?
     private var last: Row?
     private var count = 0
     private var sum: Int128 = 0
-    private var labelled: (count: Int, sum: Int128, line: Int, label: [UInt8])?
+    private var labelled = Rows()
+    private var mentioning = Rows()
     /// Whether the last row is a spreadsheet's own total, whose amount may also be a mean or a count.
     private var endsWithLabel = false
-    private var firstNamed: LoadLine?
-
-    private static let word = Array("total".utf8)
 
     mutating func add(_ parsed: ParsedLine) {
         let amount = parsed.members.lazy.compactMap { JSONReader.int64(in: $0.json, after: "", before: "") }.first
@@ -141,37 +162,33 @@ private struct Totals {
         count += 1
         let label = parsed.cells.first(where: \.isTotalLabel)
         endsWithLabel = label?.column.role == .id && label?.isJSON == false
-        if let label {
-            var found = labelled ?? (count: 0, sum: 0, line: row.line.number, label: label.text)
-            found.count += 1
-            found.sum += row.amount
-            labelled = found
-        }
-        if firstNamed == nil, row.line.id.map(\.lowercased).contains(Self.word) { firstNamed = row.line }
+        labelled.add(row.amount, line: row.line.number, label: label)
+        mentioning.add(row.amount, line: row.line.number, label: parsed.cells.first(where: \.mentionsTotal))
     }
 
     func end(_ findings: inout Findings) {
-        guard let first, let last, count > 1 else { return }
-        if let labelled, labelled.count < count {
-            let rows = labelled.count == 1 ? "" : ", like \(counted(labelled.count - 1, "later line"))"
-            let finding = "\(labelled.label.shown) looks like a spreadsheet's total\(rows)"
-            // Reports round their rows, leave out the smallest, or have several totals of them.
-            let others = (sum - labelled.sum).magnitude
-            guard endsWithLabel || (labelled.sum != 0 && labelled.sum.magnitude >= others - others / 100) else {
-                return findings.note(
-                    "line \(labelled.line): \(finding), and counts. Before a file is loaded, --skip-totals leaves such "
-                        + "lines out; afterwards, correct their entities.", on: .total)
-            }
+        guard let first, let last else { return }
+        // Reports round their rows, leave out the smallest, or have several totals of them.
+        let others = (sum - labelled.sum).magnitude
+        let isAsMuch = labelled.sum != 0 && labelled.sum.magnitude >= others - others / 100
+        if let (line, label) = labelled.first, labelled.count < count, endsWithLabel || isAsMuch {
             return findings.doubt(
-                line: labelled.line, finding, asWritten: "counts such lines", otherwise: "add --skip-totals")
+                line: line, "\(label.shown) looks like a spreadsheet's total\(labelled.later)",
+                asWritten: "counts such lines", otherwise: "add --skip-totals")
+        }
+        if let (line, label) = mentioning.first, mentioning.count < count {
+            findings.note(
+                "Line \(line) may be a total\(mentioning.later), as it has \(label.shown). Such lines count. Before a "
+                    + "file is loaded, --skip-line leaves out one, and --skip-totals those with a label such as “Total”; "
+                    + "afterwards, correct their entities.", on: .total)
         }
         let total = [last, first].first {
             count > 2 && $0.amount != 0 && (sum - 2 * $0.amount).magnitude <= $0.amount.magnitude / 100
         }
-        guard let line = total?.line ?? firstNamed else { return }
-        let reason = total == nil ? "by its name" : "as its amount is about the sum of the others"
+        guard let line = total?.line, line.number != mentioning.first?.number else { return }
         findings.note(
-            "Line \(line.number) may be a total, \(reason). It counts for the entity \(line.id.shown). Before a file is "
-                + "loaded, --skip-line \(line.number) leaves it out; afterwards, correct that entity.", on: .total)
+            "Line \(line.number) may be a total, as its amount is about the sum of the others. It counts for the entity "
+                + "\(line.id.shown). Before a file is loaded, --skip-line \(line.number) leaves it out; afterwards, "
+                + "correct that entity.", on: .total)
     }
 }
