@@ -231,4 +231,11 @@ import Testing
     @Test(arguments: ["[]", "{}"]) func `a collection is not compared with a number`(value: String) {
         #expect(throws: ConditionError.collection("n")) { try ids(where: "n > 0", [value]) }
     }
+
+    @Test(arguments: ["n", "state, '$.n'", "state->'n'", "state->>'$.n'"])
+    func `the length of an array is not taken of an object, for which SQLite gives 0`(arguments: String) throws {
+        let condition = "json_array_length(\(arguments)) = 1"
+        #expect(throws: ConditionError.self) { try ids(where: condition, [#"{"a":1}"#]) }
+        #expect(try ids(where: condition, ["[5]", "[]"]).count == 1)
+    }
 }

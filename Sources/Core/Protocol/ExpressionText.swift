@@ -16,6 +16,8 @@ package struct ExpressionText: Sendable {
     package private(set) var requiredMembers: [String] = []
     /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
     package private(set) var comparedMembers: [(name: String, isWithNumber: Bool, isOrder: Bool)] = []
+    /// Members in `json_array_length`, which is 0 for an object of any size.
+    package private(set) var arrayMembers: [String] = []
     package private(set) var mistake: Mistake?
     /// Whether a constant stands in place of a comparison, as in `'balance > 100'` or `balance = 5 OR 50`.
     package private(set) var hasLoneConstant = false
@@ -48,6 +50,7 @@ package struct ExpressionText: Sendable {
         let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)
         requiredMembers = nodes.compactMap(\.path).filter { Self.isName($0) && !optional.contains($0) }
         mayMeanList = nodes.contains(where: \.mayMeanList)
+        arrayMembers = tree.deciding.compactMap(\.measuredMember)
         checkTypes(in: tree)
         if nodes.contains(where: \.isCastOfTextToDate) { mistake = .castToDate }
         if nodes.contains(where: \.isChain) { mistake = .chainedComparisons }
@@ -182,6 +185,12 @@ extension ExpressionTree {
         guard orders.count > 1 else { return isJoined && !last.isSwitch && !has("between", "escape") }
         return isJoined || (last.isSwitch && last.type == .text)
             || zip(orders, orders.dropFirst()).contains { $0 == $1 && ($0 || !last.isSwitch) }
+    }
+
+    fileprivate var measuredMember: String? {
+        guard operators == ["json_array_length"], let argument = parts.first else { return nil }
+        if case .member(let name) = argument.type, parts.count == 1 { return name }
+        return parts.count == 1 ? argument.path : memberInState
     }
 
     /// Its parts that must be numbers.

@@ -99,9 +99,11 @@ struct ExpressionTree {
     }
 
     /// The name in `state->>'name'` or `json_extract(state, '$.name')`.
-    var path: String? {
-        guard ["->", "->>", "json_extract"].contains(operators.first), parts.count > 1,
-            parts[0].spelling.lowercased() == "state", let step = parts[1].token, step.isText
+    var path: String? { ["->", "->>", "json_extract"].contains(operators.first) ? memberInState : nil }
+
+    /// The name in its second part, if the first is `state`.
+    var memberInState: String? {
+        guard parts.count > 1, parts[0].spelling.lowercased() == "state", let step = parts[1].token, step.isText
         else { return nil }
         return String(step.text.trimmingPrefix("$."))
     }

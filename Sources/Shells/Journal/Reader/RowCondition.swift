@@ -200,7 +200,10 @@ final class RowCondition {
         if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
         let columns = names.union(ExpressionText.columns)
         if let name = text.doubtfulTexts.first(where: columns.contains) { throw .textOrMember(name) }
-        var isSettled = true
+        if let name = text.arrayMembers.first(where: { present[$0]?.bytes.first == UInt8(ascii: "{") }) {
+            throw .collection(name, isObject: true)
+        }
+        var isSettled = !text.arrayMembers.contains { names.contains($0) && present[$0] == nil }
         for member in text.comparedMembers {
             guard let value = present[member.name]?.bytes, let first = value.first, first != UInt8(ascii: "n") else {
                 if names.contains(member.name) { isSettled = false }
@@ -411,10 +414,14 @@ public struct ConditionError: Error, Hashable, Sendable {
         )
     }
 
-    static func collection(_ name: String) -> ConditionError {
-        ConditionError(
-            message: "the expression cannot be used: “\(name)” is an array or an object, and so greater than every "
-                + "number. For its size, write (SELECT count(*) FROM json_each(state, '$.\(name)'))")
+    /// - Parameter isObject: whether an object was taken for an array; otherwise one of them was taken for a number.
+    static func collection(_ name: String, isObject: Bool = false) -> ConditionError {
+        let reason =
+            isObject
+            ? "an object, whose length as an array is 0" : "an array or an object, and so greater than every number"
+        return ConditionError(
+            message: "the expression cannot be used: “\(name)” is \(reason). For its size, write "
+                + "(SELECT count(*) FROM json_each(state, '$.\(name)'))")
     }
 
     static func noMember(_ name: String, among names: [String]) -> ConditionError {
