@@ -3,7 +3,7 @@ import HoldfastSimulator
 import TestSupport
 import Testing
 
-/// `docs/internals/testing.md` names the suites that hold the project's promises, and the hazards that comments refer
+/// `docs/internals/testing.md` names test suites, and the hazards that comments refer
 /// to.
 @Suite(.queued) struct TestingPageTests {
     private let page: String

@@ -91,7 +91,7 @@ package struct BackupSource {
     private func damaged(_ problem: String) -> OperationFailure {
         OperationFailure.corrupt(
             "\(path) is damaged and was not used: \(problem). Nothing was made. Try another backup; `holdfast "
-                + "journal verify --from` lists everything that is wrong with this one.")
+                + "journal verify --from \(path)` lists everything that is wrong with this one.")
     }
 }
 

@@ -54,7 +54,9 @@ struct Coverage {
                     "\(name): read one entity every few seconds. The first \(count) reads of each are spared")
             } else if fault == .withhold, hasStruck {
                 let seconds = NemesisPlan.secondsOfRound(of: faults) * Int64(lacking.count)
-                reasons.append("\(name): use three callers on one entity at once, or run about \(seconds) s longer")
+                reasons.append(
+                    "\(name): send one command of one entity from more callers at once, or run about \(seconds) s longer"
+                )
             } else if tried.contains(fault), hasStruck || fault.needsHTTPCommands {
                 let commands = fault == .workload ? "of the server's commands" : "commands"
                 reasons.append("\(name): too few \(commands) came over HTTP. Send several a second, to HOLDFAST_URLS")

@@ -134,7 +134,7 @@ extension CrashTestReport {
         if let missed { lines += labelled("not tested", [run.passed ? missed.reason : missed.names]) }
         if !partlyWithheld.isEmpty {
             let more = partlyWithheld.count > 8 ? ["and \(partlyWithheld.count - 8) more"] : []
-            let advice = "these lack some answers of withhold. Give each three callers at once, or run three rounds:"
+            let advice = "these lack some answers of withhold. Give each more callers at once, or run three rounds:"
             lines += labelled("in part", [advice] + (partlyWithheld.prefix(8) + more).map { "  " + $0 })
         }
         return lines
