@@ -327,6 +327,24 @@ extension FileLoad.Options {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `two columns of amounts in one file get different keys`(isFromLine: Bool) async throws {
+        try await run { (it) async throws in
+            try await it.rememberKeys(seconds: 86_400)
+            let text = "day,id,debit,credit\n1,a,20,\n1,a,,20\n2,a,,5\n"
+            var options = FileLoad.Options.with {
+                ($0.makesKeyFromLine, $0.keyColumns) = (isFromLine, isFromLine ? [] : ["day"])
+                ($0.columns, $0.skipsEmpty) = (["by=debit"], true)
+            }
+            try await it.load(text, with: options)
+            options.columns = ["by=credit"]
+            #expect(await it.failure(of: text, with: options)?.code == "similar-load")
+            options.hasNewColumns = true
+            try await it.load(text, with: options)
+            #expect(try await it.balance() == 45)
+        }
+    }
+
     @Test func `a longer time for keys does not hide that some are forgotten`() async throws {
         try await run { (it) async throws in
             var options = FileLoad.Options.with { $0.makesKeyFromLine = true }

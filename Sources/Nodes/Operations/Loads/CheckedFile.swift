@@ -95,10 +95,19 @@ extension LoadTarget {
     /// The same for all loads whose keys, if made, may meet.
     var series: String { hexadecimal(Checksum.xxh64(Array("\(kind) \(command)".utf8))) }
 
+    /// The columns that `--column` reads as members. A row's debit and its credit are two commands, with two keys.
+    var sources: [String] {
+        columns.compactMap { column in
+            let (name, title) = (NearestName.folded(column.name), NearestName.folded(column.title))
+            guard case .member = column.role, name != title else { return nil }
+            return "\(name)=\(title)"
+        }.sorted()
+    }
+
     /// A hash of what keys are made from.
     fileprivate func keyColumns(in columns: [Column]) -> String {
         let names = columns.filter { $0.keyName != nil }.map(\.name)
-        let parts = names.map(NearestName.folded).sorted() + [options.decimalsText]
+        let parts = names.map(NearestName.folded).sorted() + [options.decimalsText] + sources
         return hexadecimal(Checksum.xxh64(Array(parts.joined(separator: "\n").utf8)))
     }
 }

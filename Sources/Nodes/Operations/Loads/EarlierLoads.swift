@@ -91,7 +91,7 @@ struct EarlierLoads {
         guard !series.isEmpty, !series.contains(where: { $0.record.opening.keyColumns == columns }) else { return }
         throw OperationFailure(
             .refused, "similar-load",
-            "\(file.name) gets its keys from other columns or --decimals than all earlier loads, so lines that they share may "
+            "\(file.name) gets its keys from other columns, --column or --decimals than all earlier loads, so lines that they share may "
                 + "count again. Use the same options as then, and --ignore new columns. If the file is from a new source, or "
                 + "no earlier line has changed, add --new-columns this once. Nothing was sent.")
     }

@@ -14,7 +14,7 @@ struct LineKeys {
     /// Nil unless the options ask for keys.
     init?(_ target: LoadTarget) {
         guard target.options.makesKeys else { return nil }
-        seed = Checksum.xxh64(Array(target.command.utf8))
+        seed = Checksum.xxh64(Array(([target.command] + target.sources).joined(separator: "\n").utf8))
         numbersEqualLines = target.options.makesKeyFromLine
     }
 
