@@ -228,8 +228,14 @@ import Testing
         #expect(throws: ConditionError.otherType("n", isNumber: true)) { try ids(where: "n < '1'", ["null", "5"]) }
     }
 
-    @Test(arguments: ["[]", "{}"]) func `a collection is not compared with a number`(value: String) {
-        #expect(throws: ConditionError.collection("n")) { try ids(where: "n > 0", [value]) }
+    @Test(arguments: ["[]", "{}"], ["n > 0", "n", "NOT n", "revision > 0 AND NOT state->'n'", "n + 1 = 1"])
+    func `a collection is not used as a number or a truth value`(value: String, condition: String) {
+        #expect(throws: ConditionError.collection("n")) { try ids(where: condition, [value]) }
+    }
+
+    @Test(arguments: ["n != '[]'", "length(n) > 2", "n IS NOT NULL AND n LIKE '%5%'"])
+    func `a collection can be used as its text`(condition: String) throws {
+        #expect(try ids(where: condition, ["[5]", "[]"]).count == 1)
     }
 
     @Test(arguments: ["n", "state, '$.n'", "state->'n'", "state->>'$.n'"])

@@ -16,6 +16,8 @@ package struct ExpressionText: Sendable {
     package private(set) var requiredMembers: [String] = []
     /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
     package private(set) var comparedMembers: [(name: String, isWithNumber: Bool, isOrder: Bool)] = []
+    /// Members that are calculated with, or taken as true or false. SQLite takes every array and object as 0 there.
+    package private(set) var numberMembers: [String] = []
     /// Members in `json_array_length`, which is 0 for an object of any size.
     package private(set) var arrayMembers: [String] = []
     package private(set) var mistake: Mistake?
@@ -36,8 +38,10 @@ package struct ExpressionText: Sendable {
         case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn, castToDate
     }
 
-    /// - Parameter members: those that the kind's states declare, if they are known.
-    package init(_ text: String, members: [String]? = nil) {
+    /// - Parameters:
+    ///   - members: those that the kind's states declare, if they are known.
+    ///   - isCondition: whether the whole is taken as true or false.
+    package init(_ text: String, members: [String]? = nil, isCondition: Bool = false) {
         sql = text
         // A longer one is refused.
         guard text.utf8.count <= EntitySelection.conditionBytesMax else { return }
@@ -50,6 +54,8 @@ package struct ExpressionText: Sendable {
         let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)
         requiredMembers = nodes.compactMap(\.path).filter { Self.isName($0) && !optional.contains($0) }
         mayMeanList = nodes.contains(where: \.mayMeanList)
+        let operands = tree.deciding.filter { $0.isLogic || $0.level == .arithmetic }.flatMap(\.parts)
+        numberMembers = (operands + (isCondition ? [tree] : [])).compactMap(\.member)
         arrayMembers = tree.deciding.compactMap(\.measuredMember)
         checkTypes(in: tree)
         if nodes.contains(where: \.isCastOfTextToDate) { mistake = .castToDate }
@@ -187,10 +193,15 @@ extension ExpressionTree {
             || zip(orders, orders.dropFirst()).contains { $0 == $1 && ($0 || !last.isSwitch) }
     }
 
+    /// The member that it reads, if it does nothing else.
+    fileprivate var member: String? {
+        if case .member(let name) = type, token != nil { return name }
+        return parts.count == 2 ? path : nil
+    }
+
     fileprivate var measuredMember: String? {
-        guard operators == ["json_array_length"], let argument = parts.first else { return nil }
-        if case .member(let name) = argument.type, parts.count == 1 { return name }
-        return parts.count == 1 ? argument.path : memberInState
+        guard operators == ["json_array_length"] else { return nil }
+        return parts.count == 1 ? parts[0].member : memberInState
     }
 
     /// Its parts that must be numbers.

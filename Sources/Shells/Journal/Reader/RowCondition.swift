@@ -56,7 +56,7 @@ final class RowCondition {
     /// A condition, for `holds`.
     convenience init(_ expression: String, among known: [String]? = nil) throws(ConditionError) {
         // The line breaks end any comment in the expression.
-        try self.init(expression, known) { "(\n\($0)\n) IS TRUE" }
+        try self.init(expression, known, isCondition: true) { "(\n\($0)\n) IS TRUE" }
         guard !text.hasLoneConstant else { throw .loneConstant }
     }
 
@@ -90,13 +90,15 @@ final class RowCondition {
     }
 
     /// - Parameter column: makes the statement's only column of the expression.
-    private init(_ expression: String, _ known: [String]?, column: (String) -> String) throws(ConditionError) {
+    private init(_ expression: String, _ known: [String]?, isCondition: Bool = false, column: (String) -> String)
+        throws(ConditionError)
+    {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
             throw ConditionError(
                 "it has \(expression.utf8.count) bytes, and \(EntitySelection.conditionBytesMax) are allowed")
         }
         guard !expression.utf8.contains(0) else { throw .zeroByte }
-        let text = ExpressionText(expression, members: known)
+        let text = ExpressionText(expression, members: known, isCondition: isCondition)
         if let mistake = text.mistake { throw ConditionError(mistake) }
         let column = column(text.sql)
         let connection: Connection
@@ -203,7 +205,10 @@ final class RowCondition {
         if let name = text.arrayMembers.first(where: { present[$0]?.bytes.first == UInt8(ascii: "{") }) {
             throw .collection(name, isObject: true)
         }
-        var isSettled = !text.arrayMembers.contains { names.contains($0) && present[$0] == nil }
+        if let name = text.numberMembers.first(where: { present[$0]?.bytes.first.map("[{".utf8.contains) == true }) {
+            throw .collection(name)
+        }
+        var isSettled = !(text.arrayMembers + text.numberMembers).contains { names.contains($0) && present[$0] == nil }
         for member in text.comparedMembers {
             guard let value = present[member.name]?.bytes, let first = value.first, first != UInt8(ascii: "n") else {
                 if names.contains(member.name) { isSettled = false }
@@ -418,7 +423,8 @@ public struct ConditionError: Error, Hashable, Sendable {
     static func collection(_ name: String, isObject: Bool = false) -> ConditionError {
         let reason =
             isObject
-            ? "an object, whose length as an array is 0" : "an array or an object, and so greater than every number"
+            ? "an object, whose length as an array is 0"
+            : "an array or an object, so it is neither a number nor true or false"
         return ConditionError(
             message: "the expression cannot be used: “\(name)” is \(reason). For its size, write "
                 + "(SELECT count(*) FROM json_each(state, '$.\(name)'))")
