@@ -61,7 +61,7 @@ import Testing
             }
             #expect(
                 seen == [
-                    "archive.json", "ends", "erasures", "log", "parts", "places", "searches", "snapshots", "starts",
+                    "archive.json", "ends", "erasures", "log", "parts", "searches", "sizes", "snapshots", "starts",
                 ])
         }
     }

@@ -98,7 +98,7 @@ import Testing
             // A copy job puts the new archive over the copy of the lost one.
             let both = FolderStore(test.folder + "/lost")
             try await both.delete("archive.json")
-            try await copy(test, to: both) { !$0.hasPrefix("places/") }
+            try await copy(test, to: both)
             let status = try await Archive.open(both).verify()
             #expect(status.problems == [] && status.histories.count == 2)
         }

@@ -18,7 +18,7 @@ struct CheckedSizes: Sendable {
         }
         guard let bytes = try await archive.store.get(newest.text), Checksum.xxh64(bytes) == newest.hash else { return }
         var reader = ByteReader(bytes)
-        while !reader.isAtEnd { hashes.insert(try reader.read()) }
+        for _ in 0..<(try reader.read(UInt64.self)) { hashes.insert(try reader.read()) }
     }
 
     func has(_ name: String, size: Int64) -> Bool { hashes.contains(Self.hash(name, size)) }
@@ -28,6 +28,7 @@ struct CheckedSizes: Sendable {
         let current = Set(sizes.map(Self.hash))
         guard stored.count != 1 || !current.isSubset(of: hashes) else { return }
         var writer = ByteWriter()
+        writer.write(UInt64(current.count))
         for hash in current.sorted() { writer.write(hash) }
         let name = SizesName(hash: Checksum.xxh64(writer.bytes))
         try await archive.store.put(name.text, bytes: writer.bytes)
