@@ -5,6 +5,7 @@ import json
 import signal
 import time
 from datetime import datetime
+from statistics import mean
 
 from processes import output_of, wait_until
 from report import Run
@@ -44,7 +45,7 @@ def archive(run: Run) -> None:
     """Increments on three nodes with and without an archive, and the time until a command is archived."""
     plain, archived = Holdfast(run, 3), Archived(run, 3)
     seconds = 6 if run.options.quick else max(SECONDS_MIN, run.seconds)
-    loaded, killed = list[float](), list[float]()
+    loaded, killed, memory = list[float](), list[float](), list[float]()
     for system in run.alternating(plain, archived):
         with system:
             system.load(64, 1)
@@ -57,6 +58,8 @@ def archive(run: Run) -> None:
                 load = pool.submit(archived.load, 256, seconds)
                 loaded.append(archived.longest_delay(seconds))
                 load.result()
+            archiver, *others = [process.figure("status", "VmHWM") / 1024 for process in archived.processes]
+            memory.append(archiver - mean(others))
             with concurrent.futures.ThreadPoolExecutor(1) as pool:
                 delay = pool.submit(archived.longest_delay, 8 + SECONDS_MIN)
                 # The worst moment is just before a round.
@@ -65,5 +68,6 @@ def archive(run: Run) -> None:
                 archived.processes[0].stop(signal.SIGKILL)
                 killed.append(delay.result())
     run.ratio("3 nodes with an archive in a folder, against none", "with an archive", "without an archive")
+    run.figure("peak memory of the archiving node beyond that of the others, MiB", memory)
     run.figure("longest time until a command is archived, at full load, s", loaded)
     run.figure("longest time until a command is archived, with the archiving node killed, s", killed)

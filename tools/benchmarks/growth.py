@@ -146,8 +146,15 @@ def sizes(run: Run) -> None:
     run.figure("disk of a counter's state, bytes", [disk["entities"] / count])
 
 
+class Trimming(Holdfast):
+    """Nodes that send a checkpoint to a new replica, as they no longer have the whole log."""
+
+    def node_options(self) -> list[object]:
+        return ["--retain", 1000, "--checkpoint-entries", 1000]
+
+
 def copies(run: Run) -> None:
-    """A cluster backup under load, and the copy of a shard to a new node."""
+    """A cluster backup under load, and the copy of a shard to a new node: its rate, and its memory after trimming."""
     def backing_up() -> Sample:
         with concurrent.futures.ThreadPoolExecutor() as pool:
             backup, samples = pool.submit(node.command, "cluster", "backup", "--to", run.folder / "backup"), []
@@ -157,12 +164,11 @@ def copies(run: Run) -> None:
         # The backup ended during the last one.
         return Sample(sum(each.operations for each in samples), mean(each.rate for each in samples[:-1] or samples))
 
-    def copying() -> Sample:
+    def copy_seconds() -> float:
         last = "SELECT coalesce(max(last_index), 0) FROM shard_status WHERE shard != 'directory'"
         wanted = node.query(last)
         node.start_node()
-        seconds = timed(lambda: wait_until("the copy", lambda: node.query(last, 1) >= wanted, 0.1))
-        return Sample(events, events / seconds)
+        return timed(lambda: wait_until("the copy", lambda: node.query(last, 1) >= wanted, 0.1))
 
     # A new node each round, as the load would make each backup longer than the last.
     for _ in run.rounds:
@@ -174,7 +180,16 @@ def copies(run: Run) -> None:
     run.ratio("increments beside a cluster backup against alone", "beside a backup", "alone")
     with Holdfast(run, 1) as node:
         events = node.fill(run.size(1_000_000), keys=1)
-        run.figure("copying a shard to a new node: events/s", [run.measure("events copied", node, copying).rate])
+        copied = run.measure("events copied", node, lambda: Sample(events, events / copy_seconds()))
+        run.figure("copying a shard to a new node: events/s", [copied.rate])
+    with Trimming(run, 1, shards=1, has_http=True) as node:
+        node.command("kinds", "set", "counter", "--remember-keys", "35d")
+        while node.acknowledged < run.size(1_000_000):
+            node.post(4, run.seconds, has_keys=True, batch=100)
+        copy_seconds()
+        for role, process in zip(["the sender", "the new node"], node.processes, strict=True):
+            peak = process.figure("status", "VmHWM") * 1024
+            run.figure(f"copying a trimmed shard: peak memory of {role}, bytes for each key", [peak / node.acknowledged])
 
 
 def compare(run: Run, nodes: dict[str, Holdfast], **work: Any) -> None:
@@ -196,6 +211,8 @@ def timers(run: Run) -> None:
             node.stop()
             node.start_node()
         compare(run, {f"{count:,} pending timers": full, "none": empty}, send=DEPOSIT)
+        more = (full.mebibytes("RssAnon") - empty.mebibytes("RssAnon")) * 2**20
+        run.figure("memory of a pending timer, bytes", [more / count])
 
 
 def journal(run: Run) -> None:
