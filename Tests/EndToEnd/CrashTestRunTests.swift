@@ -29,6 +29,21 @@ extension EndToEnd {
             }
         }
 
+        @Test func `a user's command does not get the certificates of another cluster`() async throws {
+            try await Stage.run { stage in
+                var environment = CrashTestMinimum(faults: 1, commands: 1).environment
+                for name in ["CA", "CERTIFICATE", "KEY"] { environment["HOLDFAST_TLS_\(name)"] = "other.pem" }
+                let increment = "'\(Stage.executable)' counter increment a"
+                let result = try await stage.run(
+                    [
+                        "crash-test", "--faults", "kill", "--seconds", "1", "--grace", "2", "--seed", "1",
+                        "--run", "while :; do \(increment); done", "--check", increment,
+                        "--folder", stage.folder + "/crash-test",
+                    ], environment: environment)
+                #expect(result.exit == .code(0), "\(result)")
+            }
+        }
+
         @Test(.long) func `ten thousand callers are all answered when an owner dies, and each increment counts once`()
             async throws
         {

@@ -188,6 +188,8 @@ actor ShellWorkload {
         let environment = [
             "HOLDFAST_URLS": (ports ?? fleet.httpPorts).map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
             "HOLDFAST_CONNECT": fleet.addresses.joined(separator: ","),
+            // The user's certificates are for another cluster. An empty variable counts as not set.
+            "HOLDFAST_TLS_CA": "", "HOLDFAST_TLS_CERTIFICATE": "", "HOLDFAST_TLS_KEY": "",
         ]
         return try ShellJob(command, environment: environment, logFile: "\(run.folder)/\(log)")
     }
