@@ -138,10 +138,17 @@ extension CommandFailure {
     }
 }
 
-/// Refuses arguments and variables that are not UTF-8. Swift would repair them, which could make two names equal.
+/// Refuses arguments and variables that Swift would not pass on as they are. It repairs those that are not UTF-8, which
+/// could make two names equal.
 enum RawText {
     static func validate() throws(CommandFailure) {
-        for position in 1..<max(1, Int(CommandLine.argc)) {
+        // A statically linked Swift runtime finds no arguments if a library has called `setenv` before it.
+        guard CommandLine.argc > 0 else {
+            throw .usage(
+                "the arguments cannot be read, probably because a library in LD_PRELOAD has changed the environment. "
+                    + "Nothing was done. Run without that library; for libfaketime, use the command `faketime`.")
+        }
+        for position in 1..<Int(CommandLine.argc) {
             guard let argument = CommandLine.unsafeArgv[position], !isUTF8(argument) else { continue }
             throw .usage(
                 "argument \(position), “\(shown(argument))”, has bytes that are not UTF-8; ids, names and "
