@@ -174,7 +174,7 @@ extension Engine {
         }
     }
 
-    /// More than clocks differ by before they are reported themselves.
+    /// Well above the second by which clocks may differ, so that a change of owner does not cause this problem.
     private static let aheadMax = Span.seconds(5)
 
     /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.

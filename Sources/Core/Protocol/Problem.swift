@@ -257,8 +257,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .shardTimeAhead:
             (
                 "a shard's time is ahead, as clocks once were, so its timers, holds and windows last twice as long",
-                "Check that the clocks are right now. The shard's time runs at half speed until they have caught up. "
-                    + "Until then `Retry-After` is too long by the difference, and `--at` goes by the shard's time."
+                "Correct any clock that is still wrong, and wait: the shard's time runs at half speed until the clocks "
+                    + "have caught up. Meanwhile `Retry-After` is too long, and `--at` goes by the shard's time."
             )
         case .sharedHost:
             (

@@ -91,6 +91,7 @@ private struct LoadWindow {
         for case (let rate, let owner?) in zip(shards, plan.owners) { nodes[owner.slot] += rate }
     }
 
+    /// The margin keeps shards from moving for small changes of the load.
     func isBusy(_ node: NodeID) -> Bool { nodes[node.slot] > mean * 1.25 }
 
     /// How much an exchange lowers the higher load of the two owners; zero if by less than a tenth.
