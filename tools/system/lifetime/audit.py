@@ -130,10 +130,11 @@ def last_audit(life: Life) -> None:
     archive.stop_archiver(life, signal.SIGTERM)
     for worker in life.workers:
         worker.stop()
+    first_stop_at = time.time()
     for node in life.cluster.nodes:
         life.cluster.stop(node)
     if life.cluster.is_upgraded:
-        views.check_stopped(life)
+        views.check_stopped(life, first_stop_at)
     claims.erased_ids_are_gone(life, *(["models"] if life.has_read_models else []))
     verified = life.cluster.run("journal verify", "--data", life.dice.choice(life.cluster.nodes).folder)
     life.judge.expect("verified", verified.code == 0, str(verified))

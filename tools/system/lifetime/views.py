@@ -14,10 +14,11 @@ from .model import METERS, Command, Cut, Entity, Outcome, Receipt
 
 _IN_JOURNAL = "FROM journal AS j JOIN groups AS g USING (replica)"
 _SHARD = "g.kind || '/' || g.number"
+_NEWEST_SECONDS = "coalesce((julianday(newest_entry_at) - julianday('1970-01-01')) * 86400, 0)"
 _QUERIES = {
     "node": ("node", "FROM file"),
     "status": ("complete, unconfirmed_events, erasures_under_way, shards_missing", "FROM journal_status"),
-    "messages": ("messages_under_way", "FROM journal_status"),
+    "activity": (f"messages_under_way, {_NEWEST_SECONDS}", "FROM journal_status"),
     "shards": ("shard, first_index, commit_index, checkpoint_index, checkpoint_configuration", "FROM shard_status"),
     "events": ('shard, "index", entity, revision, request_id', "FROM events WHERE kind != 'directory'"),
     "unconfirmed": ('shard, "index", entity, revision', "FROM unconfirmed_events"),
@@ -42,7 +43,8 @@ class Views:
         self.path = path
         self.node: int = self.rows["node"][0][0]
         self.status: tuple[int, int, int, int | None] = self.rows["status"][0]
-        self.messages: int = self.rows["messages"][0][0]
+        self.messages: int = self.rows["activity"][0][0]
+        self.newest_entry_at: float = self.rows["activity"][0][1]
         self.first: dict[str, int] = {row[0]: row[1] for row in self.rows["shards"]}
         self.committed: dict[str, int] = {row[0]: row[2] for row in self.rows["shards"]}
         self._events = {row[:4] for row in self.rows["events"]}
@@ -150,13 +152,21 @@ def end_and_read(life: Life, nodes: Sequence[Node], number: signal.Signals = sig
         life.judge.expect("views-of-nodes", False, problem)
 
 
-def check_stopped(life: Life) -> None:
-    """A quiet cluster was stopped in order, which must raise no alarm."""
+def check_stopped(life: Life, first_stop_at: float) -> None:
+    """A quiet cluster was stopped in the order of its nodes, which must raise no alarm.
+
+    Shards write records of their own, too. A node that stores one after another shard has lost its majority cannot know
+    that this shard stands still, so it may count it as missing.
+    """
     journals = [Views(node.journal) for node in life.cluster.nodes]
     shards = {shard for views in journals for shard in views.committed}
-    for views in journals:
-        missing = len(shards - set(views.committed))
-        is_right = views.status == (missing == views.messages == 0, 0, 0, missing)
+    for place, views in enumerate(journals):
+        missing, said = len(shards - set(views.committed)), views.status[3]
+        stopped = {each.node for each in journals[:place]} if views.newest_entry_at > first_stop_at else set()
+        voters = [views.voters(shard)[0] for shard in views.committed if shard != "directory"]
+        doubtful = sum(2 * len(stopped.intersection(each)) >= len(each) for each in voters)
+        is_right = said in range(missing, missing + doubtful + 1)
+        is_right &= views.status[:3] == (said == views.messages == 0, 0, 0)
         life.judge.expect("views-of-nodes", is_right, f"{views.path} lacks {missing} shards, and says {views.status}")
 
 
