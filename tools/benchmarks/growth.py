@@ -188,8 +188,8 @@ def copies(run: Run) -> None:
             node.post(4, run.seconds, has_keys=True, batch=100)
         copy_seconds()
         for role, process in zip(["the sender", "the new node"], node.processes, strict=True):
-            peak = process.figure("status", "VmHWM") * 1024
-            run.figure(f"copying a trimmed shard: peak memory of {role}, bytes for each key", [peak / node.acknowledged])
+            each = process.figure("status", "VmHWM") * 1024 / node.acknowledged
+            run.figure(f"copying a trimmed shard: peak memory of {role}, bytes for each key", [each])
 
 
 def compare(run: Run, nodes: dict[str, Holdfast], **work: Any) -> None:
