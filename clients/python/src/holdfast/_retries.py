@@ -160,8 +160,7 @@ class _Attempts:
         if self._last.has_given_way:
             self._is_slow = True
             return True
-        # A node that is down returns when it passes a check. Others are tried last, for ten times as long as the
-        # failure took, so that trying them again costs at most a tenth of the caller's time.
+        # A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
         if not node.is_down(caller._patience):
             node.avoided_until = now + 1 + 10 * min(now - self._last.began, _ANSWER_SECONDS)
         if self._last.is_untrusted:
