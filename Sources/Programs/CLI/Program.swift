@@ -112,7 +112,7 @@ package struct Program: Sendable {
             version: Self.version, subcommands: subcommands)
     }
 
-    private static let version = "0.6.0"
+    private static let version = "0.7.0-dev"
 
     private static let firstSteps = """
         Start a cluster, and talk to it:
