@@ -100,7 +100,16 @@ let package = Package(
                 .embedInCode("V0006_schedules.sql"), .embedInCode("V0007_work.sql"),
                 .embedInCode("V0008_erasures.sql"), .embedInCode("views.sql"),
             ]),
-        .module("Shells/Journal", core("CHoldfastSQLite", "HoldfastMigrations", "HoldfastTestSwitches", .logging)),
+        // Evaluates the SQL expressions of lists and aggregates.
+        .module(
+            "Shells/Queries",
+            [
+                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastProtocol", "HoldfastShards",
+                "CHoldfastSQLite",
+            ]),
+        .module(
+            "Shells/Journal",
+            core("CHoldfastSQLite", "HoldfastMigrations", "HoldfastQueries", "HoldfastTestSwitches", .logging)),
         .module(
             "Shells/Transport",
             [
@@ -128,10 +137,16 @@ let package = Package(
                 .nioCore, .nioPosix,
                 .logging, .serviceLifecycle, .tracing),
             resources: [.embedInCode("Dashboard/dashboard.html")]),
-        // Operations on journals and backups, and loads of files, for the command line and for Swift.
+        .module("Nodes/OperationSupport", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses")),
+        .module(
+            "Nodes/Loads",
+            core("HoldfastLedger", "HoldfastNode", "HoldfastOperationSupport", "HoldfastProcesses", "HoldfastSchemas")),
+        // Operations on journals and backups, for the command line and for Swift.
         .module(
             "Nodes/Operations",
-            core("HoldfastJournal", "HoldfastLedger", "HoldfastNode", "HoldfastProcesses", "HoldfastSchemas", .logging)),
+            core(
+                "HoldfastJournal", "HoldfastLedger", "HoldfastLoads", "HoldfastNode", "HoldfastOperationSupport",
+                "HoldfastProcesses", "HoldfastSchemas", .logging)),
         // The continuous archive, in any store of objects.
         .module(
             "Nodes/Archive", core("HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging, .serviceLifecycle)),
@@ -156,25 +171,35 @@ let package = Package(
                 "Container.txt", "Manifest.txt", "Program.swift", "Readme.txt", "Stock.swift", "StockFaultTests.swift",
                 "StockTests.swift", "compose.yaml", "swift.sh", "try.sh",
             ].map { .embedInCode("Package/\($0)") } + [.embedInCode("stock.schema.json")]),
+        // Generates the Python and TypeScript clients.
+        .module(
+            "Programs/TypedClients",
+            ["HoldfastJSON", "HoldfastEntities", "HoldfastLedger", "HoldfastProtocol", "HoldfastSchemas"],
+            resources: ["client.py", "client.ts", "reservations.py", "reservations.ts"].map {
+                .embedInCode("Runtime/\($0).txt")
+            }),
         // The command line, and the programs that use it: `holdfast`, applications and the examples.
         .module(
             "Programs/CLI",
             core(
-                "HoldfastProcesses", "HoldfastSchemas", "HoldfastStarter", "HoldfastCrashTesting", "Holdfast",
+                "HoldfastProcesses", "HoldfastSchemas", "HoldfastStarter", "HoldfastTypedClients", "Holdfast",
                 "HoldfastNode", "HoldfastOperations", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal",
                 "HoldfastLedger", "HoldfastLinearizability",
                 "HoldfastSimulator", .argumentParser, .product(name: "Yams", package: "Yams"), .coreMetrics, .logging,
-                .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle")),
-            resources: ["client.py", "client.ts", "reservations.py", "reservations.ts"].map {
-                .embedInCode("TypedClients/Runtime/\($0).txt")
-            }),
+                .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle"))),
+        // What only `holdfast` itself has, so that applications do not compile the crash tester.
+        .module("Programs/BuiltIn", core("HoldfastCLI", "HoldfastCrashTesting")),
 
         .executableTarget(
             name: "HoldfastBinary",
-            dependencies: ["HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", "HoldfastS3", .argumentParser],
+            dependencies: [
+                "HoldfastBuiltIn", "HoldfastCLI", "HoldfastCertificates", "HoldfastOperations", "HoldfastS3",
+                .argumentParser,
+            ],
             path: "Sources/Programs/Holdfast"),
         // For tools/demo: `holdfast` without the parts that need a second BoringSSL and an HTTP client.
-        .executableTarget(name: "HoldfastDemo", dependencies: ["HoldfastCLI"], path: "Sources/Programs/Demo"),
+        .executableTarget(
+            name: "HoldfastDemo", dependencies: ["HoldfastBuiltIn", "HoldfastCLI"], path: "Sources/Programs/Demo"),
         .module("API/HoldfastCommands", ["HoldfastCLI", "Holdfast", .serviceLifecycle]),
         // Applications can copy Examples, with its imports. ExampleRuns demonstrates and tests it with real processes.
         .executableTarget(
@@ -182,7 +207,8 @@ let package = Package(
             dependencies: [
                 "Holdfast", "HoldfastCLI", "HoldfastCommands", "HoldfastOperations", "HoldfastProcesses",
                 "HoldfastReadModels", "HoldfastTesting", "HoldfastWebhooks", .argumentParser, .logging,
-            ], path: "Sources/Programs", exclude: ["CLI", "Demo", "Holdfast", "Macros", "Starter"],
+            ], path: "Sources/Programs",
+            exclude: ["BuiltIn", "CLI", "Demo", "Holdfast", "Macros", "Starter", "TypedClients"],
             sources: ["ExampleRuns", "Examples"]),
 
         // Generates an entity's names, lists and coding. Only packages that import it build swift-syntax.
@@ -298,7 +324,7 @@ let package = Package(
             sources: ["Stock.swift", "StockTests.swift"]),
         .suite("ReadModelsTests", ["HoldfastReadModels", "HoldfastPostgreSQL"]),
         .suite("ExamplesTests", ["HoldfastExamples"]),
-        .suite("CLITests", ["HoldfastCLI", "HoldfastCommands"]),
+        .suite("CLITests", ["HoldfastBuiltIn", "HoldfastCLI", "HoldfastCommands"]),
         // The few tests of the modules above that need a second BoringSSL or an HTTP client.
         .suite(
             "HeavyTests",
@@ -358,7 +384,9 @@ for target in package.targets where target.type != .system {
     // For tools/simulate: exclusive access is checked as in a debug build, also where release programs skip it for speed.
     if Context.environment["HOLDFAST_CHECKED_ACCESS"] != nil { target.swiftSettings?.append(.define("CHECKED_ACCESS")) }
     // For tools/lib/build-tests: fast enough for the simulator, but with the checks of a debug build.
-    let isHot = ["Core/", "Journal", "Simulator", "Linearizability"].contains { target.path?.contains($0) ?? false }
+    let isHot = ["Core/", "Journal", "Queries", "Simulator", "Linearizability"].contains {
+        target.path?.contains($0) ?? false
+    }
     if isHot, target.name != "HoldfastSchemas", Context.environment["HOLDFAST_OPTIMIZE"] != nil {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug", "-enable-default-cmo"]))
     }

@@ -124,7 +124,7 @@ import Testing
 }
 
 @Suite(.queued) struct UnknownCommandTests {
-    @Test(arguments: ["certificates", "init", "counter"])
+    @Test(arguments: ["certificates", "crash-test", "init", "counter"])
     func `a command that holdfast alone has is distinguished from a typing error`(word: String) {
         let unknown = UnknownCommand(word: word, group: "bank", commands: ["node", "entity"])
         #expect(unknown.message.contains("`swift run holdfast \(word)`"))

@@ -3,7 +3,7 @@ import HoldfastLedger
 import TestSupport
 import Testing
 
-@testable import HoldfastCLI
+@testable import HoldfastTypedClients
 
 /// A kind's name must not hide a name that the generated client needs.
 @Suite(.queued) struct ClientNameTests {

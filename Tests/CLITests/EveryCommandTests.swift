@@ -1,8 +1,14 @@
 import ArgumentParser
+import HoldfastBuiltIn
 import TestSupport
 import Testing
 
 @testable import HoldfastCLI
+
+extension CommandHelp {
+    /// The help of `holdfast`, including `crash-test`.
+    static func ofHoldfast() throws -> CommandHelp { try Program.$current.withValue(.holdfast) { try root() } }
+}
 
 /// Rules for all commands.
 @Suite(.queued) struct EveryCommandTests {
@@ -14,7 +20,7 @@ import Testing
             if below.isEmpty || command.commandName == "node" { body(path, command) }
             for each in below { walk(each, path) }
         }
-        walk(try .root(), [])
+        walk(try .ofHoldfast(), [])
     }
 
     @Test func `every command except the manual accepts --json`() throws {

@@ -7,7 +7,7 @@ import Testing
 
 @Suite(.queued) struct ManualTests {
     private func page() throws -> [String] {
-        ManualPage(root: try .root(), date: "March 1, 2026").lines
+        ManualPage(root: try .ofHoldfast(), date: "March 1, 2026").lines
     }
 
     @Test func `every command that is shown has its section`() throws {

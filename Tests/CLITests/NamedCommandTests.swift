@@ -64,7 +64,7 @@ import Testing
     }
 
     @Test func `each command that a message in the sources names exists, with its options`() throws {
-        let root = try CommandHelp.root()
+        let root = try CommandHelp.ofHoldfast()
         #expect(unknown(in: ["cluster", "stauts"], below: root) == "stauts")
         #expect(unknown(in: ["outbox", "retry", "--every"], below: root) == "--every")
 

@@ -3,7 +3,7 @@ import HoldfastEntities
 import TestSupport
 import Testing
 
-@testable import HoldfastCLI
+@testable import HoldfastTypedClients
 
 /// Names and values that other languages cannot express directly. `Tests/EndToEnd/ClientTests.swift` runs the clients
 /// against a node.

@@ -1,7 +1,8 @@
 import HoldfastEntities
+import HoldfastOperations
 import HoldfastPrimitives
 
-@testable import HoldfastOperations
+@testable import HoldfastLoads
 
 /// A file's commands must not depend on how a pipe splits its bytes. Otherwise a second load would not recognize the
 /// first, and count its lines again.

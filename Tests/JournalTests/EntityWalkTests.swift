@@ -5,7 +5,7 @@ import HoldfastShards
 import TestSupport
 import Testing
 
-@testable import HoldfastJournal
+@testable import HoldfastQueries
 
 /// An owner's part of an aggregate or a sorted list.
 @Suite(.queued) struct EntityWalkTests {

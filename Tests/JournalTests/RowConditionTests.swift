@@ -5,7 +5,7 @@ import HoldfastProtocol
 import TestSupport
 import Testing
 
-@testable import HoldfastJournal
+@testable import HoldfastQueries
 
 /// Clients' expressions can read one row and nothing else.
 @Suite(.queued) struct RowConditionTests {
@@ -207,7 +207,7 @@ import Testing
     }
 
     @Test func `waiting for the machine is no work`() throws {
-        let connection = try Connection(path: ":memory:", access: .create)
+        let connection = try MemoryDatabase()
         let budget = try ExpressionBudget(for: connection.handle)
         sqlite3_create_function_v2(
             connection.handle, "pause", 0, SQLITE_UTF8, nil, { _, _, _ in sqlite3_sleep(600) }, nil, nil, nil)

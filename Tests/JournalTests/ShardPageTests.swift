@@ -8,6 +8,7 @@ import TestSupport
 import Testing
 
 @testable import HoldfastJournal
+@testable import HoldfastQueries
 @testable import HoldfastShards
 
 /// Lists and feeds of a whole shard.

@@ -2,11 +2,12 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastLedger
 import HoldfastNode
+import HoldfastOperations
 import HoldfastPrimitives
 import TestSupport
 import Testing
 
-@testable import HoldfastOperations
+@testable import HoldfastLoads
 
 /// An entity whose commands have members of many types, and whose state shows their order.
 struct Notebook: Entity {

@@ -3,6 +3,7 @@ import HoldfastDirectory
 import HoldfastEngine
 import HoldfastLedger
 import HoldfastNode
+import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastShards
@@ -11,7 +12,7 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import HoldfastOperations
+@testable import HoldfastLoads
 
 extension FileLoad.Options {
     fileprivate init(

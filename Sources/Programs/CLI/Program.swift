@@ -1,12 +1,10 @@
 package import ArgumentParser
 import Foundation
-import HoldfastCrashTesting
 package import HoldfastEntities
 import HoldfastGateway
 import HoldfastLedger
 package import HoldfastNode
 import HoldfastOperations
-import HoldfastTestSwitches
 package import ServiceLifecycle
 
 /// A program with Holdfast's commands: `holdfast` itself, or an application's own.
@@ -37,13 +35,13 @@ package struct Program: Sendable {
 
     /// The program whose command is running. The parser creates commands by type, so they find it here.
     @TaskLocal package static var current = builtIn
-    package static let builtIn = Program(
-        name: "holdfast", kinds: TestSwitch.brokenKind.isOn ? [Counter.self, Broken.self] : [Counter.self])
+    /// `holdfast` without the commands that the modules above this one add.
+    package static let builtIn = Program(name: "holdfast", kinds: [Counter.self])
 
     var isBuiltIn: Bool { name == Self.builtIn.name }
 
     /// With those that its nodes run only if the setting `kinds` names them.
-    var allKinds: [any Entity.Type] { kinds + (isBuiltIn ? [Ledger.self] : []) }
+    package var allKinds: [any Entity.Type] { kinds + (isBuiltIn ? [Ledger.self] : []) }
 
     /// This program's code for a kind of a cluster. An application's kind `ledger` is not the built-in one.
     /// - Parameter id: the command's entity. A command without one needs every shard, so any may be asked.
@@ -96,7 +94,7 @@ package struct Program: Sendable {
             CheckCommand.self, DoctorCommand.self, ClusterCommand.self, JournalCommand.self, ArchiveCommand.self,
             ProjectionCommand.self,
             ShellCommand.self, TokenCommand.self, builtInOnly(InitCommand.self), DevCommand.self, ClientCommand.self,
-            BenchCommand.self, builtInOnly(CrashTestCommand.self), SimulateCommand.self, builtInOnly(DemoCommand.self),
+            BenchCommand.self, SimulateCommand.self, builtInOnly(DemoCommand.self),
             ManualCommand.self,
         ]
         return all.compactMap { $0 } + commands

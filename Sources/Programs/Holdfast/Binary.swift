@@ -1,13 +1,13 @@
-import HoldfastCLI
+import HoldfastBuiltIn
 import HoldfastS3
 
 /// The `holdfast` binary.
 @main
 struct Binary {
     static var program: Program {
-        var program = Program.builtIn
+        var program = Program.holdfast
         // Only here, as they need swift-crypto, which builds a BoringSSL of its own.
-        program.commands = [CertificatesCommand.self]
+        program.commands.append(CertificatesCommand.self)
         return program
     }
 

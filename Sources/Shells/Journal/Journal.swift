@@ -2,6 +2,7 @@ public import HoldfastEngine
 package import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol
+public import HoldfastQueries
 public import HoldfastShards
 public import Logging
 import Synchronization

@@ -4,6 +4,7 @@ internal import HoldfastJSON
 internal import HoldfastJournal
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastQueries
 internal import HoldfastShards
 internal import NIOCore
 internal import Synchronization

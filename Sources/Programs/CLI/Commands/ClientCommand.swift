@@ -1,4 +1,5 @@
 import ArgumentParser
+import HoldfastTypedClients
 
 struct ClientCommand: ShowingCommand {
     static let configuration = CommandConfiguration(

@@ -44,7 +44,7 @@ extension Option {
         }
     }
 
-    init<Number: FixedWidthInteger & Decodable & Sendable>(
+    package init<Number: FixedWidthInteger & Decodable & Sendable>(
         number help: String, in range: ClosedRange<Number> = Number.min...Number.max
     ) where Value == Number? {
         self.init(help: ArgumentHelp(help, valueName: "n")) { (text: String) throws -> Number in
@@ -54,13 +54,13 @@ extension Option {
 }
 
 /// A time on the command line, in seconds: `10`, `0.5`.
-struct Seconds: ExpressibleByArgument, Hashable, Sendable {
+package struct Seconds: ExpressibleByArgument, Hashable, Sendable {
     var value: Double
 
     init(_ value: Double) { self.value = value }
 
     /// Positive and at most a year, so that sums of times never overflow.
-    init?(argument: String) {
+    package init?(argument: String) {
         // Plain digits only, not `0x1p3` or `infinity`.
         guard argument.utf8.allSatisfy({ (0x30...0x39).contains($0) || "+-.eE".utf8.contains($0) }),
             let value = Double(argument), value > 0, value <= 31_536_000
@@ -68,8 +68,8 @@ struct Seconds: ExpressibleByArgument, Hashable, Sendable {
         self.value = value
     }
 
-    var duration: Duration { .milliseconds(Int64(value * 1_000)) }
-    var defaultValueDescription: String { value == value.rounded() ? "\(Int(value))" : "\(value)" }
+    package var duration: Duration { .milliseconds(Int64(value * 1_000)) }
+    package var defaultValueDescription: String { value == value.rounded() ? "\(Int(value))" : "\(value)" }
 }
 
 /// A length of time on the command line: `90s`, `10m`, `2h`, `3d`.

@@ -201,9 +201,9 @@ struct UnknownCommand: Hashable {
 
     /// Whether `holdfast` has it, but not this program.
     private var isBuiltInOnly: Bool {
-        // `certificates` is only in the binary `holdfast`.
+        // These two are in modules above this one.
         !group.contains(" ")
-            && (word == "certificates"
+            && (["certificates", "crash-test"].contains(word)
                 || Program.builtIn.configuration.subcommands.contains { Self.name(of: $0.configuration) == word })
     }
 

@@ -4,7 +4,7 @@ import UnixSignals
 
 /// Handles SIGINT and SIGTERM for commands that must finish something. Other commands end at once, and `Drafts` and
 /// `Lifeline` clean up.
-enum Interruption {
+package enum Interruption {
     /// Runs `body`, and then `end`, also after a signal.
     /// - Parameter exitCode: the code after a signal; nil for 128 + its number.
     static func run(
@@ -27,7 +27,7 @@ enum Interruption {
     }
 
     /// Runs `body` at the first signal, with the exit code to use. The second signal ends the process at once.
-    static func handle(_ body: @escaping @Sendable (_ exitCode: Int32) async -> Void) async {
+    package static func handle(_ body: @escaping @Sendable (_ exitCode: Int32) async -> Void) async {
         let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
         await withDiscardingTaskGroup { group in
             var counter = SignalCounter()
@@ -44,7 +44,7 @@ enum Interruption {
 }
 
 /// Runs `handler` concurrently with `body`, and cancels it when `body` ends.
-func withSignalHandler(
+package func withSignalHandler(
     _ body: @escaping @Sendable () async throws -> Void, handler: @escaping @Sendable () async -> Void
 ) async throws {
     try await withThrowingTaskGroup(of: Void.self) { group in

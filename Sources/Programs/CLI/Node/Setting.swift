@@ -11,8 +11,8 @@ import HoldfastShards
 import Logging
 
 /// One setting of a node. Its option, its variable, the checks, `--help` and the reference page are derived from it.
-struct Setting: Sendable {
-    let key: String
+package struct Setting: Sendable {
+    package let key: String
     let type: ValueType
     /// How help names the value; empty for a flag.
     let valueName: String
@@ -67,7 +67,7 @@ struct Setting: Sendable {
 }
 
 extension Setting {
-    static let all: [Setting] = [
+    package static let all: [Setting] = [
         Setting(
             "data", \.data, .text, "dir", sets: \.node.dataDirectory,
             "The folder of the node's journal; created if missing."),
@@ -225,7 +225,7 @@ extension Setting {
     /// The variable of a key: `HOLDFAST_LOG_LEVEL`.
     static func variable(_ key: String) -> String { variablePrefix + key.uppercased().replacing("-", with: "_") }
 
-    var variable: String { Self.variable(key) }
+    package var variable: String { Self.variable(key) }
 
     /// Without its dashes. Singular for a list, as it is repeated for each item: `--seed`.
     var option: String { type == .list ? String(key.dropLast()) : key }

@@ -78,7 +78,7 @@ package enum StandardOutput {
 
     /// If writing fails, a `ShowingCommand` exits: with 0 if the pipe is closed, as by `head`, else with 74. Other
     /// commands continue and keep their exit code.
-    static func flush() {
+    package static func flush() {
         let bytes = takeBuffer()
         guard !bytes.isEmpty, !hasFailed.withLock({ $0 }), !writeAll(bytes, to: STDOUT_FILENO) else { return }
         let reason = errno

@@ -1,5 +1,6 @@
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastQueries
 import HoldfastShards
 
 /// Finds the ids that a journal stores although they have no events, such as those of refused commands.

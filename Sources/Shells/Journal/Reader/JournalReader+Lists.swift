@@ -1,6 +1,7 @@
 internal import HoldfastEngine
 public import HoldfastPrimitives
 public import HoldfastProtocol
+public import HoldfastQueries
 public import HoldfastShards
 
 /// Lists entities for clients, and shards and events for the command line.
@@ -50,7 +51,10 @@ extension JournalReader {
                 if order < 0, mayBorrow, let id = storedID,
                     let found = StateRows.borrowed(row, entity: id, checksumStart)
                 {
-                    do throws(ConditionError) { isTaken = try walk.takeInPlace(found, stale) } catch {
+                    do throws(ConditionError) {
+                        isTaken = try walk.takeInPlace(
+                            id: id, revision: found.revision, state: found.state, version: found.version, stale)
+                    } catch {
                         return .failure(error)
                     }
                 }

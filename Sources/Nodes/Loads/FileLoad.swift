@@ -1,6 +1,7 @@
 import Foundation
 public import HoldfastEntities
 public import HoldfastNode
+public import HoldfastOperationSupport
 import HoldfastProcesses
 
 /// A file of commands that is checked and ready to be sent: what `holdfast entity load` does, for programs.

@@ -1,4 +1,5 @@
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 
 /// What the check of a file has to say.

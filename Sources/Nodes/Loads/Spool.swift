@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastOperationSupport
 import HoldfastPrimitives
 import HoldfastProcesses
 

@@ -1,4 +1,5 @@
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 
 /// Finds the load that a file continues, and stops a file that may be a changed copy of an earlier one.

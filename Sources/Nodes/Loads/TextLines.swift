@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 import HoldfastProcesses
 

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 import HoldfastProcesses
 

@@ -1,9 +1,9 @@
 import HoldfastJSON
-import HoldfastProtocol
-import HoldfastShards
+package import HoldfastProtocol
+package import HoldfastShards
 
 /// The state of a walk over a shard's entities, which makes one page of a list or of an aggregate.
-struct EntityWalk {
+package struct EntityWalk {
     private let limit: Int
     private let isExact: Bool
     private let condition: RowCondition?
@@ -18,7 +18,7 @@ struct EntityWalk {
     private var hasCheckedNames = false
     private let end = ContinuousClock.now + Self.timeMax
     private var count = 0
-    private(set) var isFull = false
+    package private(set) var isFull = false
 
     // Only one is in use. They are not payloads of `Result`, which would copy them for each row.
     private var entities: [ListedEntity] = []
@@ -42,7 +42,7 @@ struct EntityWalk {
     private static let timeMax = Duration.milliseconds(50)
     private static let rowsPerCheck = 64
 
-    init(_ selection: EntitySelection) throws(ConditionError) {
+    package init(_ selection: EntitySelection) throws(ConditionError) {
         let members = selection.stateMembers
         func value(_ text: String) throws(ConditionError) -> RowCondition? {
             text.isEmpty ? nil : try RowCondition(value: text, among: members)
@@ -82,12 +82,12 @@ struct EntityWalk {
     }
 
     /// Whether to poll `isWanted` now.
-    var isCheckDue: Bool { count % Self.rowsPerCheck == 0 }
+    package var isCheckDue: Bool { count % Self.rowsPerCheck == 0 }
 
     /// - Parameters:
     ///   - isHidden: the entity is in quarantine because its replicas differ.
     ///   - stale: tells which states the serving code has not made.
-    mutating func take(_ row: EntityRow, isHidden: Bool, _ stale: StaleStates) throws(ConditionError) {
+    package mutating func take(_ row: EntityRow, isHidden: Bool, _ stale: StaleStates) throws(ConditionError) {
         let stored = row.stored()
         let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
         let state = isReadable ? stored.state : nil
@@ -110,11 +110,12 @@ struct EntityWalk {
 
     /// Takes a stored row without copying it. The entity must not be hidden or erased.
     /// - Returns: false if the row needs `take`, as the first one does, and one that the serving code has not made.
-    mutating func takeInPlace(_ stored: StateRows.Borrowed, _ stale: StaleStates) throws(ConditionError) -> Bool {
-        guard hasCheckedNames, stored.revision > 0, !stale.isOfOtherCode(stored.state, version: stored.version) else {
-            return false
-        }
-        let row = RowCondition.Row(id: stored.entity, revision: stored.revision, state: stored.state)
+    package mutating func takeInPlace(
+        id: UnsafeRawBufferPointer, revision: UInt64, state: UnsafeRawBufferPointer, version: UInt32?,
+        _ stale: StaleStates
+    ) throws(ConditionError) -> Bool {
+        guard hasCheckedNames, revision > 0, !stale.isOfOtherCode(state, version: version) else { return false }
+        let row = RowCondition.Row(id: id, revision: revision, state: state)
         if try condition?.holds(for: row) ?? true { try add(row, isLastID: true) }
         endRow()
         return true
@@ -174,7 +175,7 @@ struct EntityWalk {
     }
 
     /// - Parameter last: the id of the last row that was taken; nil if the shard has no more.
-    mutating func page(endingAt last: [UInt8]?) -> EntityPage {
+    package mutating func page(endingAt last: [UInt8]?) -> EntityPage {
         beginRun(of: .null)
         var page = EntityPage(entities: entities, next: last.map { String(decoding: $0, as: UTF8.self) })
         if let first = ranking?.first {

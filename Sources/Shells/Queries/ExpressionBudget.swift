@@ -86,7 +86,7 @@ private final class CostlyFunction {
     private let worstCase: (Arguments) -> Int
     private let shortcut: Shortcut?
     private unowned let budget: ExpressionBudget
-    private var connection: Connection?
+    private var connection: MemoryDatabase?
     /// By the number of arguments. The connection finalizes them when it closes.
     private var statements: [Int: OpaquePointer] = [:]
 
@@ -146,7 +146,7 @@ private final class CostlyFunction {
     private func call(with arguments: Arguments, in context: OpaquePointer?) {
         guard budget.spend(worstCase(arguments)) else { return sqlite3_result_error_code(context, SQLITE_INTERRUPT) }
         if let result = resultByShortcut(arguments) { return sqlite3_result_int64(context, result) }
-        if connection == nil { connection = try? Connection(path: ":memory:", access: .create) }
+        if connection == nil { connection = try? MemoryDatabase() }
         guard let handle = connection?.handle else { return sqlite3_result_error_nomem(context) }
         sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(budget.valueBytesMax))
         guard let statement = statement(for: arguments.count, in: handle) else {

@@ -1,5 +1,6 @@
 import HoldfastDirectory
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 import HoldfastProtocol
 

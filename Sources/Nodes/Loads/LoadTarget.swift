@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastLedger
+import HoldfastOperationSupport
 import HoldfastPrimitives
 import HoldfastSchemas
 

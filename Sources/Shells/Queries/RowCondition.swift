@@ -1,5 +1,4 @@
 import CHoldfastSQLite
-import HoldfastEngine
 package import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
@@ -11,7 +10,7 @@ import HoldfastProtocol
 /// It runs in an empty in-memory database. An authorizer only allows it functions, and `json_each` and `json_tree` over
 /// its input. `ExpressionBudget` limits its cost.
 /// - SeeAlso: https://www.sqlite.org/lang_expr.html, https://www.sqlite.org/c3ref/set_authorizer.html
-final class RowCondition {
+package final class RowCondition {
     /// An entity in memory that belongs to the caller.
     struct Row {
         var id: UnsafeRawBufferPointer
@@ -34,7 +33,7 @@ final class RowCondition {
         }
     }
 
-    private let connection: Connection
+    private let connection: MemoryDatabase
     private let statement: OpaquePointer
     private let budget: ExpressionBudget
     private let text: ExpressionText
@@ -49,12 +48,12 @@ final class RowCondition {
     /// Set if the expression is only the name of a member.
     private(set) var plainMember: PlainMember?
 
-    var readsOnlyID: Bool { text.readsOnlyID && members.isEmpty }
+    package var readsOnlyID: Bool { text.readsOnlyID && members.isEmpty }
 
     private static let scalarBytesMax = 1_024
 
     /// A condition, for `holds`.
-    convenience init(_ expression: String, among known: [String]? = nil) throws(ConditionError) {
+    package convenience init(_ expression: String, among known: [String]? = nil) throws(ConditionError) {
         // The line breaks end any comment in the expression.
         try self.init(expression, known, isCondition: true) { "(\n\($0)\n) IS TRUE" }
         guard !text.hasLoneConstant else { throw .loneConstant }
@@ -101,14 +100,9 @@ final class RowCondition {
         let text = ExpressionText(expression, members: known, isCondition: isCondition)
         if let mistake = text.mistake { throw ConditionError(mistake) }
         let column = column(text.sql)
-        let connection: Connection
-        do throws(JournalError) {
-            connection = try Connection(path: ":memory:", access: .create)
-            // SQLite creates these virtual tables on first use, which the authorizer would forbid.
-            try connection.execute("SELECT 1 FROM json_each('[]'), json_tree('[]')")
-        } catch {
-            throw ConditionError("SQLite cannot evaluate it: \(error.message)")
-        }
+        let connection = try MemoryDatabase()
+        // SQLite creates these virtual tables on first use, which the authorizer would forbid.
+        try connection.execute("SELECT 1 FROM json_each('[]'), json_tree('[]')")
         let handle = connection.handle
         budget = try ExpressionBudget(for: handle)
         sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, 3)
@@ -258,7 +252,7 @@ final class RowCondition {
         }
     }
 
-    func holds(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
+    package func holds(id: [UInt8], revision: UInt64, state: [UInt8]?) throws(ConditionError) -> Bool {
         try Row.borrowing(id: id, revision: revision, state: state, holds(for:))
     }
 

@@ -1,4 +1,5 @@
 import HoldfastNode
+import HoldfastOperationSupport
 import HoldfastPrimitives
 
 /// Sends those lines of a file that the cluster does not have.

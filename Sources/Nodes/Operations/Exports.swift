@@ -1,0 +1,3 @@
+// Applications get `FileLoad` and `OperationFailure` from the product `HoldfastOperations`.
+@_exported public import HoldfastLoads
+@_exported public import HoldfastOperationSupport
