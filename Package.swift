@@ -128,8 +128,9 @@ let package = Package(
         .module(
             "Nodes/Node",
             core(
-                "HoldfastJournal", "HoldfastTransport", "HoldfastClient", "HoldfastSchemas", "CHoldfastFork", .nioCore,
-                .nioPosix, .logging, .serviceLifecycle, .tracing)),
+                "CHoldfastFork", "HoldfastClient", "HoldfastJournal", "HoldfastQueries", "HoldfastSchemas",
+                "HoldfastTestSwitches", "HoldfastTransport", .logging, .nioCore, .nioPosix, .serviceLifecycle, .tracing)
+        ),
         .module(
             "Nodes/Gateway",
             core(
@@ -149,7 +150,10 @@ let package = Package(
                 "HoldfastProcesses", "HoldfastSchemas", .logging)),
         // The continuous archive, in any store of objects.
         .module(
-            "Nodes/Archive", core("HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging, .serviceLifecycle)),
+            "Nodes/Archive",
+            core(
+                "HoldfastJournal", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses", .logging,
+                .serviceLifecycle)),
         .module(
             "Nodes/Certificates",
             [
@@ -162,8 +166,8 @@ let package = Package(
         .module(
             "Testing/CrashTesting",
             core(
-                "HoldfastProcesses", "HoldfastNode", "HoldfastJournal", "HoldfastLinearizability", "CHoldfastSQLite",
-                .logging)),
+                "CHoldfastSQLite", "HoldfastJournal", "HoldfastLinearizability", "HoldfastNode", "HoldfastProcesses",
+                "HoldfastTestSwitches", .logging)),
         // The files that `holdfast init` writes. The entity and its tests are compiled and run here as well.
         .target(
             name: "HoldfastStarter", path: "Sources/Programs/Starter", sources: ["Starter.swift"],
@@ -182,13 +186,17 @@ let package = Package(
         .module(
             "Programs/CLI",
             core(
-                "HoldfastProcesses", "HoldfastSchemas", "HoldfastStarter", "HoldfastTypedClients", "Holdfast",
-                "HoldfastNode", "HoldfastOperations", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal",
-                "HoldfastLedger", "HoldfastLinearizability",
-                "HoldfastSimulator", .argumentParser, .product(name: "Yams", package: "Yams"), .coreMetrics, .logging,
-                .serviceLifecycle, .product(name: "UnixSignals", package: "swift-service-lifecycle"))),
+                "Holdfast", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal", "HoldfastLedger",
+                "HoldfastLinearizability", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses", "HoldfastSchemas",
+                "HoldfastSimulator", "HoldfastStarter", "HoldfastTestSwitches", "HoldfastTypedClients", .argumentParser,
+                .coreMetrics, .logging, .product(name: "UnixSignals", package: "swift-service-lifecycle"),
+                .product(name: "Yams", package: "Yams"), .serviceLifecycle)),
         // What only `holdfast` itself has, so that applications do not compile the crash tester.
-        .module("Programs/BuiltIn", core("HoldfastCLI", "HoldfastCrashTesting")),
+        .module(
+            "Programs/BuiltIn",
+            core(
+                "HoldfastCLI", "HoldfastCrashTesting", "HoldfastOperations", "HoldfastProcesses",
+                "HoldfastTestSwitches", .argumentParser)),
 
         .executableTarget(
             name: "HoldfastBinary",
@@ -215,9 +223,9 @@ let package = Package(
         .macro(
             name: "HoldfastMacroPlugin",
             dependencies: [
-                .product(name: "SwiftCompilerPlugin", package: "swift-syntax"),
-                .product(name: "SwiftSyntaxMacros", package: "swift-syntax"),
-            ],
+                "SwiftCompilerPlugin", "SwiftDiagnostics", "SwiftParser", "SwiftSyntax", "SwiftSyntaxBuilder",
+                "SwiftSyntaxMacros",
+            ].map { .product(name: $0, package: "swift-syntax") },
             path: "Sources/Programs/Macros"),
         .module("API/HoldfastMacros", ["HoldfastClient", "HoldfastMacroPlugin"]),
 
@@ -273,33 +281,50 @@ let package = Package(
         .target(name: "TestSupport", path: "Tests/Support/TestSupport"),
         .suite("PrimitivesTests", ["HoldfastPrimitives"]),
         .suite("JSONTests", ["HoldfastJSON"]),
-        .suite("EntitiesTests", ["HoldfastEntities"]),
-        .suite("LedgerTests", ["HoldfastLedger", "HoldfastTesting"]),
-        .suite("RaftTests", ["HoldfastRaft"], exclude: ["Transcripts"]),
-        .suite("DirectoryTests", ["HoldfastDirectory"], exclude: ["Transcripts"]),
-        .suite("ShardsTests", ["HoldfastShards"], exclude: ["Transcripts"]),
-        .suite("EngineTests", ["HoldfastEngine"], exclude: ["Transcripts"]),
-        .suite("ProtocolTests", ["HoldfastEngine"]),
+        .suite("EntitiesTests", ["HoldfastEntities", "HoldfastJSON", "HoldfastPrimitives"]),
+        .suite("LedgerTests", core("HoldfastLedger", "HoldfastTesting")),
+        .suite("RaftTests", ["HoldfastPrimitives", "HoldfastRaft"], exclude: ["Transcripts"]),
+        .suite(
+            "DirectoryTests", ["HoldfastDirectory", "HoldfastJSON", "HoldfastPrimitives"], exclude: ["Transcripts"]),
+        .suite(
+            "ShardsTests", ["HoldfastEntities", "HoldfastJSON", "HoldfastPrimitives", "HoldfastShards"],
+            exclude: ["Transcripts"]),
+        .suite("EngineTests", core(), exclude: ["Transcripts"]),
+        .suite("ProtocolTests", core()),
         // A simulated disk for the journal's tests, with errors and power cuts.
         .target(name: "CFaultyDisk", path: "Tests/Support/CFaultyDisk", linkerSettings: [.linkedLibrary("sqlite3")]),
-        .suite("JournalTests", ["HoldfastJournal", "CFaultyDisk"], exclude: ["Golden"]),
-        .suite("TransportTests", ["HoldfastTransport", .nioEmbedded]),
-        .suite("NodeTests", ["Holdfast", "HoldfastSchemas", .inMemoryLogging, .nioEmbedded]),
-        .suite("LinearizabilityTests", ["HoldfastLinearizability"]),
-        .suite("OperationsTests", ["HoldfastOperations"]),
         .suite(
-            "ArchiveTests", ["HoldfastArchive"],
+            "JournalTests",
+            core(
+                "CFaultyDisk", "CHoldfastSQLite", "HoldfastJournal", "HoldfastMigrations", "HoldfastQueries", .logging),
+            exclude: ["Golden"]),
+        .suite(
+            "TransportTests", ["HoldfastPrimitives", "HoldfastTransport", .logging, .nioCore, .nioEmbedded, .nioPosix]),
+        .suite(
+            "NodeTests",
+            core(
+                "Holdfast", "HoldfastJournal", "HoldfastSchemas", "HoldfastTransport", .inMemoryLogging, .logging,
+                .nioCore, .nioEmbedded, .nioPosix)),
+        .suite("LinearizabilityTests", ["HoldfastLinearizability", "HoldfastPrimitives"]),
+        .suite(
+            "OperationsTests",
+            core("HoldfastClient", "HoldfastJournal", "HoldfastLedger", "HoldfastNode", "HoldfastOperations", .logging)),
+        .suite(
+            "ArchiveTests",
+            core(
+                "HoldfastArchive", "HoldfastClient", "HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging),
             exclude: ["Golden"]),
         .suite("ProcessesTests", ["HoldfastProcesses"]),
         .suite(
             "GatewayTests",
-            [
-                "HoldfastGateway", .inMemoryLogging,
-                .product(name: "InMemoryTracing", package: "swift-distributed-tracing"),
-            ]),
+            core(
+                "HoldfastClient", "HoldfastGateway", "HoldfastLedger", "HoldfastNode", .coreMetrics, .httpTypes,
+                .inMemoryLogging, .logging, .nioCore, .nioPosix,
+                .product(name: "InMemoryTracing", package: "swift-distributed-tracing"), .serviceLifecycle, .tracing)),
         // An application with a bug, run in its own processes.
         .target(name: "Fragile", dependencies: ["Holdfast"], path: "Tests/Support/Fragile"),
-        .executableTarget(name: "FragileNode", dependencies: ["Fragile"], path: "Tests/Support/FragileNode"),
+        .executableTarget(
+            name: "FragileNode", dependencies: ["Fragile", "Holdfast", .logging], path: "Tests/Support/FragileNode"),
         // An application and its next version, whose accounts are those of the tutorial. The first has the example's.
         .application(
             "BankBefore", in: "Bank/Before", ["HoldfastLedger", "HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),
@@ -309,11 +334,15 @@ let package = Package(
         // The two versions of the tutorial's ticket shop.
         .application("ShopBefore", in: "Shop/Before", ["HoldfastMacros", "HoldfastReadModels"]),
         .application("Shop", in: "Shop/After", ["HoldfastMacros", "HoldfastReadModels"]),
-        .suite("SimulatorTests", ["HoldfastSimulator"]),
-        .suite("CrashTestingTests", ["HoldfastCrashTesting"]),
-        .suite("HoldfastTestingTests", ["HoldfastTesting", "Holdfast"]),
+        .suite("SimulatorTests", ["HoldfastPrimitives", "HoldfastSimulator"]),
+        .suite(
+            "CrashTestingTests",
+            core("CHoldfastSQLite", "HoldfastCrashTesting", "HoldfastMigrations", "HoldfastProcesses")),
+        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastSimulator", "HoldfastTesting")),
         .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
-        .suite("MacrosTests", ["HoldfastMacros", "HoldfastTesting", "Shop", "Venue"]),
+        .suite(
+            "MacrosTests",
+            ["Holdfast", "HoldfastMacros", "HoldfastNode", "HoldfastPrimitives", "HoldfastTesting", "Shop", "Venue"]),
         .testTarget(
             name: "StarterTests", dependencies: ["Holdfast", "HoldfastTesting"],
             path: "Sources/Programs/Starter/Package",
@@ -322,29 +351,43 @@ let package = Package(
                 "swift.sh", "try.sh",
             ],
             sources: ["Stock.swift", "StockTests.swift"]),
-        .suite("ReadModelsTests", ["HoldfastReadModels", "HoldfastPostgreSQL"]),
-        .suite("ExamplesTests", ["HoldfastExamples"]),
-        .suite("CLITests", ["HoldfastBuiltIn", "HoldfastCLI", "HoldfastCommands"]),
+        .suite(
+            "ReadModelsTests",
+            core(
+                "HoldfastClient", "HoldfastNode", "HoldfastPostgreSQL", "HoldfastReadModels", .logging,
+                .serviceLifecycle)),
+        .suite(
+            "ExamplesTests",
+            core("Holdfast", "HoldfastCrashTesting", "HoldfastExamples", "HoldfastSchemas", "HoldfastTesting")),
+        .suite(
+            "CLITests",
+            core(
+                "HoldfastBuiltIn", "HoldfastCLI", "HoldfastClient", "HoldfastCommands", "HoldfastGateway",
+                "HoldfastJournal", "HoldfastLedger", "HoldfastNode", "HoldfastOperations", "HoldfastStarter",
+                "HoldfastTypedClients", .argumentParser, .logging, .serviceLifecycle)),
         // The few tests of the modules above that need a second BoringSSL or an HTTP client.
         .suite(
             "HeavyTests",
-            [
-                "HoldfastBinary", "HoldfastCertificates", "HoldfastExamples", "HoldfastS3", "HoldfastWebhooks", .crypto,
-                .nioCore, .nioHTTP1, .nioPosix,
-            ]),
+            core(
+                "Holdfast", "HoldfastArchive", "HoldfastBinary", "HoldfastCLI", "HoldfastCertificates",
+                "HoldfastExamples", "HoldfastGateway", "HoldfastNode", "HoldfastOperations", "HoldfastS3",
+                "HoldfastTransport", "HoldfastWebhooks", .argumentParser, .crypto, .logging, .nioCore, .nioHTTP1,
+                .nioPosix, .nioSSL)),
         .suite(
             "EndToEndTests",
-            [
-                "HoldfastBinary", "HoldfastExamples", "Bank", "BankBefore", "Baskets", "FragileNode", "Shop",
-                "ShopBefore",
-            ],
+            core(
+                "Bank", "BankBefore", "Baskets", "CHoldfastSQLite", "Fragile", "FragileNode", "Holdfast",
+                "HoldfastBinary", "HoldfastCLI", "HoldfastClient", "HoldfastCrashTesting", "HoldfastExamples",
+                "HoldfastJournal", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses", "HoldfastReadModels",
+                "HoldfastTesting", "Shop", "ShopBefore"),
             path: "Tests/EndToEnd", exclude: ["Scripts", "Transcripts"]),
     ]
 )
 
 /// Shared by the decoders' tests and the fuzzer.
 let decoders: [Target.Dependency] = core(
-    "HoldfastArchive", "HoldfastCLI", "HoldfastJournal", "HoldfastGateway", .httpTypes, .nioCore)
+    "HoldfastArchive", "HoldfastCLI", "HoldfastJournal", "HoldfastGateway", "HoldfastOperations", "HoldfastTransport",
+    .httpTypes, .nioCore)
 // The same folder is a test suite and, for tools/fuzz, a program with libFuzzer.
 if Context.environment["HOLDFAST_FUZZ"] == nil {
     package.targets.append(
@@ -394,10 +437,11 @@ for target in package.targets where target.type != .system {
 
 // For tools/system/releases. Compiled as applications are: without package access or the features above.
 if Context.environment["HOLDFAST_RELEASES"] != nil {
-    let products = [
-        "Archive", "Commands", "HTTP", "Ledger", "Macros", "Operations", "PostgreSQL", "ReadModels", "S3", "Testing",
-        "Webhooks",
-    ].map { Target.Dependency.target(name: "Holdfast" + $0) }
+    let products: [Target.Dependency] = [
+        "Holdfast", "HoldfastArchive", "HoldfastCommands", "HoldfastHTTP", "HoldfastLedger", "HoldfastMacros",
+        "HoldfastOperations", "HoldfastPostgreSQL", "HoldfastReadModels", "HoldfastS3", "HoldfastTesting",
+        "HoldfastWebhooks", .httpTypes, .logging, .serviceLifecycle, .tracing,
+    ]
     package.targets += ["API010", "API020", "API030", "API040", "API050"].map {
         .executableTarget(name: $0, dependencies: products, path: "Tests/Releases/\($0)", packageAccess: false)
     }
@@ -407,9 +451,31 @@ if Context.environment["HOLDFAST_RELEASES"] != nil {
         package.targets += [
             .executableTarget(name: examples, dependencies: products, path: folder, packageAccess: false),
             .testTarget(
-                name: examples + "Tests", dependencies: [.target(name: examples)], path: folder + "Tests",
+                name: examples + "Tests", dependencies: [.target(name: examples)] + products, path: folder + "Tests",
                 packageAccess: false),
         ]
+    }
+}
+
+// SwiftPM recompiles a target reliably only when a direct dependency changes. So each target lists what it imports, and
+// gets what those modules re-export from this table. tools/checks/dependencies checks both.
+let reexports = [
+    "Holdfast": ["HoldfastClient", "HoldfastNode"],
+    "HoldfastBuiltIn": ["HoldfastCLI"],
+    "HoldfastClient": ["HoldfastEntities", "HoldfastJSON"],
+    "HoldfastHTTP": ["HoldfastGateway"],
+    "HoldfastMacros": ["HoldfastClient"],
+    "HoldfastNode": ["HoldfastClient"],
+    "HoldfastOperations": ["HoldfastLoads", "HoldfastOperationSupport"],
+]
+for target in package.targets {
+    var pending = target.dependencies.compactMap(\.targetName)
+    var declared = Set(pending)
+    while let module = pending.popLast() {
+        for exported in reexports[module, default: []] where declared.insert(exported).inserted {
+            target.dependencies.append(.target(name: exported))
+            pending.append(exported)
+        }
     }
 }
 
@@ -430,6 +496,14 @@ extension Target.Dependency {
     static let nioSSL: Self = .product(name: "NIOSSL", package: "swift-nio-ssl")
     static let serviceLifecycle: Self = .product(name: "ServiceLifecycle", package: "swift-service-lifecycle")
     static let tracing: Self = .product(name: "Tracing", package: "swift-distributed-tracing")
+
+    /// Nil for a product of another package.
+    var targetName: String? {
+        switch self {
+        case .targetItem(let name, _), .byNameItem(let name, _): name
+        default: nil
+        }
+    }
 }
 
 extension Target {
@@ -449,7 +523,8 @@ extension Target {
     /// A program in `Tests/Support`, which can use only what any application can.
     static func application(_ name: String, in path: String, _ uses: [Dependency] = []) -> Target {
         .executableTarget(
-            name: name, dependencies: ["HoldfastCommands"] + uses, path: "Tests/Support/\(path)", packageAccess: false)
+            name: name, dependencies: ["Holdfast", "HoldfastCommands"] + uses, path: "Tests/Support/\(path)",
+            packageAccess: false)
     }
 }
 
