@@ -40,6 +40,14 @@ extension CommandHelp {
         check(HoldfastCommand.self)
     }
 
+    @Test func `the help lists every command under a task`() {
+        #expect(Program.holdfast.configuration.ungroupedSubcommands.isEmpty)
+        let help = Program.$current.withValue(.holdfast) { HoldfastCommand.helpMessage() }
+        #expect(help.contains("TESTING SUBCOMMANDS:\n  crash-test"), "\(help)")
+        let bank = Program.$current.withValue(Program(name: "bank", kinds: [])) { HoldfastCommand.helpMessage() }
+        #expect(bank.contains("TESTING SUBCOMMANDS:\n  simulate"), "\(bank)")
+    }
+
     @Test func `messages name an application for the commands that it has`() {
         let bank = Program(name: "bank", kinds: [])
         #expect(bank.naming("holdfast journal verify, holdfast init") == "bank journal verify, holdfast init")

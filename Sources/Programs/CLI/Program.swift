@@ -82,7 +82,7 @@ package struct Program: Sendable {
         return text
     }
 
-    /// All commands, in the order of `--help`. Applications do not get those marked `builtInOnly`.
+    /// All commands. Applications do not get those marked `builtInOnly`.
     private var subcommands: [any ParsableCommand.Type] {
         func builtInOnly(_ command: any ParsableCommand.Type) -> (any ParsableCommand.Type)? {
             isBuiltIn ? command : nil
@@ -100,14 +100,33 @@ package struct Program: Sendable {
         return all.compactMap { $0 } + commands
     }
 
+    /// The sections of `--help`. They list names, because modules above this one add commands.
+    private static let tasks: KeyValuePairs<String, [String]> = [
+        "Getting started": ["demo", "node", "manual"],
+        "Data": ["counter", "ledger", "entity", "events", "shell"],
+        "Background work": ["consumer", "projection", "outbox", "effects", "timers"],
+        "Cluster administration": ["cluster", "kinds", "doctor", "check"],
+        "Storage and backup": ["journal", "archive"],
+        "Security": ["token", "certificates"],
+        "Development": ["init", "dev", "client"],
+        "Testing": ["crash-test", "simulate", "bench"],
+    ]
+
     var configuration: CommandConfiguration {
+        var ungrouped = subcommands.map { (name: $0.configuration.commandName, type: $0) }
+        let groups = Self.tasks.map { task, names in
+            let commands = names.compactMap { name in
+                ungrouped.firstIndex { $0.name == name }.map { ungrouped.remove(at: $0).type }
+            }
+            return CommandGroup(name: task, subcommands: commands)
+        }
         let exitCodes = CommandExit.allCases.map { "\($0.rawValue) \($0.meaning)" }.joined(separator: ", ")
         let kinds = kinds.map { $0.kind }.joined(separator: ", ")
         return CommandConfiguration(
             commandName: name,
             abstract: isBuiltIn ? "Durable, sharded, event-sourced entities." : "Run and operate nodes with \(kinds).",
             discussion: (isBuiltIn ? Self.firstSteps + "\n\n" : "") + "Exit codes: \(exitCodes).",
-            version: Self.version, subcommands: subcommands)
+            version: Self.version, subcommands: ungrouped.map { $0.type }, groupedSubcommands: groups)
     }
 
     private static let version = "0.7.0-dev"
