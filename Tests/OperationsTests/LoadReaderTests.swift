@@ -320,6 +320,37 @@ extension CheckedFile {
     ])
     func `a label alone does not stop a load`(text: String) throws { #expect(try read(text).count == 2) }
 
+    @Test(arguments: ["Total,,102", ",Total,102", "all,Total,102"])
+    func `a row that the file's total includes is not skipped as a total`(total: String) throws {
+        let text = "id,refund,by\nann,Partial,5\nbob,Total,40\ncy,Partial,57\n\(total)\n"
+        for file in [text, text + "id,refund,by\ndi,Partial,1\n"] {
+            let found = message { try read(file) { $0.skipsTotals = true } }
+            #expect(found.contains("line 3: --skip-totals") && found.contains("--skip-line 5"), "\(found)")
+        }
+        #expect(try read(text) { $0.skippedLines = [5] }.count == 3)
+        let subtotals = "id,type,by\nann,Sale,51\nann,Total,51\n\(total)\n"
+        #expect(try read(subtotals) { $0.skipsTotals = true }.count == 1)
+    }
+
+    @Test func `skipped rows are listed with their values`() throws {
+        let text = "id,shop,by\na,x,1\nb,TOTAL,40\nid,shop,by\nSum,,7\n" + String(repeating: ",x,3\n", count: 102)
+        var options = FileLoad.Options.with { $0.skipsTotals = true }
+        options.skipsEmpty = true
+        let notes = try CheckedFile(bytes: Array(text.utf8), with: options).notes
+        #expect(notes.contains("Skipped 2 lines with a total's label: line 3 (“b”, “40”), line 5 (“Sum”, “7”)."))
+        #expect(notes.contains("Skipped 1 line with a repeated header: line 4."))
+        #expect(notes.contains { $0.hasPrefix("Skipped 102 lines") && $0.hasSuffix("line 105 (“3”), and 2 more.") })
+    }
+
+    @Test func `many doubts of one kind do not hide another kind`() throws {
+        let text = "id,by\n" + String(repeating: "1.2E+11,$1\n", count: 12) + "a,1 €\nTotal,13\n"
+        let notes = try CheckedFile(bytes: Array(text.utf8), with: .with { $0.isAsWritten = true }).notes.joined()
+        for output in [message { try read(text) }, notes] {
+            for kind in ["has rounded", "it is in €", "spreadsheet's total"] { #expect(output.contains(kind)) }
+        }
+        #expect(notes.contains("The file has 9 more such lines."), "\(notes)")
+    }
+
     @Test func `options that may not do what was meant are noted`() throws {
         let cases: [(String, (inout FileLoad.Options) -> Void)] = [
             ("names “ID” twice", { $0.columns = ["id=day", "ID=id"] }),

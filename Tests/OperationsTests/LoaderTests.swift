@@ -578,6 +578,54 @@ extension FileLoad.Options {
         }
     }
 
+    @Test func `a load in another unit gets a warning before it is sent, and is not stopped`() async throws {
+        try await run(hasLedgers: true) { (it) async throws in
+            let cents = FileLoad.Options.with { $0.decimals = ["by": 2] }
+            let february = try it.prepare("id,by\na,$27.50\n", "counter add", with: cents)
+            #expect(try await february.warnings(in: it.cluster).isEmpty)
+            #expect(try await !LoadTable.exists(in: it.cluster, timeout: hangLimit))
+            #expect(try await it.report("id,by\na,$10.00\n").warnings.isEmpty)
+
+            let warnings = try await february.warnings(in: it.cluster)
+            #expect(warnings.count == 1 && "\(warnings)".contains("with --decimals by=2, but"), "\(warnings)")
+            // Asking for the warnings has recorded nothing, and other kinds have their own units.
+            #expect(try await it.report("id,by\na,$1.00\n").warnings.isEmpty)
+            #expect(try await it.report("id,by\na,$1.50\n", "ledger add", with: cents).warnings.isEmpty)
+
+            #expect(try await february.send(to: it.cluster).warnings == warnings)
+            #expect(try await it.balance() == 2_761)
+            #expect(try await february.send(to: it.cluster).warnings.isEmpty)
+            let forgotten = try await it.report("id,by\na,$3.00\n").warnings
+            #expect("\(forgotten)".contains("without --decimals, but"), "\(forgotten)")
+        }
+    }
+
+    @Test func `an export that was saved again or edited gets a warning if its keys have changed`() async throws {
+        try await run { (it) async throws in
+            try await it.rememberKeys(seconds: 86_400)
+            let options = FileLoad.Options.with { $0.keyColumns = ["day"] }
+            let header = "day,id,by\n"
+            let rows = "03-01,ann,10\n03-02,ann,20\n03-03,bob,30\n"
+            let newRow = "03-04,bob,41\n"
+            func warnings(_ rows: String) async throws -> String {
+                try await it.prepare(header + rows, with: options).warnings(in: it.cluster).joined()
+            }
+            #expect(try await it.report(header + rows, with: options).warnings.isEmpty)
+            for text in [rows, rows + newRow, newRow + rows] {
+                #expect(try await warnings(text).isEmpty, "\(text)")
+                #expect(try await warnings(text.replacing("-", with: "/")).contains("rewritten"), "\(text)")
+                #expect(try await warnings(text.replacing("ann", with: "anne")).contains("changed id"), "\(text)")
+            }
+            #expect(try await warnings("03-02,ann,20\n03-03,bob,30\n" + newRow).isEmpty)
+
+            // The next month may have the same amounts.
+            let april = rows.replacing("03-", with: "04-")
+            let report = try await it.report(header + april, with: options)
+            #expect(report.applied == 3 && report.warnings.count == 1)
+            #expect(try await warnings(april + newRow).isEmpty)
+        }
+    }
+
     @Test func `a file that resembles a loaded one is refused`() async throws {
         try await run { (it) async throws in
             try await it.load(file(1...120))
@@ -666,7 +714,7 @@ extension FileLoad.Options {
             #expect(try await it.load(text) == [0, 10, 10])
             #expect(try await it.balance("alice") == 0)
             let records = try await it.cluster.entities(LoadRecord.self).list().items
-            #expect(records.count == 2 && !"\(records)".contains("alice"))
+            #expect(records.count == 3 && !"\(records)".contains("alice"))
         }
     }
 

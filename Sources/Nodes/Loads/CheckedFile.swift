@@ -26,6 +26,10 @@ struct CheckedFile: Sendable {
     let linesForEvidence: Int?
     /// What was skipped or assumed, for people.
     let notes: [String]
+    /// The value of `--decimals`, or 0, for each field of the file that may be an amount, by its lowercase name.
+    let decimals: [String: Int]
+    /// If keys are made, element `n` has the sums of the first `n` lines.
+    let runningSums: [LineSums]
 
     static let openingLines = 100
     /// Files that begin with so many different commands in the same order do not do so by chance.
@@ -88,6 +92,9 @@ struct CheckedFile: Sendable {
         isCorrection = reader.hasMarks
         linesForEvidence = tally.linesForEvidence
         notes = reader.findings.notes
+        let amounts = reader.allColumns.filter(\.role.mayHaveAmount)
+        decimals = Dictionary(amounts.map { ($0.name.lowercased(), $0.decimals ?? 0) }, uniquingKeysWith: max)
+        runningSums = tally.runningSums
     }
 }
 
@@ -146,6 +153,7 @@ private struct Tally {
     private(set) var hashes = LineHashes()
     /// As if no keys were made, and a column of keys were unused.
     private(set) var plainHashes = LineHashes()
+    private(set) var runningSums = [LineSums()]
     private(set) var head: UInt64 = 0
     private(set) var firstUnused: UInt64 = 0
     private(set) var opening: UInt64?
@@ -181,6 +189,9 @@ private struct Tally {
             hashes = plainHashes
         } else {
             hashes.add(parsed, seed: seed)
+        }
+        if keys != nil {
+            runningSums.append(LineSums(keyed: hashes.sum.0, plain: plainHashes.sum.0, unused: hashes.unused))
         }
         count += 1
         if count == 1 {

@@ -108,6 +108,8 @@ public struct FileLoad: Sendable {
         public var undelivered = 0
         /// What was skipped or assumed, and the first refusals. Show them to a person.
         public var notes: [String]
+        /// How the file may disagree with earlier loads. ``FileLoad/warnings(in:)`` returns these before anything is sent.
+        public var warnings: [String] = []
 
         /// How many lines have not been sent.
         public var remaining: Int { lines - applied - repeated - refused - refusedEarlier }
@@ -152,8 +154,32 @@ public struct FileLoad: Sendable {
         _ path: String, command: String, ofKind kind: String, knownKinds: [any Entity.Type] = [],
         options: Options = Options(), progress: OperationProgress = { _, _ in }
     ) throws(OperationFailure) -> Report {
+        try comparison(
+            of: path, command: command, ofKind: kind, knownKinds: knownKinds, options: options, progress: progress
+        ).report
+    }
+
+    /// Checks the file as `check` does, and keeps what is needed to compare it with earlier loads.
+    package static func comparison(
+        of path: String, command: String, ofKind kind: String, knownKinds: [any Entity.Type], options: Options,
+        progress: OperationProgress
+    ) throws(OperationFailure) -> LoadComparison {
         let target = try LoadTarget(kind: kind, command: command, options: options, kinds: knownKinds)
-        return Report(try read(path, as: target, progress: progress) { _, _ in })
+        return LoadComparison(file: try read(path, as: target, progress: progress) { _, _ in })
+    }
+
+    /// The notes on the file itself, with which the notes of the report begin.
+    package var notes: [String] { file.notes }
+
+    /// Describes how the file may disagree with earlier loads, such as by its `decimals`. Nothing is sent.
+    ///
+    /// `send` does not stop for these warnings, because the load may be right. Call this first to let a person decide.
+    public func warnings(in cluster: Cluster) async throws(OperationFailure) -> [String] {
+        do {
+            return try await LoadComparison(file: file).warnings(in: cluster, timeout: file.target.options.timeout)
+        } catch {
+            throw .describing(error)
+        }
     }
 
     /// Sends the lines that the cluster does not have. Refused lines are no error: see the report.

@@ -25,8 +25,7 @@ struct LoadReader {
     /// What the options name, and the file has not had so far.
     private var unseenTitles: [String]
     private var unseenLines: Set<Int>
-    /// The lines that options have left out for their cells, by the reason.
-    private var skipped: [String: (count: Int, first: Int)] = [:]
+    private var skipped = SkippedRows()
     /// The header's cells, with empty ones at its end.
     private var headerWidth = 0
     /// Since the last header: the narrowest row that has a cell for each column, and the widest with a second reading.
@@ -75,7 +74,9 @@ struct LoadReader {
         while let line = try waiting.take() ?? lines.next() {
             guard !isBlank(line) else { continue }
             let parsed = if let csv { try read(row: line, of: csv) } else { try read(object: line) }
-            if let parsed { return parsed }
+            guard let parsed else { continue }
+            if target.options.skipsTotals { skipped.addLoaded(amount: parsed.amount ?? 0) }
+            return parsed
         }
         return nil
     }
@@ -90,9 +91,7 @@ struct LoadReader {
         for title in unseenTitles where ignored.contains(title) { findings.note("No line has “\(title)” to ignore.") }
         unseenTitles.removeAll(where: ignored.contains)
         if !jsonColumns.isEmpty, findings.flawCount == 0, let flaw = unseenTitle { findings.add(flaw) }
-        for (reason, lines) in skipped.sorted(by: { $0.key < $1.key }) {
-            findings.note("Skipped \(counted(lines.count, "line")) with \(reason), first line \(lines.first).")
-        }
+        skipped.end(&findings)
         let names = target.options.columns.map { String($0.prefix { $0 != "=" }) }
         if let last = names.indices.last(where: { names[..<$0].hasTitle(names[$0]) }) {
             findings.note("--column names “\(names[last])” twice, so only the last is read. Columns cannot be joined.")
@@ -140,9 +139,14 @@ struct LoadReader {
     }
 
     private mutating func skips(_ cells: [LoadCell], number: Int) -> Bool {
-        let isTotal = target.options.skipsTotals && cells.contains(where: \.isTotalLabel)
-        guard isTotal || (target.options.skipsEmpty && lacksValue(cells)) else { return false }
-        skipped[isTotal ? "a total's label" : "an empty value", default: (0, number)].count += 1
+        if target.options.skipsTotals, cells.contains(where: \.isTotalLabel) {
+            // A total may have no id.
+            let parsed = try? ParsedLine(cells.filter { $0.column.role != .id }, number: number, of: csv, as: target)
+            skipped.addTotal(line: number, cells: cells, amount: parsed?.amount)
+            return true
+        }
+        guard target.options.skipsEmpty, lacksValue(cells) else { return false }
+        skipped.add(line: number, reason: "an empty value", cells: cells)
         return true
     }
 
@@ -265,6 +269,8 @@ struct LoadReader {
             narrowRow = nil
             wideRow = nil
             repeatedHeaders += 1
+            skipped.endPart(&findings)
+            skipped.add(line: number, reason: "a repeated header")
             return nil
         }
         if let extra = row.dropFirst(header.count).firstIndex(where: { !$0.isEmpty }) {

@@ -1,4 +1,5 @@
 import HoldfastDirectory
+import HoldfastJSON
 import HoldfastNode
 import HoldfastOperationSupport
 import HoldfastPrimitives
@@ -12,6 +13,8 @@ struct LoadTable: Sendable {
     private let records: EntityCollection<LoadRecord>
     private let shards: KindQuestions
     private let timeout: Duration
+    /// The prefix of the records of the kind's units. They look like claims, so that earlier releases ignore them.
+    private let unitPrefix: String
 
     private static let claimPrefix = "claim-"
 
@@ -19,17 +22,41 @@ struct LoadTable: Sendable {
     init(_ cluster: Cluster, kind: String, timeout: Duration) async throws {
         self.cluster = cluster
         self.timeout = timeout
+        unitPrefix = "\(Self.claimPrefix)unit-\(hexadecimal(Checksum.xxh64(Array(kind.utf8))))-"
         records = EntityCollection(channel: cluster, timeout: timeout)
         shards = try await cluster.questions(about: kind, timeout: timeout)
-        if try await cluster.clusterMap(timeout: timeout).kinds.contains(where: { $0.name == LoadRecord.kind }) {
-            return
-        }
+        if try await Self.exists(in: cluster, timeout: timeout) { return }
         // Nodes of release 0.3 have no code for the records, and cannot tell that they have forgotten a key.
         try await cluster.requireFinalized(for: "loading a file", timeout: timeout)
         _ = try await cluster.change(
             .registerKind(name: LoadRecord.kind, shards: 1, replication: nil), timeout: timeout)
         // The other nodes learn of it a moment later.
         _ = try await cluster.questions(about: LoadRecord.kind, timeout: timeout)
+    }
+
+    static func exists(in cluster: Cluster, timeout: Duration) async throws -> Bool {
+        try await cluster.clusterMap(timeout: timeout).kinds.contains { $0.name == LoadRecord.kind }
+    }
+
+    /// Each set of `--decimals` that loads into the kind have used, with the time of its first use, oldest first.
+    func units() async throws -> [(decimals: [String: Int], time: String)] {
+        var found: [(decimals: [String: Int], time: String)] = []
+        for try await item in records.all(prefix: unitPrefix) {
+            guard let record = item.state, let json = record.plan?.content.opening else { continue }
+            found.append((try JSON.decode([String: Int].self, from: Array(json.utf8)), record.time))
+        }
+        return found.sorted { $0.time < $1.time }
+    }
+
+    /// Uses a separate record, because nodes of earlier releases reject new fields in the record of a load.
+    func recordUnit(_ decimals: [String: Int]) async throws {
+        guard !decimals.isEmpty else { return }
+        let json = try JSON.encode(decimals)
+        let content = LoadRecord.Content(
+            lines: 0, head: "", opening: String(decoding: json, as: UTF8.self), order: "", unused: "")
+        let plan = LoadRecord.Plan(content: content, step: 1, previous: nil, skipped: 0)
+        _ = try await send(
+            LoadRecord.Begin(plan: plan, position: ""), to: unitPrefix + hexadecimal(Checksum.xxh64(json)))
     }
 
     func record(_ id: String) async throws -> LoadRecord { try await records[id].state().state }

@@ -18,8 +18,10 @@ struct Loader {
     private var report: FileLoad.Report
     private var lines: Spool.Reader
     private var refusedFile: RefusedLines?
-    private var refusalsShown = 0
+    private var refusalsShown: [RefusalKind: Int] = [:]
     private var repeatedKeys: (count: Int, first: LoadLine?) = (0, nil)
+
+    private enum RefusalKind { case refused, inDoubt, undelivered }
 
     private static let refusalsShownMax = 10
     /// How long keys must be remembered for files that overlap, unless the options say.
@@ -48,6 +50,7 @@ struct Loader {
         if options.makesKeys, record.plan == nil || record.isUnfinished, let advice = try await keyWindowAdvice() {
             throw OperationFailure.usage("\(advice) Nothing was sent.")
         }
+        report.warnings = try await LoadComparison(file: file).warnings(in: table, record: record)
         var claim = 0
         while record.plan == nil {
             let others = try await table.loads(beginningWith: file.content.head).filter { $0.id != file.id }
@@ -64,6 +67,7 @@ struct Loader {
             record = try await table.record(file.id)
         }
         try file.requireSame(as: record)
+        if record.isUnfinished { try await table.recordUnit(file.decimals) }
         if !record.isUnfinished {
             let advice = file.isKeyed ? "" : " To count them once more, add --label."
             report.notes.append("These lines were loaded at \(record.time).\(advice)")
@@ -211,9 +215,12 @@ struct Loader {
         }
         outcome.refused.sort { $0.index < $1.index }
         try refusedFile?.append(outcome.refused)
-        for (_, line, reason) in outcome.refused { show(reason, of: line) }
+        let doubtful = Set(outcome.doubtful.map(\.index))
+        for (index, line, reason) in outcome.refused {
+            show(reason, of: line, as: doubtful.contains(index) ? .inDoubt : .refused)
+        }
         report.undelivered += outcome.undelivered.count
-        for (line, reason) in outcome.undelivered { show("it took effect, but \(reason)", of: line) }
+        for (line, reason) in outcome.undelivered { show("it took effect, but \(reason)", of: line, as: .undelivered) }
         if let (line, reason) = outcome.unconfirmed.first {
             report.notes.append(
                 "The `also` of \(counted(outcome.unconfirmed.count, "line")) is not confirmed; a refusal shows in the "
@@ -222,10 +229,10 @@ struct Loader {
         return outcome
     }
 
-    private mutating func show(_ refusal: String, of line: LoadLine) {
-        guard refusalsShown < Self.refusalsShownMax else { return }
+    private mutating func show(_ refusal: String, of line: LoadLine, as kind: RefusalKind) {
+        guard refusalsShown[kind, default: 0] < Self.refusalsShownMax else { return }
         report.notes.append("line \(line.number): \(Printable.text(refusal))")
-        refusalsShown += 1
+        refusalsShown[kind, default: 0] += 1
     }
 
     private func stopped(by error: any Error, _ record: LoadRecord) -> OperationFailure {

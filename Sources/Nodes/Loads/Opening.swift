@@ -23,5 +23,6 @@ enum Opening: Equatable {
     }
 
     var firstUnused: String? { if case .lines(_, let first) = self { first } else { nil } }
+    var plainID: String? { if case .keys(_, _, let id) = self { id } else { nil } }
     var keyColumns: String? { if case .keys(_, let columns, _) = self { columns } else { nil } }
 }

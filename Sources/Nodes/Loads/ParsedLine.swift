@@ -46,6 +46,11 @@ struct ParsedLine {
     /// A hash of the unused values.
     private(set) var unused: UInt64 = 0
 
+    /// The first field that is an integer, which is the one that totals are taken to add up.
+    var amount: Int128? {
+        members.lazy.compactMap { JSONReader.int64(in: $0.json, after: "", before: "") }.first.map { Int128($0) }
+    }
+
     private struct Unreadable: Error {
         var reason: String
     }

@@ -154,8 +154,7 @@ private struct Totals {
     private var endsWithLabel = false
 
     mutating func add(_ parsed: ParsedLine) {
-        let amount = parsed.members.lazy.compactMap { JSONReader.int64(in: $0.json, after: "", before: "") }.first
-        let row = (line: parsed.line, amount: Int128(amount ?? 0))
+        let row = (line: parsed.line, amount: parsed.amount ?? 0)
         first = first ?? row
         last = row
         sum += row.amount
@@ -172,15 +171,16 @@ private struct Totals {
         let others = (sum - labelled.sum).magnitude
         let isAsMuch = labelled.sum != 0 && labelled.sum.magnitude >= others - others / 100
         if let (line, label) = labelled.first, labelled.count < count, endsWithLabel || isAsMuch {
-            return findings.doubt(
+            findings.doubt(
                 line: line, "\(label.shown) looks like a spreadsheet's total\(labelled.later)",
                 asWritten: "counts such lines", otherwise: "add --skip-totals")
+            guard mentioning.count > labelled.count else { return }
         }
         if let (line, label) = mentioning.first, mentioning.count < count {
             findings.note(
                 "Line \(line) may be a total\(mentioning.later), as it has \(label.shown). Such lines count. Before a "
                     + "file is loaded, --skip-line leaves out one, and --skip-totals those with a label such as “Total”; "
-                    + "afterwards, correct their entities.", on: .total)
+                    + "afterwards, correct their entities.", on: .totalWord)
         }
         let total = [last, first].first {
             count > 2 && $0.amount != 0 && (sum - 2 * $0.amount).magnitude <= $0.amount.magnitude / 100
@@ -189,6 +189,6 @@ private struct Totals {
         findings.note(
             "Line \(line.number) may be a total, as its amount is about the sum of the others. It counts for the entity "
                 + "\(line.id.shown). Before a file is loaded, --skip-line \(line.number) leaves it out; afterwards, "
-                + "correct that entity.", on: .total)
+                + "correct that entity.", on: .totalAmount)
     }
 }

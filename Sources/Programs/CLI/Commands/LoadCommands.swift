@@ -10,7 +10,7 @@ struct EntityLoad: AsyncParsableCommand {
         commandName: "load",
         abstract: "Send a command for each line of a file, once.",
         discussion: """
-            The file has the columns id, one for each member of the command, and optionally key. Each entity gets its \
+            The file has the columns id, one for each field of the command, and optionally key. Each entity gets its \
             lines in their order. For example: entity load account deposit deposits.csv
 
             \(LoadOptions.discussion)
@@ -42,6 +42,7 @@ struct LoadOptions: ParsableArguments, Sendable {
     static let discussion = """
         All lines are checked before the first is sent. The cluster records the load, so loading the same file again \
         only completes what is missing. Lines that different files share count again, unless they have keys. \
+        A file that may disagree with an earlier load gets a warning, and on a terminal you are asked to confirm it. \
         The exit code is 65 if lines were refused.
         """
 
@@ -123,7 +124,8 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Flag(help: "Treat lines as refused if the cluster no longer knows whether they have counted.")
     var skipDoubtful = false
 
-    @Flag(help: "Only check the file; this needs no cluster.")
+    @Flag(
+        help: "Check the file and send nothing. If a cluster is reachable, also show the warnings about earlier loads.")
     var dryRun = false
 
     @OptionGroup var cluster: ClusterOptions
@@ -169,26 +171,60 @@ struct LoadOptions: ParsableArguments, Sendable {
         let options = try fileOptions()
         let kinds = dryRun ? Self.offlineKinds(for: command) : [try await cluster.code(of: kind)].compactMap { $0 }
         guard !dryRun else {
-            let report = try checking {
-                try FileLoad.check(
-                    path, command: command, ofKind: kind, knownKinds: kinds, options: options, progress: $0)
+            let comparison = try checking {
+                try FileLoad.comparison(
+                    of: path, command: command, ofKind: kind, knownKinds: kinds, options: options, progress: $0)
             }
-            let lines = "\(grouped(report.lines)) \(report.lines == 1 ? "line" : "lines")"
-            return show(report, text: "\(lines) checked, nothing sent")
+            return await preview(comparison)
         }
         let load = try checking {
             try FileLoad(path, command: command, ofKind: kind, knownKinds: kinds, options: options, progress: $0)
         }
+        // This precedes the signal handler, so that Ctrl-C at the question ends the command at once.
+        let shown = try await confirm(load)
         let exitCode = Mutex<Int32?>(nil)
         try await withSignalHandler {
-            try await cluster.withCluster { try await send(load, to: $0) { exitCode.withLock { $0 } } }
+            try await cluster.withCluster { try await send(load, to: $0, shown: shown) { exitCode.withLock { $0 } } }
         } handler: {
             await Interruption.handle { code in
                 exitCode.withLock { $0 = code }
                 let start = StandardError.isTerminal ? "\n" : ""
-                note(start + "Finishing the lines under way. A second Ctrl-C stops at once.")
+                note(start + "Finishing the lines in flight. A second Ctrl-C stops at once.")
             }
         }
+    }
+
+    /// A dry run must also work without a cluster, so it waits only briefly for one that the user has not named.
+    private func preview(_ comparison: LoadComparison) async {
+        var report = comparison.report
+        let patience = cluster.isNamed || cluster.timeout != nil ? cluster.limit : .seconds(1)
+        do {
+            report.warnings = try await cluster.withCluster(within: patience) {
+                try await comparison.warnings(in: $0, timeout: cluster.limit)
+            }
+        } catch {
+            let reason = CommandFailure.describing(error).message
+            report.notes.append("The file was not compared with earlier loads: \(reason)")
+        }
+        let lines = "\(grouped(report.lines)) \(report.lines == 1 ? "line" : "lines")"
+        show(report, text: "\(lines) checked, nothing sent")
+    }
+
+    /// Shows the notes and warnings before anything is sent. On a terminal, a warning needs the user's confirmation.
+    /// - Returns: the notes and warnings that it has shown.
+    private func confirm(_ load: FileLoad) async throws -> Set<String> {
+        let canAsk = Terminal.canAsk && path != "-"
+        guard canAsk || !output.json else { return [] }
+        let warnings = try await cluster.withCluster { try await load.warnings(in: $0) }
+        for line in load.notes { note(line) }
+        for line in warnings { StandardError.line("Warning: \(line)") }
+        if canAsk, !warnings.isEmpty {
+            StandardError.write("A load cannot be undone. Continue? [y/N] ")
+            guard ["y", "yes"].contains(readLine()?.trimmingCharacters(in: .whitespaces).lowercased()) else {
+                throw CommandFailure(.refused, "refused", "the load was not confirmed. Nothing was sent.")
+            }
+        }
+        return Set(load.notes + warnings)
     }
 
     /// Without a cluster, only the command's name can tell a built-in ledger from an application's.
@@ -204,8 +240,9 @@ struct LoadOptions: ParsableArguments, Sendable {
     }
 
     /// - Parameter signalExit: the exit code, once a signal has arrived.
-    private func send(_ load: FileLoad, to cluster: Cluster, signalExit: @escaping @Sendable () -> Int32?) async throws
-    {
+    private func send(
+        _ load: FileLoad, to cluster: Cluster, shown: Set<String>, signalExit: @escaping @Sendable () -> Int32?
+    ) async throws {
         let bar = ProgressBar("loading", .count("lines"), isQuiet: output.json)
         let report: FileLoad.Report
         do {
@@ -215,7 +252,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         }
         let total = grouped(report.lines)
         if report.remaining > 0, let code = signalExit() {
-            for line in report.notes { note(line) }
+            showNotes(of: report, except: shown)
             let done = grouped(report.lines - report.remaining)
             note("Stopped after \(done) of \(total) lines. Load the file again to complete it.")
             Foundation.exit(code)
@@ -223,7 +260,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         let earlier = report.refusedEarlier > 0 ? ", \(grouped(report.refusedEarlier)) refused earlier" : ""
         let undelivered = report.undelivered > 0 ? ", \(grouped(report.undelivered)) with a refused `also`" : ""
         show(
-            report,
+            report, except: shown,
             text: "\(grouped(report.applied)) applied, \(grouped(report.repeated)) repeated, "
                 + "\(grouped(report.refused)) refused\(earlier)\(undelivered)")
         if report.refused == 0, report.undelivered > 0 {
@@ -241,12 +278,17 @@ struct LoadOptions: ParsableArguments, Sendable {
                 + "as a file of their own\(label).")
     }
 
-    private func show(_ report: FileLoad.Report, text: String) {
+    private func show(_ report: FileLoad.Report, except shown: Set<String> = [], text: String) {
         var report = report
         // It may come from a variable that is not set.
         if label == "" { report.notes.append("--label is empty, and has no effect.") }
-        for line in report.notes { note(line) }
+        showNotes(of: report, except: shown)
         output.show(report, text: text)
+    }
+
+    private func showNotes(of report: FileLoad.Report, except shown: Set<String>) {
+        for line in report.notes where !shown.contains(line) { note(line) }
+        for line in report.warnings where !shown.contains(line) { note("Warning: \(line)") }
     }
 
     /// Not with `--json`, where standard error has only errors.
