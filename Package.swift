@@ -98,7 +98,7 @@ let package = Package(
                 .embedInCode("V0001_journal.sql"), .embedInCode("V0002_promises.sql"), .embedInCode("V0003_starts.sql"),
                 .embedInCode("V0004_details.sql"), .embedInCode("V0005_versions.sql"),
                 .embedInCode("V0006_schedules.sql"), .embedInCode("V0007_work.sql"),
-                .embedInCode("V0008_erasures.sql"), .embedInCode("views.sql"),
+                .embedInCode("V0008_erasures.sql"), .embedInCode("V0009_runs.sql"), .embedInCode("views.sql"),
             ]),
         // Evaluates the SQL expressions of lists and aggregates.
         .module(

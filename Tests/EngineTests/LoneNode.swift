@@ -33,7 +33,7 @@ final class LoneNode {
 
     init(
         settings: EngineSettings = EngineSettings(), runtime: KindRuntime = KindRuntime(Counter.self), seed: UInt64 = 1,
-        shards: Int = 1
+        shards: Int = 1, isTagged: Bool = false
     ) throws {
         engine = Engine(
             recovery: Recovery(
@@ -44,8 +44,10 @@ final class LoneNode {
             now: now, wall: .zero)
         let address = try NodeAddress("a:1")
         turn { $0.found(name: "a", address: address) }
-        let registration = try JSON.encode(
-            DirectoryCommand.registerKind(name: runtime.name, shards: shards, replication: nil))
+        var change = DirectoryChange(
+            .registerKind(name: runtime.name, shards: shards, replication: nil), request: .zero)
+        change.isTagged = isTagged
+        let registration = try JSON.encode(change)
         var token = ask(.cluster(.directory(registration)))
         try pass(.seconds(10)) {
             if case .failed? = self.responses[token] { token = self.ask(.cluster(.directory(registration))) }

@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastEngine
 import HoldfastPrimitives
+import HoldfastRaft
 import TestSupport
 import Testing
 
@@ -24,6 +25,38 @@ import Testing
         var lives = SlicingLives(seed: (firstSeed - 1 + UInt64(run)) &* 104_729)
         for _ in 0..<Self.cuts / Self.runs { try lives.next() }
         #expect(lives.cutsDuring == Set(SlicingLives.Activity.allCases), "seed \(lives.seed)")
+    }
+
+    @Test(arguments: 1...runs)
+    func `after a power cut, the log and the views have all of an atomic request or none`(run: Int) throws {
+        let seed = (firstSeed - 1 + UInt64(run)) &* 15_485_863
+        var generator = RandomGenerator(seed: seed)
+        var (folder, disk, acknowledged) = (Folder(), FaultyDisk(), LogIndex.zero)
+        for cut in 1...Self.cuts / Self.runs / 5 {
+            if cut % 20 == 0 { (folder, disk, acknowledged) = (Folder(), FaultyDisk(), .zero) }
+            let (file, recovery) = try JournalFile.opened(folder, disk.options)
+            if recovery.groups.isEmpty {
+                try file.write(batch { $0.createGroup(descriptor()) })
+                try file.write(batch { $0.hardState(group1, term: Term(1), vote: nil) })
+            }
+            var log = LogMaker(last: recovery.groups.first?.log.entries.last.map { LogPoint($0) } ?? .zero)
+            let shown = try #require(try file.connection.integer("SELECT count(*) FROM events"))
+            #expect(
+                log.last.index >= acknowledged && log.last.index.rawValue % 7 == 0 && shown % 7 == 0, "seed \(seed)")
+            disk.fail(at: .random(in: 1...60, using: &generator), of: .changes, isLasting: true, .dead)
+            while !disk.hasFailed {
+                let next = batch {
+                    $0.append(group1, log.run(of: 7))
+                    $0.commit(group1, log.last.index)
+                }
+                guard (try? file.write(next)) != nil else { break }
+                acknowledged = log.last.index
+            }
+            file.kill()
+            try #require(disk.hasFailed)
+            disk.fail(at: nil)
+            disk.cutPower(FaultyDisk.Cut.allCases.randomElement(using: &generator)!, seed: generator.next())
+        }
     }
 }
 

@@ -48,8 +48,10 @@ package struct DirectoryChange: Codable, Sendable {
     package var request: UniqueID?
     /// For a `join` without a name: the member that the new node replaces, and whose name it gets.
     package var predecessor: NodeID?
+    /// For `registerKind`: whether a new kind has tags. An existing kind stays as it is.
+    package var isTagged = false
 
-    private enum CodingKeys: CodingKey { case request, predecessor }
+    private enum CodingKeys: CodingKey { case request, predecessor, tagged }
 
     /// Gives an id to the commands that can be undone.
     package init(_ command: DirectoryCommand, request: UniqueID) {
@@ -67,6 +69,7 @@ package struct DirectoryChange: Codable, Sendable {
         let values = try decoder.container(keyedBy: CodingKeys.self)
         request = try values.decodeIfPresent(UniqueID.self, forKey: .request)
         predecessor = try values.decodeIfPresent(NodeID.self, forKey: .predecessor)
+        isTagged = try values.decodeIfPresent(Bool.self, forKey: .tagged) ?? false
     }
 
     package func encode(to encoder: any Encoder) throws {
@@ -74,6 +77,7 @@ package struct DirectoryChange: Codable, Sendable {
         var values = encoder.container(keyedBy: CodingKeys.self)
         try values.encodeIfPresent(request, forKey: .request)
         try values.encodeIfPresent(predecessor, forKey: .predecessor)
+        if isTagged { try values.encode(true, forKey: .tagged) }
     }
 }
 

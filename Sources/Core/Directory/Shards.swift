@@ -11,6 +11,16 @@ public struct KindRecord: Hashable, Codable, Sendable {
     public var firstGroup: GroupID
     /// The numbers of shards that it had before restores multiplied them, ascending; nil if none did.
     package var formerShards: [Int]?
+    /// True or nil, so that the JSON of other kinds has no such field.
+    private var tagged: Bool?
+
+    /// Whether ids with the same tag are in the same shard, as atomic requests require.
+    public package(set) var isTagged: Bool {
+        get { tagged == true }
+        set { tagged = newValue ? true : nil }
+    }
+
+    package var sharding: Sharding { Sharding(shards: shards, isTagged: isTagged) }
 
     public init(name: String, shards: Int, replication: Int, firstGroup: GroupID) {
         self.name = name
@@ -23,10 +33,7 @@ public struct KindRecord: Hashable, Codable, Sendable {
     package func accepts(shards count: Int) -> Bool { count == shards || formerShards?.contains(count) == true }
 
     /// The number of the shard that contains `entity`. Part of the disk format: never change it.
-    public func shard(of entity: [UInt8]) -> Int {
-        // The modulo of an unsigned number below 2⁶³ always fits.
-        Int(Checksum.xxh64(entity) % UInt64(shards))
-    }
+    public func shard(of entity: [UInt8]) -> Int { sharding.shard(of: entity) }
 
     /// The group that replicates the shard that contains `entity`.
     public func group(of entity: [UInt8]) -> GroupID {

@@ -319,7 +319,7 @@ extension Engine {
         for replica in swept { replica.activation.isDue = true }
         for replica in activeReplicas { visit(replica) }
         compareStates(among: swept)
-        unpinTested()
+        releasePins()
         divideMemory()
         migrateStates()
         continueErasures()

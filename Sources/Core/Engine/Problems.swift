@@ -109,7 +109,7 @@ extension Engine {
             member.id == node
             ? 0 : (link?.time(now: now, interval: settings.clockInterval)).map { ($0 - wall).milliseconds }
         state.isDiskImpaired = link?.isImpaired(now: now, interval: settings.impairmentInterval) ?? disk.isImpaired
-        state.format = link.map { min(UInt32($0.version), FormatVersion.newest) } ?? settings.formats.upperBound
+        state.format = link.map { FormatVersion.floor(ofWireVersion: $0.version) } ?? settings.formats.upperBound
         return state
     }
 

@@ -29,10 +29,10 @@ public struct EntityID: Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The shard that contains this entity, of `count` shards of its kind. It never changes, as it decides where data
-    /// is stored.
+    /// is stored. It ignores tags; for a tagged kind, use `KindRecord.shard(of:)`.
     public func shard(of count: Int) -> Int {
         precondition(count > 0, "an entity cannot be in one of \(count) shards")
-        return Int(Checksum.xxh64(bytes) % UInt64(count))
+        return Sharding(shards: count, isTagged: false).shard(of: bytes)
     }
 
     public var description: String { String(decoding: bytes, as: UTF8.self) }

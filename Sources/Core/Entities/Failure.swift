@@ -40,6 +40,8 @@ extension Failure.Code {
     public static let tooLarge = Self("too-large")
     /// The cluster has no such kind.
     public static let unknownKind = Self("unknown-kind")
+    /// The kind was created without tags, which atomic requests need.
+    public static let kindNotTagged = Self("kind-not-tagged")
     /// The kind lists no such command.
     public static let unknownCommand = Self("unknown-command")
     /// The command has a member that the kind's code does not know, perhaps from a newer program. Nothing happened. See
@@ -93,13 +95,28 @@ extension Failure.Code {
 }
 
 extension Failure {
-    /// Refuses what nodes of release 0.3 would misread or ignore, while the cluster's format floor still allows them.
+    /// Refuses what nodes of older releases would misread or ignore, while the cluster's format floor still allows them.
     /// - Parameter feature: the subject of a sentence, as in "loading a file".
     package static func needsFinalize(_ feature: String) -> Failure {
         Failure(
             Code("format-holdout"),
             "\(feature) is not possible while the cluster allows nodes of an older release; nothing happened. Upgrade "
                 + "every node, run `holdfast cluster finalize`, and try again")
+    }
+
+    package static func notTagged(_ kind: String) -> Failure {
+        Failure(
+            .kindNotTagged,
+            "the kind “\(kind)” was created without tags, which atomic requests need; nothing happened. Start a new "
+                + "cluster with --tagged-kinds \(kind), or restore a backup of this one with `journal restore "
+                + "--tagged-kinds \(kind)`")
+    }
+
+    /// The same failure, with the entity of an atomic request that caused it.
+    package func naming(_ entity: [UInt8]) -> Failure {
+        var named = self
+        named.message = "“\(String(decoding: entity, as: UTF8.self))”: \(message)"
+        return named
     }
 
     package static func tooLongToErase(floor: UInt32) -> Failure {

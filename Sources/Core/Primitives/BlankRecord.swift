@@ -70,7 +70,7 @@ public struct BlankRecord: Hashable, Sendable {
         recordedAt = WallTime(milliseconds: try reader.read())
         age = isOld ? nil : ShardAge(milliseconds: try reader.read())
         version = isOld ? 1 : try reader.read()
-        let tag: UInt8 = try reader.read()
+        let tag = try reader.read(UInt8.self) & ~RunFlag.bit
         session = tag == 1 ? try reader.readSessionRequest() : nil
         hasKey = tag == 2
         if !isOld { _ = try reader.read(UInt64.self) }

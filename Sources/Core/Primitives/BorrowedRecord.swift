@@ -39,6 +39,8 @@ package struct BorrowedRecord {
     package var reply = UnsafeRawBufferPointer(start: nil, count: 0)
     /// Nil: format 1.
     package var details: Details?
+    /// As `Entry.continuesRun`. Only format 2 stores it.
+    package var continuesRun = false
 
     /// An empty record, to be filled from columns.
     package init() {}
@@ -85,8 +87,9 @@ package struct BorrowedRecord {
         guard let skeleton = reader.number(UInt8.self), let firstRevision = reader.number(UInt64.self),
             let recordedAt = reader.number(Int64.self),
             let age = reader.number(Int64.self), let version = reader.number(UInt32.self),
-            let tag = reader.number(UInt8.self), tag <= 2
+            let flaggedTag = reader.number(UInt8.self), case let tag = flaggedTag & ~RunFlag.bit, tag <= 2
         else { return false }
+        continuesRun = flaggedTag != tag
         self.firstRevision = firstRevision
         self.recordedAt = recordedAt
         if tag == 1, !readSession(&reader) { return false }
@@ -223,6 +226,7 @@ extension BorrowedRecord {
         writer.write(details.age)
         writer.write(details.version)
         writeRequest(to: &writer)
+        if continuesRun { start.assumingMemoryBound(to: UInt8.self)[RunFlag.offset] |= RunFlag.bit }
         let digest = writer.next
         writer.write(UInt64(0))
         let content = writer.next

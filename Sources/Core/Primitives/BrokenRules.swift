@@ -104,6 +104,14 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let trustStates = BrokenRules(77)
     package static let forgetRebuiltStates = BrokenRules(123)
 
+    // Atomic requests.
+    package static let cutRunInMessage = BrokenRules(80)
+    package static let cutRunInLoad = BrokenRules(81)
+    package static let cutRunInWindow = BrokenRules(82)
+    package static let proposeBeforeAllDecided = BrokenRules(83)
+    package static let keyOnFirstOnly = BrokenRules(84)
+    package static let ignoreTag = BrokenRules(85)
+
     // Recovery from a lost majority.
     package static let campaignWhileFrozen = BrokenRules(110)
     package static let keepAnyLog = BrokenRules(111)

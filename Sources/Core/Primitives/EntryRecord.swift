@@ -19,6 +19,8 @@ public struct EntryRecord: Hashable, Sendable {
     public var recordedAt: WallTime
     /// The fields of format 2; nil in the directory's records, and in those of release 0.1.
     public var details: Details?
+    /// As `Entry.continuesRun`. It is stored only together with `details`.
+    package var continuesRun = false
 
     public init(
         entity: [UInt8], firstRevision: UInt64, events: [UInt8], request: RequestID?, fingerprint: UInt64,
@@ -101,6 +103,7 @@ extension EntryRecord {
                     record.firstRevision = firstRevision
                     record.fingerprint = fingerprint
                     record.recordedAt = recordedAt.milliseconds
+                    record.continuesRun = continuesRun
                     return withDetails(&record)
                 }
             }
@@ -171,6 +174,7 @@ extension EntryRecord {
         firstRevision = record.firstRevision
         recordedAt = WallTime(milliseconds: record.recordedAt)
         fingerprint = record.fingerprint
+        continuesRun = record.continuesRun
         entity.overwrite(with: record.entity)
         events.overwrite(with: record.events)
         reply = Array(copying: record.reply)
@@ -206,6 +210,21 @@ extension [UInt8] {
 extension Entry {
     /// Whether it is a record of format 2.
     public var hasDetails: Bool { type == .record && payload.first == EntryRecord.formatTwo }
+
+    /// Whether the next entry belongs to the same atomic request.
+    ///
+    /// The consecutive entries of such a request are called a *run*. No log, message or checkpoint may end with an
+    /// entry that continues one (hazard torn-run).
+    package var continuesRun: Bool {
+        payload.count > RunFlag.offset && payload[RunFlag.offset] & RunFlag.bit != 0 && hasDetails
+    }
+}
+
+/// Where a record of format 2 stores `Entry.continuesRun`: in the byte for the type of its request id. That byte is part
+/// of the skeleton, so the flag survives an erasure.
+enum RunFlag {
+    static var offset: Int { 30 }
+    static var bit: UInt8 { 0x80 }
 }
 
 extension ByteWriter {

@@ -15,11 +15,19 @@ public enum FormatVersion {
     /// Wire version 4 and journal schema 8: erasures in rows, ids compared as bytes, retained history for new replicas,
     /// and idempotency keys in the order of the log, for a time that each kind chooses.
     public static let fourth: UInt32 = 4
+    /// Wire version 7 and journal schema 9: tagged kinds and atomic requests. Wire versions 5 and 6 added nothing that
+    /// is stored, so no cluster has them as its floor.
+    public static let seventh: UInt32 = 7
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
-    public static let newest: UInt32 = fourth
-    /// Wire versions 5 and 6 add requests and nothing that is stored, so they need no floor.
-    package static let newestOnWire: UInt32 = 6
+    public static let newest: UInt32 = seventh
+    /// A wire version that only adds requests may be newer than the newest floor.
+    package static let newestOnWire: UInt32 = 7
+
+    /// The highest floor that a node with this wire version supports.
+    package static func floor(ofWireVersion version: UInt16) -> UInt32 {
+        min(UInt32(version), version >= seventh ? newest : fourth)
+    }
 }
 
 // The first version that has each feature. Compare floors and peers with these, so that the code says what it asks.
@@ -96,6 +104,9 @@ extension FormatVersion {
     package static var flowWaits: UInt32 { 6 }
     /// A command can say that nobody has checked its targets against the caller's token.
     package static var commandTargets: UInt32 { 6 }
+
+    /// Kinds can be tagged, and logs can contain the runs of atomic requests.
+    package static var atomicRequests: UInt32 { seventh }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.
@@ -104,6 +115,8 @@ public enum Limits {
     public static let entityIDBytes = 1...512
     /// Bytes of one command, query or event, encoded.
     public static let payloadBytesMax = 1 << 20
+    /// Commands or queries in one atomic request.
+    public static let atomicCommandsMax = 100
     /// Bytes of an idempotency key (`Idempotency-Key`, `--request-id`).
     public static let requestKeyBytes = 1...255
     /// The times for which a kind may remember them.

@@ -79,6 +79,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("join", nil, [69], "No seed answered, or it refused the node."),
         ErrorCode("journal", nil, [74], "The journal cannot be used, or its disk failed."),
         ErrorCode("kind-not-running", 503, [], "The node that was asked does not run the kind's code: ask another."),
+        ErrorCode(
+            "kind-not-tagged", 400, [64],
+            "Atomic requests need a kind that was created or restored with `--tagged-kinds`."),
         ErrorCode("last-node", 409, [65], "The only node cannot be removed."),
         ErrorCode("listen", nil, [69], "The port is taken, or may not be listened on."),
         ErrorCode(
@@ -159,6 +162,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("status-conflict", 409, [65], "The node's status does not allow this."),
         ErrorCode("store-denied", nil, [65], "The S3 server refused the credentials, or they lack a permission."),
         ErrorCode("store-unavailable", nil, [69], "The archive's folder or server cannot be reached: try again."),
+        ErrorCode(
+            "tag-in-use", nil, [65],
+            "A restore cannot give a kind tags, because one of its stored ids already has a tag."),
         ErrorCode("timed-out", 503, [69], "No answer came in time."),
         ErrorCode("tls-required", 400, [], "The port serves only https: change the URL."),
         ErrorCode("too-early", nil, [65], "The journal or archive lacks what was recorded at the time asked for."),

@@ -38,6 +38,8 @@ public struct EntityCommand: Hashable, Sendable {
     @usableFromInline package var previousMessage: UInt64?
     /// As in `CommandRequest`; from wire version 6 on.
     @usableFromInline package var hasUncheckedTargets = false
+    /// Whether `payload` holds the commands of an `AtomicRequest`; from wire version 7 on.
+    @usableFromInline package var isAtomic = false
 
     @inlinable public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?, attempt: Attempt = .first,
@@ -65,6 +67,8 @@ public struct EntityQuery: Hashable, Sendable {
     public var consistency: ReadConsistency
     /// `.afterLoss`: the process that had it ended or fell silent, perhaps because of it.
     public var attempt: Attempt
+    /// Whether `payload` holds the queries of an `AtomicRequest`; from wire version 7 on.
+    package var isAtomic = false
     /// The caller's span, if it traces.
     public var traceparent: Traceparent?
 
@@ -233,6 +237,11 @@ extension Request {
     /// Whether it is a command with an idempotency key.
     package var hasKey: Bool {
         if case .command(let command) = self, case .key? = command.request { true } else { false }
+    }
+
+    /// A command's idempotency key.
+    package var key: [UInt8]? {
+        if case .command(let command) = self, case .key(let key)? = command.request { key } else { nil }
     }
 
     /// For how long a shard's owner may keep it before it answers; nil for all but a question about a flow.

@@ -24,6 +24,8 @@ private enum RequestTag {
     /// These precede a command, in this order and after `firstSentAfter`, from wire version 6 on.
     static let previousMessage: UInt8 = 35
     static let uncheckedTargets: UInt8 = 36
+    /// Directly precedes a command or a query, from wire version 7 on.
+    static let atomic: UInt8 = 37
 }
 
 /// The first byte of a request id.
@@ -69,6 +71,7 @@ extension ByteWriter {
                 write(number)
             }
             if command.hasUncheckedTargets { write(RequestTag.uncheckedTargets) }
+            if command.isAtomic { write(RequestTag.atomic) }
             write(
                 command.caller != nil
                     ? RequestTag.commandWithCaller
@@ -86,6 +89,7 @@ extension ByteWriter {
             if let revision = command.expectedRevision { write(revision) }
         case .query(let query):
             if let parent = query.traceparent { write(prefix: parent) }
+            if query.isAtomic { write(RequestTag.atomic) }
             write(query.attempt == .first ? RequestTag.query : RequestTag.retriedQuery)
             writeShort(query.kind)
             writeShort(query.entity)
@@ -236,6 +240,7 @@ extension ByteReader {
             let number = try read(UInt64.self)
             return try readCommand(after: tag) { $0.previousMessage = number }
         case RequestTag.uncheckedTargets: return try readCommand(after: tag) { $0.hasUncheckedTargets = true }
+        case RequestTag.atomic: return try readAtomicRequest()
         case let other: throw MalformedBytes("request \(other) is not known")
         }
     }
@@ -250,6 +255,19 @@ extension ByteReader {
         }
         complete(&command)
         return .command(command)
+    }
+
+    private mutating func readAtomicRequest() throws(MalformedBytes) -> Request {
+        let tag = try read(UInt8.self)
+        switch tag < RequestTag.traced ? try readRequest(tag: tag) : nil {
+        case .command(var command)?:
+            command.isAtomic = true
+            return .command(command)
+        case .query(var query)? where query.consistency == .linearizable:
+            query.isAtomic = true
+            return .query(query)
+        default: throw MalformedBytes("request \(tag) cannot be atomic")
+        }
     }
 
     private mutating func readCommand() throws(MalformedBytes) -> EntityCommand {
@@ -371,7 +389,7 @@ extension Request {
     /// the request would then mean something else.
     public func spoken(in version: UInt16) -> Request? {
         guard version < FormatVersion.newestOnWire else { return self }
-        guard version >= FormatVersion.oldest else { return nil }
+        guard version >= (isAtomic ? FormatVersion.atomicRequests : FormatVersion.oldest) else { return nil }
         switch self {
         case .shard(let question):
             return question.refusal(in: version) == nil ? question.spoken(in: version).map(Request.shard) : nil

@@ -60,9 +60,13 @@ struct Log: Sendable {
         return Array(entries[offset(from)...offset(through)])
     }
 
-    /// The entries from `from` on that fit one message: at least one if there is one.
-    /// - Parameter newest: the last entries of this log. Saves a copy if they are the result.
-    func batch(from: LogIndex, entriesMax: Int, bytesMax: Int, newest: [Entry] = []) -> (entries: [Entry], bytes: Int) {
+    /// The entries from `from` on that fit one message: at least one if there is one, and always up to the end of a run.
+    /// - Parameters:
+    ///   - newest: the last entries of this log. Saves a copy if they are the result.
+    ///   - cutsRuns: only for the simulator's mutations.
+    func batch(from: LogIndex, entriesMax: Int, bytesMax: Int, newest: [Entry] = [], cutsRuns: Bool = false) -> (
+        entries: [Entry], bytes: Int
+    ) {
         precondition(from > base.index, "entry \(from) is before the window's base \(base.index)")
         guard from <= last.index else { return ([], 0) }
         let start = offset(from)
@@ -73,6 +77,10 @@ struct Log: Sendable {
             let cost = Self.cost(entries[end])
             if end > start, total + cost > bytesMax { break }
             total += cost
+            end += 1
+        }
+        while end < entries.count, entries[end - 1].continuesRun, !cutsRuns {
+            total += Self.cost(entries[end])
             end += 1
         }
         let isNewest = newest.count == end - start && newest[0].index == from
@@ -111,9 +119,11 @@ struct Log: Sendable {
     }
 
     /// Drops entries from the front: those up to `unneeded`, and those up to `limit` while the window is larger than
-    /// `bytesMax`.
-    mutating func trim(through limit: LogIndex, unneeded: LogIndex, bytesMax: Int) {
-        while let first = entries.first, first.index <= limit, first.index <= unneeded || bytes > bytesMax {
+    /// `bytesMax`. It drops whole runs, so that a peer gets each run either from the journal or from memory.
+    mutating func trim(through limit: LogIndex, unneeded: LogIndex, bytesMax: Int, cutsRuns: Bool = false) {
+        var isInRun = false
+        while let first = entries.first, first.index <= limit, isInRun || first.index <= unneeded || bytes > bytesMax {
+            isInRun = first.continuesRun && !cutsRuns
             base = position(first)
             bytes -= Self.cost(first)
             entries.removeFirst()

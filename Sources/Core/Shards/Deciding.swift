@@ -118,14 +118,6 @@ extension ShardMachine {
         _ command: CommandRequest, _ fingerprint: CommandFingerprint, at position: Int, value: any EntityValue,
         revision: UInt64, salt: UniqueID, _ trial: Trial, floor: UInt32
     ) throws(Failure) -> Submission {
-        let wall = clock.time
-        let details = EntryRecord.Details(age: clock.reading, version: runtime.version, salt: salt)
-        var record = EntryRecord(
-            entity: command.entity, firstRevision: revision + 1, events: RecordedOutcome.noEvents,
-            request: command.request, fingerprint: fingerprint.recorded, reply: [], recordedAt: wall, details: details)
-        var proposal = Proposal(
-            entity: command.entity, position: position, value: nil, revision: revision, request: command.request,
-            fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
         var context = context(of: command, revision: revision, salt: salt)
         if hasTimers { context.expiry = nextExpiry(of: command.entity)?.due }
         let decided: Decided
@@ -137,6 +129,25 @@ extension ShardMachine {
             decided = value.decide(
                 command: command.name, payload: command.payload, in: context, bytesMax: settings.stateBytesMax)
         }
+        return try stage(
+            decided, of: command, fingerprint, at: position, revision: revision, salt: salt, trial, floor: floor)
+    }
+
+    /// Turns a decision into its record, or into an answer if it needs none.
+    @inline(__always)
+    mutating func stage(
+        _ decided: consuming Decided, of command: CommandRequest, _ fingerprint: CommandFingerprint, at position: Int,
+        revision: UInt64, salt: UniqueID, _ trial: Trial, floor: UInt32, continuesRun: Bool = false
+    ) throws(Failure) -> Submission {
+        let wall = clock.time
+        let details = EntryRecord.Details(age: clock.reading, version: runtime.version, salt: salt)
+        var record = EntryRecord(
+            entity: command.entity, firstRevision: revision + 1, events: RecordedOutcome.noEvents,
+            request: command.request, fingerprint: fingerprint.recorded, reply: [], recordedAt: wall, details: details)
+        var proposal = Proposal(
+            entity: command.entity, position: position, value: nil, revision: revision, request: command.request,
+            fingerprint: fingerprint.recorded, outcome: CommandResult(json: []), recordedAt: wall, age: details.age)
+        record.continuesRun = continuesRun
         switch decided {
         case .failed(let failure):
             guard let outcome = refusal(on: command, failure) else { throw failure }
@@ -169,7 +180,7 @@ extension ShardMachine {
     }
 
     @inline(__always)
-    private func context(of command: CommandRequest, revision: UInt64, salt: UniqueID) -> Context {
+    func context(of command: CommandRequest, revision: UInt64, salt: UniqueID) -> Context {
         var context = Context(
             entity: command.entity, revision: revision, now: Moment(clock.time), caller: command.caller,
             request: command.request, salt: salt, span: command.traceparent)
@@ -325,6 +336,14 @@ struct Proposals: Sendable {
 
     func pending(_ key: KeyTable.Key) -> ProposedRequest? { keys[key] }
     var keyCount: Int { keys.count }
+
+    /// What the proposal at this index will reply once it is committed.
+    func reply(at index: LogIndex) -> StoredReply? {
+        guard let first = queue.first, index >= first.index else { return nil }
+        // Only the few entries that are not proposals lie between them, so the search is short.
+        let logged = queue.prefix(index - first.index + 1).last { $0.index == index }
+        return logged.map { $0.record.reply(at: index, term: $0.term) }
+    }
 
     mutating func append(_ logged: Logged) {
         let pending = ProposedRequest(index: logged.index, fingerprint: logged.record.proposal.fingerprint)

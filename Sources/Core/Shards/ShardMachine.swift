@@ -161,8 +161,11 @@ public struct ShardMachine: Sendable {
         entities.position(of: entity).map { entities.slots[$0].isPinned } ?? false
     }
 
-    /// - Returns: whether any entity stays pinned.
-    package mutating func unpin(except kept: Set<[UInt8]>) -> Bool { entities.unpin(except: kept) }
+    /// - Returns: whether any entity or idempotency key stays pinned.
+    package mutating func unpin(except kept: Set<[UInt8]>, keys keptKeys: Set<[UInt8]> = []) -> Bool {
+        let hasKeys = keys.unpin(except: keptKeys)
+        return entities.unpin(except: kept) || hasKeys
+    }
 
     /// Whether an entity that is not in memory has no state in the journal either.
     @inline(__always)

@@ -12,6 +12,8 @@ package import HoldfastPrimitives
 /// that all logs are read twice: first by `survey`, then by `split`.
 package struct ShardSplitter {
     private let counts: [String: (old: Int, new: Int)]
+    /// The kinds that have tags in the new cluster.
+    package var taggedKinds: Set<String>
     /// The channels from or to a multiplied kind, by their client ids in the old cluster.
     private var channels: [UInt64: Channel] = [:]
     /// The kinds that get messages from a multiplied one.
@@ -48,7 +50,10 @@ package struct ShardSplitter {
     }
 
     /// - Parameter counts: the multiplied kinds. Each new number of shards is a multiple of the old one.
-    package init(_ counts: [String: (old: Int, new: Int)]) { self.counts = counts }
+    package init(_ counts: [String: (old: Int, new: Int)], taggedKinds: Set<String> = []) {
+        self.counts = counts
+        self.taggedKinds = taggedKinds
+    }
 
     /// The shards that an old one becomes; the first has its name.
     package func shards(from shard: ShardID) -> [ShardID] {
@@ -61,7 +66,7 @@ package struct ShardSplitter {
 
     /// The new shard of an entity; nil if its kind is not multiplied.
     private func home(of entity: [UInt8], _ kind: String) -> Int? {
-        counts[kind].map { Int(Checksum.xxh64(entity) % UInt64($0.new)) }
+        counts[kind].map { Sharding(shards: $0.new, isTagged: taggedKinds.contains(kind)).shard(of: entity) }
     }
 
     // MARK: The survey

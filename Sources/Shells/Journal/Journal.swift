@@ -33,7 +33,7 @@ public final class Journal: Sendable {
     /// The same for its loads.
     private let loadReads: [LoadThread]
     private let traceQueue = TraceQueue()
-    private let isNewestSchemaAllowed = Atomic(false)
+    private let formatFloor = Atomic<UInt32>(0)
 
     /// Opens, locks and recovers the journal in `directory`; creates it if `options` allow it. Blocks, so never call it
     /// on an event loop.
@@ -87,10 +87,10 @@ public final class Journal: Sendable {
         loadReads = (0..<LoadThread.count).map { [reads] _ in LoadThread(openReader, fallback: reads, hop) }
     }
 
-    /// Reports that no earlier release will open the file again, so that it gets its index by entity. Cheap if repeated.
-    package func allowNewestSchema() {
-        guard !isNewestSchemaAllowed.exchange(true, ordering: .relaxed) else { return }
-        writing.submit { [writer] in writer.allowNewestSchema() }
+    /// Reports which earlier releases will not open the file again, so that it can use newer schemas. Cheap if repeated.
+    package func follow(formatFloor floor: UInt32) {
+        guard formatFloor.max(floor, ordering: .relaxed).oldValue < floor else { return }
+        writing.submit { [writer] in writer.follow(formatFloor: floor) }
     }
 
     /// Writes a batch in a transaction and flushes it. On success it is durable on this node.
@@ -111,6 +111,16 @@ public final class Journal: Sendable {
     ) {
         reads.run(completion) { reader throws(JournalError) in
             try reader.entries(group, from: from, through: through, bytesMax: bytesMax)
+        }
+    }
+
+    /// See `JournalReader.entriesForPeer`.
+    package func entriesForPeer(
+        _ group: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int,
+        completion: @escaping @Sendable (Result<LoadedEntries, JournalError>) -> Void
+    ) {
+        reads.run(completion) { reader throws(JournalError) in
+            try reader.entriesForPeer(group, from: from, through: through, bytesMax: bytesMax)
         }
     }
 

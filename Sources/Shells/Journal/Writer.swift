@@ -144,7 +144,10 @@ final class Writer: @unchecked Sendable {
         }
     }
 
-    func allowNewestSchema() { file.mayUseNewestSchema = true }
+    func follow(formatFloor floor: UInt32) {
+        file.mayUseNewestSchema = floor >= FormatVersion.schema8
+        file.mayHaveTags = floor >= FormatVersion.atomicRequests
+    }
 
     /// Makes `drain` give up on batches that cannot be written. Safe on any thread.
     func beginClosing() { isClosing.withLock { $0 = true } }

@@ -74,6 +74,7 @@ extension Engine {
             }
             switch answer.content {
             case .response(let response): respond(to: answer.origin, response)
+            case .decision(let response, let accepted): release(response, accepted: accepted, of: answer, in: replica)
             case .history(let history): load(history, for: answer.origin, from: replica)
             case .shard(let read): load(read, for: answer.origin, from: replica)
             }

@@ -32,6 +32,8 @@ struct Clients {
 
     func name(of client: ClientID) -> String? { names[client] }
 
+    func version(of client: ClientID) -> UInt16? { versions[client] }
+
     @inline(__always)
     mutating func answer(
         _ client: ClientID, _ correlation: UInt64, _ response: Response, _ settings: EngineSettings

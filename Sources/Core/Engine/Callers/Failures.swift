@@ -66,6 +66,13 @@ extension RequestFailure {
             retryAfterMilliseconds: 500)
     }
 
+    static func olderClient(_ kind: String) -> RequestFailure {
+        RequestFailure(
+            .invalid, Failure.Code("unknown-format"),
+            "the kind “\(kind)” has tags, which this client's release does not support; nothing happened. Upgrade the "
+                + "client to 0.7 or later")
+    }
+
     static func noMajority(_ replica: Replica, lost: [NodeID]) -> RequestFailure {
         let shard = replica.group == .directory ? "the directory" : replica.name
         let nodes = lost.map { "node \($0)" }.joined(separator: ", ")

@@ -15,6 +15,8 @@ struct Router {
     /// The nodes that found no owner of a shard, in that order. The directory may be behind, so they are asked last.
     private var misses: [GroupID: (nodes: [NodeID], until: Instant)] = [:]
 
+    var broken: BrokenRules = []
+
     private static let missLifetime = Span.seconds(10)
 
     mutating func follow(_ directory: DirectoryState) {
@@ -43,7 +45,10 @@ struct Router {
     }
 
     mutating func group(kind: String, entity: [UInt8]) -> GroupID? {
-        if lastKind?.name != kind { lastKind = kinds[kind] }
+        if lastKind?.name != kind {
+            lastKind = kinds[kind]
+            if broken.contains(.ignoreTag) { lastKind?.isTagged = false }
+        }
         return lastKind?.group(of: entity)
     }
 }
@@ -178,6 +183,9 @@ extension Engine {
         if version < FormatVersion.newestOnWire {
             if case .shard(let question) = request, let refusal = question.refusal(in: version) {
                 return forwardedReply(id, .failed(refusal), from: target)
+            }
+            if request.isAtomic, version < FormatVersion.atomicRequests {
+                return forwardedReply(id, .failed(.atomicNeedsFinalize), from: target)
             }
             guard let spoken = request.spoken(in: version) else {
                 return forwardedReply(id, .failed(.olderNode(target)), from: target)

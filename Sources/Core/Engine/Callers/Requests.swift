@@ -76,8 +76,11 @@ extension Engine {
         if replica.callers.hasLines, joinLine(pending, in: replica) { return }
         if !crashGuard.entitiesOnTrial.isEmpty, waitBehindTrial(pending, in: replica) { return }
         switch pending.request {
-        case .command(let command): decide(command, pending, replica)
+        case .command(let command):
+            if command.isAtomic { return submitAtomic(pending, to: replica) }
+            decide(command, pending, replica)
         case .query(let query):
+            if query.isAtomic { return submitAtomic(pending, to: replica) }
             if !fireTimersBeforeRead(of: query.entity, in: replica), waitBehindTrial(pending, in: replica) { return }
             ask(query, pending, replica, isLocal: false)
         case .history(let history):
@@ -156,14 +159,14 @@ extension Engine {
     }
 
     /// Room is made when entries are applied, and if every request is refused there are none. So append one.
-    private func makeRoom(in replica: Replica) {
+    func makeRoom(in replica: Replica) {
         guard !disk.isImpaired, let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) else {
             return
         }
         _ = propose(payload, in: replica)
     }
 
-    private func answered(_ value: [UInt8], _ revision: UInt64, in replica: Replica) -> Response {
+    func answered(_ value: [UInt8], _ revision: UInt64, in replica: Replica) -> Response {
         .answered(
             Answered(
                 group: replica.group, shard: replica.shardNumber, index: replica.applied, term: replica.raft.term,
@@ -208,10 +211,11 @@ extension Engine {
 
 extension Request {
     /// The entity of a command or linearizable query: its owner decides those in the order of their arrival.
+    /// Atomic requests have no place in that order.
     fileprivate var orderedEntity: [UInt8]? {
         switch self {
-        case .command(let command): command.entity
-        case .query(let query): query.consistency == .local ? nil : query.entity
+        case .command(let command): command.isAtomic ? nil : command.entity
+        case .query(let query): query.consistency == .local || query.isAtomic ? nil : query.entity
         case .history, .shard, .cluster: nil
         }
     }

@@ -218,13 +218,20 @@ struct UnconfirmedAnswer {
     var isChange = false
 
     /// The answer if this node no longer leads, and if the time is over.
-    var deposed: RequestFailure { isChange ? .changeInDoubt(.ownerChanged, "the shard's owner changed") : .notLeader }
+    var deposed: RequestFailure {
+        if case .decision = content { return .leadershipLost }
+        return isChange ? .changeInDoubt(.ownerChanged, "the shard's owner changed") : .notLeader
+    }
     var expired: RequestFailure {
-        isChange ? .changeInDoubt(.timedOut, "a majority of the shard's replicas did not answer in time") : .unconfirmed
+        if case .decision = content { return .uncommitted }
+        return isChange
+            ? .changeInDoubt(.timedOut, "a majority of the shard's replicas did not answer in time") : .unconfirmed
     }
 
     enum Content {
         case response(Response)
+        /// The response to an atomic request whose entries are in the log, with the number of accepted commands.
+        case decision(Response, accepted: Int)
         /// Still to be read from the journal.
         case history(EntityHistory)
         case shard(ShardRead)

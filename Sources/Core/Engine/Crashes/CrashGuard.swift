@@ -23,7 +23,7 @@ final class CrashGuard {
         @exclusivity(unchecked)
     #endif
     var suspects = Suspects()
-    /// The groups that keep entities in memory for trials.
+    /// The groups that keep entities in memory for trials or atomic requests.
     var groupsWithPins: Set<GroupID> = []
     /// The entities of `requests`.
     #if !DEBUG && !CHECKED_ACCESS

@@ -119,7 +119,7 @@ extension Engine {
         return request
     }
 
-    private func shardRequest(_ command: EntityCommand, work: UInt64?) -> CommandRequest {
+    func shardRequest(_ command: EntityCommand, work: UInt64?) -> CommandRequest {
         let wasRunning = crashGuard.wasRunning(Execution(command), command.request, now: now)
         var request = CommandRequest(
             entity: command.entity, name: command.name, payload: command.payload, request: command.request,
@@ -175,6 +175,8 @@ extension Engine {
     /// Keeps the order of an entity's requests while an earlier one waits for a trial; false if none does.
     @inline(never)
     func waitBehindTrial(_ pending: OpenRequest, in replica: Replica) -> Bool {
+        // An atomic request can be tried only after all its entities are loaded.
+        if pending.request.isAtomic { return false }
         let execution: Execution
         switch pending.request {
         case .command(let command) where command.attempt != .afterLoss:
@@ -195,11 +197,15 @@ extension Engine {
         return true
     }
 
-    func unpinTested() {
+    /// Releases the entities and keys that no waiting request needs any more.
+    func releasePins() {
         guard !crashGuard.groupsWithPins.isEmpty else { return }
-        let waiting = Set(crashGuard.requests.compactMap { $0.request.subject?.entity })
-        crashGuard.groupsWithPins = crashGuard.groupsWithPins.filter {
-            replica($0)?.shard?.unpin(except: waiting) ?? false
+        let onTrial = Set(crashGuard.requests.flatMap(\.request.entities))
+        crashGuard.groupsWithPins = crashGuard.groupsWithPins.filter { group in
+            guard let replica = replica(group) else { return false }
+            let loading = replica.callers.parked.values.joined().map(\.request).filter(\.isAtomic)
+            let entities = onTrial.union(loading.flatMap(\.entities))
+            return replica.shard?.unpin(except: entities, keys: Set(loading.compactMap(\.key))) ?? false
         }
     }
 
@@ -216,6 +222,7 @@ extension Engine {
         case nil: return
         case .request(let pending):
             guard let replica = replica(keeping: pending.request) else { return }
+            if pending.request.isAtomic { return dryRunAtomic(pending.request, in: replica) }
             switch pending.request {
             case .command(let command): replica.shard?.dryRun(shardRequest(command, work: pending.work))
             case .query(let query):

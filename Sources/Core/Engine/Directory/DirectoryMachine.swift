@@ -94,7 +94,12 @@ extension Engine {
             respond(to: pending.origin, isMember ? .json(clusterMap(of: directory)) : .failed(.joining))
         case .openSession:
             reject(pending, .malformed("sessions need not be opened"))
-        case .replica(let inquiry): dispatch(pending, inquiry)
+        case .replica(let inquiry):
+            // An older client's backup or archive would lose the tags, and its erasures would miss entries of runs.
+            if ignoresTags(pending.origin), let kind = directory?.kinds.first(where: \.isTagged) {
+                return reject(pending, .olderClient(kind.name))
+            }
+            dispatch(pending, inquiry)
         case .status:
             guard let replica = coordinatingReplica(for: pending) else { return }
             guard let status = clusterStatus() else { return reject(pending, .noOwner) }
@@ -113,7 +118,12 @@ extension Engine {
         case .recovery(let step): dispatch(pending, step)
         case .change(let change):
             guard let replica = coordinatingReplica(for: pending) else { return }
-            decide(change.command, request: change.request, predecessor: change.predecessor, pending, replica)
+            guard !change.isTagged || formatFloor >= FormatVersion.atomicRequests else {
+                return reject(pending, RequestFailure(.invalid, .needsFinalize("a kind with tags")))
+            }
+            decide(
+                change.command, request: change.request, predecessor: change.predecessor, isTagged: change.isTagged,
+                pending, replica)
         case .operatorLog(let request):
             if let replica = coordinatingReplica(for: pending) { answer(request, pending, replica) }
         case .archive(let request):
@@ -142,8 +152,8 @@ extension Engine {
     /// Proposes a change of the directory; the caller gets the map as it is then.
     /// - Parameter pending: nil for the coordinator's own plans.
     func decide(
-        _ command: DirectoryCommand, request id: UniqueID? = nil, predecessor: NodeID? = nil, _ pending: OpenRequest?,
-        _ replica: Replica
+        _ command: DirectoryCommand, request id: UniqueID? = nil, predecessor: NodeID? = nil, isTagged: Bool = false,
+        _ pending: OpenRequest?, _ replica: Replica
     ) {
         let request = replica.directory!.newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
         if let request, replica.directory!.newest.requests.contains(request) { return record([], pending, replica) }
@@ -155,7 +165,7 @@ extension Engine {
             if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
                 events.append(.formatFinalized(floor: settings.formats.upperBound))
             }
-            record(events, for: request, pending, replica)
+            record(events, for: request, isTagged: isTagged, pending, replica)
         } catch {
             if let pending { refuse(error, pending, replica) }
         }
@@ -187,14 +197,18 @@ extension Engine {
 
     /// Proposes events that were decided on the newest state.
     /// - Parameter request: is logged even without events, so that a late copy of the request changes nothing either.
-    func record(_ events: [DirectoryEvent], for request: String? = nil, _ pending: OpenRequest?, _ replica: Replica) {
+    func record(
+        _ events: [DirectoryEvent], for request: String? = nil, isTagged: Bool = false, _ pending: OpenRequest?,
+        _ replica: Replica
+    ) {
         guard !events.isEmpty || request != nil else {
             guard let pending else { return }
             // Nothing to do, judging by a state that may not be committed yet.
             return respondOnceConfirmed(
                 .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
         }
-        guard let (index, term) = propose(.general(events), for: request, pending, replica) else { return }
+        guard let (index, term) = propose(DirectoryEvents(events, isTagged: isTagged), for: request, pending, replica)
+        else { return }
         if let pending { replica.callers.wait(forEntry: index, term, pending) }
     }
 

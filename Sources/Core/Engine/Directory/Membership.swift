@@ -136,6 +136,7 @@ extension Engine {
         guard membership.isRestored, let directory = directoryReplica?.directory?.committed else { return }
         membership.isFollowDue = false
         reviewEverything()
+        router.broken = settings.broken
         router.follow(directory)
         followMembers(directory)
         announceStartIfLost(in: directory)

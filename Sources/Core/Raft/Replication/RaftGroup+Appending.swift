@@ -126,6 +126,11 @@ extension RaftGroup {
             checksum = entry.checksum
             lastTerm = entry.term
         }
+        // A later leader commits whatever its log has, which must not be half of a request (hazard torn-run).
+        guard !entries[entries.count - 1].continuesRun else {
+            outputs.fault = "group \(group): the leader of term \(term) sent only a part of an atomic request"
+            return nil
+        }
         return configurations
     }
 

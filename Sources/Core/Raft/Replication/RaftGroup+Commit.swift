@@ -11,13 +11,24 @@ extension RaftGroup {
         _ type: EntryType, _ payload: [UInt8], into outputs: inout Outputs
     ) -> Proposal {
         precondition(type != .configuration, "group \(group): a configuration was proposed as a plain entry")
+        if let rejection = rejection(ofProposalWith: payload.count) { return rejection }
+        return .appended(index: append(type, payload, into: &outputs), term: term)
+    }
+
+    /// Appends all records of an atomic request, or none. The result has the index of the first one.
+    package mutating func propose(run payloads: [[UInt8]], into outputs: inout Outputs) -> Proposal {
+        if let rejection = rejection(ofProposalWith: payloads.reduce(0) { $0 + $1.count }) { return rejection }
+        let first = log.last.index.next
+        for payload in payloads { append(.record, payload, into: &outputs) }
+        return .appended(index: first, term: term)
+    }
+
+    @inline(__always)
+    private func rejection(ofProposalWith bytes: Int) -> Proposal? {
         guard role == .leader else { return .notLeader }
         guard transfer == nil else { return .transferring }
         // If nothing is pending, even a proposal over the limit is accepted, alone.
-        guard uncommittedBytes == 0 || uncommittedBytes + payload.count <= settings.uncommittedBytesMax else {
-            return .overloaded
-        }
-        return .appended(index: append(type, payload, into: &outputs), term: term)
+        return uncommittedBytes == 0 || uncommittedBytes + bytes <= settings.uncommittedBytesMax ? nil : .overloaded
     }
 
     @discardableResult
@@ -128,7 +139,7 @@ extension RaftGroup {
         }
         let base = log.base.index
         let bytesMax = role == .leader ? settings.windowBytesMax : min(settings.windowBytesMax, 32 << 10)
-        log.trim(through: limit, unneeded: unneeded, bytesMax: bytesMax)
+        log.trim(through: limit, unneeded: unneeded, bytesMax: bytesMax, cutsRuns: isBroken(.cutRunInWindow))
         if keepingNothing { log.release() }
         if log.base.index > base { configurations.trim(through: log.base.index) }
     }

@@ -54,7 +54,7 @@ extension RaftGroup {
             if shared.from != peers[slot].next || shared.entries.isEmpty {
                 let batch = log.batch(
                     from: peers[slot].next, entriesMax: settings.appendEntriesMax, bytesMax: settings.appendBytesMax,
-                    newest: outputs.entries)
+                    newest: outputs.entries, cutsRuns: isBroken(.cutRunInMessage))
                 shared = SharedBatch(from: peers[slot].next, entries: batch.entries, bytes: batch.bytes)
             }
             sendAppend(slot, after: previous, entries: shared.entries, into: &outputs)
@@ -103,6 +103,7 @@ extension RaftGroup {
     /// The answer to `Outputs.loads`.
     /// - Parameters:
     ///   - entries: contiguous from the load's `from`, with verified checksums, as many as one message should have.
+    ///     They go beyond its `through` if they would otherwise end inside an atomic request.
     ///     Empty if the journal could not be read: then a later heartbeat repeats the load.
     ///   - previousTerm: of the entry before the first; zero before entry 1.
     public mutating func entriesLoaded(

@@ -15,7 +15,7 @@ struct EntitySlot: Sendable {
     var isUnversioned = false
     /// Whether it changed since the last checkpoint began, and is in the table's list of changes.
     var isChanged = false
-    /// Whether a forked copy is going to try a request on it.
+    /// Whether an atomic request or a trial in a forked copy needs it to stay in memory.
     var isPinned = false
     private var checkpointOffset: Int32 = -1
     /// Where its table keeps what is proposed for it, or -1.

@@ -13,6 +13,10 @@ protocol EntityValue: AnyObject, Sendable {
 
     /// - Parameter bytesMax: as `ShardSettings.stateBytesMax`.
     func decide(command name: String, payload: [UInt8], in context: Context, bytesMax: Int) -> Decided
+    /// The first half of `decide`, for a decision that may be dropped. Dropping applied events would copy a large state.
+    func decision(of name: String, payload: [UInt8], in context: Context) throws(Failure) -> UnappliedDecision
+    /// The second half of `decide`.
+    func record(_ decision: UnappliedDecision, of name: String, bytesMax: Int) throws(Failure) -> Decided
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8]
     /// The state after `run`, and the number of its events.
     func applying(_ run: EventRun) throws(Unreadable) -> (value: any EntityValue, count: Int)
@@ -64,6 +68,14 @@ final class TypedValue<E: Entity>: EntityValue {
         } catch {
             return .failed(error)
         }
+    }
+
+    func decision(of name: String, payload: [UInt8], in context: Context) throws(Failure) -> UnappliedDecision {
+        try kind.decision(of: name, payload, on: entity, in: context)
+    }
+
+    func record(_ decision: UnappliedDecision, of name: String, bytesMax: Int) throws(Failure) -> Decided {
+        try kind.record(decision, of: name, on: self, bytesMax: bytesMax)
     }
 
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8] {

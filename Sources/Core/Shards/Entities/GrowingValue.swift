@@ -58,6 +58,15 @@ final class GrowingValue<E: Entity>: EntityValue, @unchecked Sendable {
         }
     }
 
+    func decision(of name: String, payload: [UInt8], in context: Context) throws(Failure) -> UnappliedDecision {
+        branch()
+        return try kind.decision(of: name, payload, on: entity, in: context)
+    }
+
+    func record(_ decision: UnappliedDecision, of name: String, bytesMax: Int) throws(Failure) -> Decided {
+        try kind.record(decision, of: name, on: self, bytesMax: bytesMax)
+    }
+
     func answer(query name: String, payload: [UInt8]) throws(Failure) -> [UInt8] {
         try kind.answer(to: name, payload, on: entity)
     }

@@ -100,6 +100,13 @@ public final class StagedRecord: Hashable, Sendable {
         self.proposal = proposal
     }
 
+    /// What it will reply once it is committed as this entry.
+    package func reply(at index: LogIndex, term: Term) -> StoredReply {
+        StoredReply(
+            index: index, term: term, revision: proposal.revision, fingerprint: proposal.fingerprint,
+            outcome: proposal.outcome)
+    }
+
     public static func == (left: StagedRecord, right: StagedRecord) -> Bool { left.payload == right.payload }
     public func hash(into hasher: inout Hasher) { hasher.combine(payload) }
 }

@@ -130,7 +130,7 @@ extension ShardMachine {
         return Failure(
             .overloaded,
             "the shard remembers \(keys.count) request ids, each for \(keys.window.milliseconds / 1_000) s at least, and has no room for more; "
-                + "nothing was done. Commands without a request id of their own are accepted",
+                + "nothing was done. Single commands without a request id of their own are accepted",
             retryAfterMilliseconds: min(max(50, wait.milliseconds), 600_000))
     }
 
@@ -138,14 +138,14 @@ extension ShardMachine {
         _ recorded: UInt64, _ fingerprint: CommandFingerprint, _ found: Found
     ) throws(Failure) -> Found {
         guard fingerprint.isSame(as: recorded) || settings.broken.contains(.acceptOtherPayload) else {
-            throw Failure(
-                .conflict,
-                "this request id was used for another command or payload; nothing was done: use a new id for a new command"
-            )
+            throw Self.conflict
         }
         return found
     }
 
+    static let conflict = Failure(
+        .conflict,
+        "this request id was used for another command or payload; nothing was done: use a new id for a new command")
     static let erased = Failure(
         .erased, "the entity was erased after this; nothing happened now. What was there is gone, on purpose.")
     private static let expired = Failure(
@@ -202,6 +202,13 @@ struct CommandFingerprint {
         }
         recorded = canonical == command.payload ? literal : Self.hash(command.name, to: command.entity, canonical)
         isLookup = command.payload.isEmpty && command.name == StableName.keyLookup
+    }
+
+    /// For one of the commands of an atomic request. It covers their number, so that fewer or more commands are not
+    /// taken for a retry. It does not cover the other ids, as those may be erased.
+    init(_ command: borrowing CommandRequest, among count: Int) {
+        recorded = CommandFingerprint(command).recorded &+ UInt64(count - 1)
+        literal = recorded
     }
 
     /// Whether a record has the same command, whichever program wrote it.

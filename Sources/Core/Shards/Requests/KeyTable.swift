@@ -35,6 +35,8 @@ struct KeyTable: Sendable {
     private var answers: [Key: Lookup] = [:]
     /// Their keys, oldest first, perhaps with some that have left.
     private var answered: Deque<Key> = []
+    /// Results that must not leave the cache, as an atomic request still waits for the keys of its other entities.
+    private var pinned: [Key: Lookup] = [:]
 
     struct Key: Hashable, Sendable {
         var entity: [UInt8]
@@ -98,7 +100,7 @@ struct KeyTable: Sendable {
         let candidates = index.candidates(for: key.indexHash)
         if candidates.isEmpty, isIndexComplete, index.unlistedThrough <= forgottenThrough { return .absent }
         if let reply = reply(to: key, among: candidates) { return .recorded(reply) }
-        if let answer = answers[key] {
+        if let answer = answers[key] ?? pinned[key] {
             guard case .recorded(let reply) = answer, reply.index > forgottenThrough else { return .absent }
             return answer
         }
@@ -120,6 +122,7 @@ struct KeyTable: Sendable {
     mutating func record(_ key: Key, _ reply: StoredReply, recordedAt: WallTime) {
         // An older answer would count again once the row has left memory.
         if !answers.isEmpty { answers[key] = nil }
+        if !pinned.isEmpty { pinned[key] = nil }
         unsaved.append(KeyRow(entity: key.entity, key: key.key, recordedAt: recordedAt, reply: reply))
         index.insert(key.indexHash, at: reply.index)
         countKey(at: reply.index, recordedAt: recordedAt)
@@ -142,6 +145,7 @@ struct KeyTable: Sendable {
     mutating func erase(before erasure: ([UInt8]) -> LogIndex?) {
         func isErased(_ row: KeyRow) -> Bool { erasure(row.entity).map { row.reply.index < $0 } ?? false }
         for key in answers.keys where erasure(key.entity) != nil { answers[key] = nil }
+        pinned = pinned.filter { erasure($0.key.entity) == nil }
         saved.removeAll(where: isErased)
         unsaved.removeAll(where: isErased)
         saving.removeAll(where: isErased)
@@ -194,6 +198,19 @@ struct KeyTable: Sendable {
         if saved.count + answered.count >= cacheMax, saved.popFirst() == nil { answers[answered.removeFirst()] = nil }
         answers[key] = reply.map(Lookup.recorded) ?? .absent
         answered.append(key)
+    }
+
+    /// Keeps what is known about the key until `unpin`.
+    mutating func pin(_ key: Key) {
+        let found = lookup(key)
+        if case .unknown = found { return }
+        pinned[key] = found
+    }
+
+    /// - Returns: whether any key stays pinned.
+    mutating func unpin(except kept: Set<[UInt8]>) -> Bool {
+        if !pinned.isEmpty { pinned = pinned.filter { kept.contains($0.key.key) } }
+        return !pinned.isEmpty
     }
 
     /// For `saved` and `answered` together.

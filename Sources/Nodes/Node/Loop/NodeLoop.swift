@@ -112,7 +112,7 @@ final class NodeLoop {
         engine.diskReported(isFull: health.isFull)
         engine.wipeReported(health.wipe)
         engine.slicesReported(through: health.slicedThrough)
-        if engine.formatFloor >= FormatVersion.schema8 { journal.allowNewestSchema() }
+        journal.follow(formatFloor: engine.formatFloor)
         engine.tick()
         flush()
         logLeaderships()
@@ -261,7 +261,7 @@ final class NodeLoop {
     }
 
     private func load(_ load: EngineOutputs.EntryLoad) {
-        journal.entries(
+        journal.entriesForPeer(
             load.group, from: load.from, through: load.through, bytesMax: load.bytesMax,
             completion: inTurn { engine, found in
                 engine.entriesLoaded(

@@ -237,7 +237,7 @@ extension JournalFile {
             """
             UPDATE journal SET events = ?2, entity = NULL, first_revision = NULL, request_key = NULL, session_client = NULL, session_opened = NULL,
             request_number = NULL, acknowledged_below = NULL, fingerprint = NULL, reply = NULL, recorded_at = NULL, age = NULL, version = NULL, salt = NULL,
-            metadata = NULL, actions = NULL WHERE position = ?1
+            metadata = NULL, actions = NULL, continues = NULL WHERE position = ?1
             """)
         for index in entries {
             guard let position = try log.positions(replica, from: index, limit: 1).first,

@@ -102,6 +102,7 @@ extension JournalFile {
                         + group.name)
             }
             if version < Migrations.details, entry.hasDetails { try requireVersion(Migrations.details) }
+            if version < Migrations.runs, mayHaveTags || entry.continuesRun { try requireVersion(Migrations.runs) }
             let insert = several.boundRows > 0 || entriesLeft >= several.rows ? several : single
             hashes.append(try insert.add(entry, of: replica, at: nextPosition))
             bytesSinceFlush += entry.payload.count

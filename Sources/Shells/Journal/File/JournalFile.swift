@@ -93,6 +93,8 @@ public final class JournalFile {
     var version: Int
     /// Whether the cluster's format floor rules out that an earlier release opens the file again.
     package var mayUseNewestSchema = false
+    /// Makes the next entry raise the schema version, as earlier releases would look for tagged ids in the wrong shards.
+    package var mayHaveTags = false
 
     var failure: JournalError?
     private var watch: FolderWatch

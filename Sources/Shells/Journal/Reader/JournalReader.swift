@@ -141,7 +141,8 @@ public final class JournalReader {
         return found.replica == nil ? nil : found
     }
 
-    /// Entries `from...through` as far as they exist: at most `bytesMax` payload bytes, but at least one entry.
+    /// Entries `from...through` as far as they exist: at most `bytesMax` payload bytes, but at least one entry. That
+    /// limit never divides an atomic request.
     ///
     /// Verifies their checksum chain, starting with the entry before the first, so that no damaged entry reaches a
     /// peer.
@@ -152,11 +153,36 @@ public final class JournalReader {
         var bytes = 0
         let term = try forEachEntry(id, from: from, through: through) { entry in
             bytes += entry.payload.count
-            guard entries.isEmpty || bytes <= bytesMax else { return false }
+            guard entries.last?.continuesRun ?? true || bytes <= bytesMax else { return false }
             entries.append(entry)
-            return bytes < bytesMax
+            return bytes < bytesMax || entry.continuesRun
         }
         return LoadedEntries(previousTerm: term, entries: entries)
+    }
+
+    /// Like `entries`, but goes beyond `through` to the end of a run, as a follower's log must not end inside one.
+    func entriesForPeer(_ id: GroupID, from: LogIndex, through: LogIndex, bytesMax: Int) throws(JournalError)
+        -> LoadedEntries
+    {
+        try snapshot { () throws(JournalError) in
+            var loaded = try entries(id, from: from, through: through, bytesMax: bytesMax)
+            guard let last = loaded.entries.last, last.continuesRun else { return loaded }
+            loaded.entries += try entries(
+                id, from: last.index.next, through: last.index + Limits.atomicCommandsMax, bytesMax: 0
+            ).entries
+            // The leader asks again if nothing could be read.
+            if loaded.entries.last?.continuesRun == true { loaded.entries = [] }
+            return loaded
+        }
+    }
+
+    /// The last index up to this one at which a log may end, because it is not inside an atomic request.
+    package func endOfRun(in id: GroupID, atOrBefore index: LogIndex) throws(JournalError) -> LogIndex {
+        var end = index
+        while end > .zero, try entries(id, from: end, through: end, bytesMax: 0).entries.first?.continuesRun == true {
+            end = end.previous
+        }
+        return end
     }
 
     /// Like `entries`, with what a journal needs to begin a log with them.

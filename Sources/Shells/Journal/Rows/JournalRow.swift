@@ -9,14 +9,15 @@ enum JournalRow {
     /// The columns that `Head` and `entry` read, also from files older than format 2.
     static func columns(_ connection: Connection) throws(JournalError) -> String {
         let hasDetails = try connection.hasColumn("age", in: "journal")
+        let continues = try connection.hasColumn("continues", in: "journal") ? "continues" : "NULL"
         return """
             replica, log_index, term, type, checksum, events, entity, first_revision, request_key, session_client, session_opened,
-            request_number, acknowledged_below, fingerprint, reply, recorded_at, \(hasDetails ? "age, version, salt, metadata, actions" : "NULL, NULL, NULL, NULL, NULL")
+            request_number, acknowledged_below, fingerprint, reply, recorded_at, \(hasDetails ? "age, version, salt, metadata, actions" : "NULL, NULL, NULL, NULL, NULL"), \(continues)
             """
     }
 
     /// The index of the first column after `columns`.
-    static let columnCount: Int32 = 21
+    static let columnCount: Int32 = 22
 
     /// A part of the entity's hash, enough to skip nearly all rows of other entities.
     static func entityHash(_ entity: UnsafeRawBufferPointer) -> UInt32 {
@@ -103,6 +104,7 @@ enum JournalRow {
             record.details = BorrowedRecord.Details(
                 age: row.integer(16), version: UInt32(truncatingIfNeeded: row.integer(17)), salt: row.borrowed(18),
                 metadata: row.borrowed(19), actions: row.borrowed(20))
+            record.continuesRun = !row.isNull(21)
         }
         return record
     }

@@ -20,7 +20,7 @@ final class RowInsert {
         case integer(Int64)
     }
 
-    private static let parametersPerRow = 21
+    private static let parametersPerRow = 22
 
     init(rows: Int, on connection: Connection) throws(JournalError) {
         self.rows = rows
@@ -33,7 +33,7 @@ final class RowInsert {
             """
             INSERT OR FAIL INTO journal (position, replica, term, log_index, type, checksum, events, entity,
             first_revision, request_key, session_client, session_opened, request_number, acknowledged_below,
-            fingerprint, reply, recorded_at, age, version, salt, metadata, actions)
+            fingerprint, reply, recorded_at, age, version, salt, metadata, actions, continues)
             VALUES \(values.joined(separator: ", "))
             """)
         bound = .allocate(capacity: 2 + rows * Self.parametersPerRow)
@@ -135,7 +135,8 @@ final class RowInsert {
             bind(Int64(details.version))
             bind(blob: details.salt)
             if details.metadata.isEmpty { bindNulls(1) } else { bind(text: details.metadata) }
-            if !details.actions.isEmpty { bind(text: details.actions) }
+            if details.actions.isEmpty { bindNulls(1) } else { bind(text: details.actions) }
+            if record.continuesRun { bind(Int64(1)) }
         }
 
         @inline(__always)

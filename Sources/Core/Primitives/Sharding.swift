@@ -1,0 +1,27 @@
+/// How a kind assigns entity ids to its shards. It decides where data is stored, so its results must never change.
+package struct Sharding: Hashable, Sendable {
+    package var shards: Int
+    /// Whether an id with a tag is placed by that tag alone, which keeps related ids in one shard.
+    package var isTagged: Bool
+
+    package init(shards: Int, isTagged: Bool) {
+        self.shards = shards
+        self.isTagged = isTagged
+    }
+
+    package func shard(of entity: [UInt8]) -> Int {
+        guard isTagged, let tag = Self.tag(of: entity) else { return Int(Checksum.xxh64(entity) % UInt64(shards)) }
+        return Int(tag.withUnsafeBytes { Checksum.xxh64($0, seed: 0) } % UInt64(shards))
+    }
+
+    /// The first of an id's colon-separated parts that begins with `@`, such as `@acme` in `quota:@acme:2026-12`.
+    package static func tag(of entity: [UInt8]) -> ArraySlice<UInt8>? {
+        var start = 0
+        while start < entity.count {
+            let end = entity[start...].firstIndex(of: UInt8(ascii: ":")) ?? entity.count
+            if entity[start] == UInt8(ascii: "@") { return entity[start..<end] }
+            start = end + 1
+        }
+        return nil
+    }
+}
