@@ -59,7 +59,7 @@ struct Scenario {
     /// Whether all nodes crash at the end, so that the last reads come from the disks.
     var endsWithRestart = false
 
-    /// How many machines speak the wire version of the release before, as during a rolling upgrade.
+    /// How many machines speak a wire version without pipelined messages, as during a rolling upgrade.
     var olderHosts = 0
 
     /// Whether unread events are retained, if the feed has readers.
@@ -67,7 +67,10 @@ struct Scenario {
     /// The key windows that an operator sets, each after a pause; empty if shards forget no keys in this run.
     var keyWindows: [(pause: Span, seconds: Int64)] = []
 
-    init(seed: UInt64, load: Load, nodes large: Int? = nil, faults known: [SimulatedFault] = SimulatedFault.allCases) {
+    init(
+        seed: UInt64, load: Load, nodes large: Int? = nil, isAtomic: Bool = false,
+        faults known: [SimulatedFault] = SimulatedFault.allCases
+    ) {
         self.load = load
         generator = RandomGenerator(seed: seed, name: "run")
         possibleFaults = known.filter { ($0.definition.load ?? load) == load }
@@ -85,6 +88,8 @@ struct Scenario {
         endsWithRestart = Int.random(in: 0..<4, using: &generator) == 0
         retainsUnread = generator.pick([false, true])
         for fault in possibleFaults.sorted(by: { $0.rawValue < $1.rawValue }) { plan(fault, seed: seed) }
+        // Atomic requests need every node upgraded, and their checks need every key remembered.
+        if isAtomic { return }
         drawKeyWindows(seed: seed)
         var upgrade = RandomGenerator(seed: seed, name: "upgrade")
         if load == .purses, upgrade.chance(1, of: 5) { olderHosts = Int.random(in: 1..<nodes, using: &upgrade) }

@@ -10,6 +10,7 @@ struct SimulatorRuns {
         usage: SimulatorRuns MODE
           seeds COUNT [FROM]    runs with counters; `trace SEED` prints one
           purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
+          atomic COUNT [FROM]   runs with atomic requests, odd seeds with purses; `trace-atomic SEED` prints one
           fault NAME COUNT FROM like `seeds`, but skips those without the fault
           large NODES COUNT [FROM]
                                 runs with that many nodes, odd seeds with purses; `trace-large NODES SEED` prints one
@@ -36,7 +37,14 @@ struct SimulatorRuns {
         case "fault":
             let fault = next(SimulatedFault.init)
             seeds(number(), from: number(), load: nil, with: fault)
-        case "large": large(nodes(), count: number(), from: words.isEmpty ? 1 : number())
+        case "atomic":
+            campaign(number(), from: words.isEmpty ? 1 : number(), replay: "trace-atomic") { atomic(seed: $0) }
+        case "trace-atomic": expectPass(atomic(seed: number(), trace: say))
+        case "large":
+            let size = nodes()
+            campaign(number(), from: words.isEmpty ? 1 : number(), replay: "trace-large \(size)") {
+                large(size, seed: $0)
+            }
         case "trace-large": expectPass(large(nodes(), seed: number(), trace: say))
         case "trace": expectPass(Simulation(seed: number(), trace: say))
         case "purse": expectPass(Simulation(seed: number(), load: .purses, trace: say))
@@ -44,8 +52,8 @@ struct SimulatorRuns {
         case "mutations": for mutation in Mutation.all { say("\(mutation.name) \(mutation.seed)") }
         case "mutation": expectNoticed(next(Mutation.named), seed: number())
         case "control":
-            let load = next(Mutation.named).load
-            expectPass(Simulation(seed: number(), load: load))
+            let mutation = next(Mutation.named)
+            expectPass(Simulation(seed: number(), nodes: nil, load: mutation.load, isAtomic: mutation.isAtomic))
         case "find":
             var mutation = next(Mutation.named)
             let (first, count) = (number(), number())
@@ -82,12 +90,18 @@ struct SimulatorRuns {
         Simulation(seed: seed, nodes: nodes, load: seed.isMultiple(of: 2) ? nil : .purses, trace: trace)
     }
 
-    private static func large(_ nodes: Int, count: UInt64, from first: UInt64) {
+    private static func atomic(seed: UInt64, trace: ((String) -> Void)? = nil) -> Simulation {
+        Simulation(seed: seed, nodes: nil, load: seed.isMultiple(of: 2) ? nil : .purses, isAtomic: true, trace: trace)
+    }
+
+    private static func campaign(
+        _ count: UInt64, from first: UInt64, replay: String, _ simulation: (UInt64) -> Simulation
+    ) {
         var campaign = Campaign()
         for seed in first..<first + count {
-            let report = large(nodes, seed: seed).run()
+            let report = simulation(seed).run()
             campaign.add(report)
-            let failure = report.violation.map { "\($0)\n  again: SimulatorRuns trace-large \(nodes) \(seed)" }
+            let failure = report.violation.map { "\($0)\n  again: SimulatorRuns \(replay) \(seed)" }
             say("seed \(seed): \(failure ?? "\(report.simulated.milliseconds) ms, \(report.turns) steps")")
         }
         for line in campaign.lines { say(line) }

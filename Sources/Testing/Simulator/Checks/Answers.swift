@@ -12,6 +12,7 @@ extension Simulation {
         guard let operation = callers[number].operation else {
             return fail("caller \(number) was answered without having asked")
         }
+        if let call = operation.atomic { return atomicCallEnded(call, of: number, operation, response) }
         switch response {
         case .committed(let committed): done(number, operation, committed)
         case .answered(let answered):
@@ -69,7 +70,7 @@ extension Simulation {
     }
 
     /// A reply without events is stored in a wrapper, which distinguishes it from a refusal.
-    private static func reply(in record: EntryRecord) -> [UInt8] {
+    static func reply(in record: EntryRecord) -> [UInt8] {
         let prefix = Array(#"{"reply":"#.utf8)
         guard record.events == Array("[]".utf8), record.reply.starts(with: prefix) else { return record.reply }
         return Array(record.reply[prefix.count..<record.reply.count - 1])
@@ -177,7 +178,7 @@ extension Simulation {
     }
 
     /// Records what the load's check compares with the committed log.
-    private func observe(_ operation: Caller.OpenOperation, _ message: EncodedMessage, _ outcome: Observation.Outcome) {
+    func observe(_ operation: Caller.OpenOperation, _ message: EncodedMessage, _ outcome: Observation.Outcome) {
         observations.append(
             Observation(
                 entity: operation.entity, message: message, isCommand: operation.action != .read,
@@ -186,7 +187,7 @@ extension Simulation {
         mix(UInt64(observations.count))
     }
 
-    private func thinking() -> Span {
+    func thinking() -> Span {
         generator.span(in: Span(nanoseconds: 100_000)..<scenario.thinkTime + Span(nanoseconds: 200_000))
     }
 }

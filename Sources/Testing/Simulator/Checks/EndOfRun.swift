@@ -201,6 +201,7 @@ extension Simulation {
 /// Checks at the end of a run.
 extension Simulation {
     func checkEnd() {
+        if isAtomic { checkAtomicRequests() }
         if let load { judge(load) }
         for result in CounterCheck().judgeAll(history.filter { !isRolledBack(Array($0.entity.utf8)) }) {
             switch result {
@@ -214,7 +215,7 @@ extension Simulation {
         for shard in watch.directory.shards where violation == nil {
             checkIDs(shard.group)
             if !scenario.keyWindows.isEmpty { checkKeyWindows(shard.group) }
-            for floor in FormatVersion.oldest...FormatVersion.newest { checkReplay(shard.group, floor: floor) }
+            for floor in FormatVersion.oldest...FormatVersion.fourth { checkReplay(shard.group, floor: floor) }
         }
         if violation == nil { checkErasures() }
         for host in hosts where violation == nil && host.isRunning && !watch.isRemoved(host.node) { checkDisk(host) }

@@ -84,10 +84,10 @@ struct CommitWatch {
                 return "entry \(entry.index) of group \(group) cannot be read"
             }
             if group == .directory {
-                guard let events = try? JSON.decode([DirectoryEvent].self, from: record.events) else {
+                guard let events = try? JSON.decode(DirectoryEvents.self, from: record.events) else {
                     return "directory entry \(entry.index) cannot be read"
                 }
-                for event in events { directory.apply(event) }
+                directory.apply(all: events)
             } else if let value = Int64(record.reply.text) {
                 values[record.entity] = value
             }
@@ -117,6 +117,7 @@ extension Simulation {
             let group = Int(view.group.rawValue)
             while seen.count <= group { seen.append(SimulatedHost.Seen()) }
             check(view, &seen[group], host, engine)
+            if isAtomic { checkRuns(view, host, engine) }
         }
         host.seen = seen
     }

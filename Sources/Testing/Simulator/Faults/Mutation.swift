@@ -12,11 +12,14 @@ public struct Mutation: Sendable {
     public var faults: [SimulatedFault]
     /// The load that it needs, if not counters.
     public let load: EntityLoad?
+    /// Whether it needs atomic requests.
+    package let isAtomic: Bool
 
     private init(
         _ name: String, _ broken: BrokenRules, _ seed: UInt64, _ rule: String, faults: [SimulatedFault] = [],
-        load: EntityLoad? = nil
+        load: EntityLoad? = nil, isAtomic: Bool = false
     ) {
+        self.isAtomic = isAtomic
         self.faults = faults
         self.load = load
         self.name = name
@@ -37,7 +40,7 @@ public struct Mutation: Sendable {
     public static func named(_ name: String) -> Mutation? { all.first { $0.name == name } }
 
     public static let all: [Mutation] =
-        consensus + exactlyOnce + engine + zones + recovery + executions + work + journal
+        consensus + exactlyOnce + engine + zones + recovery + executions + work + atomic + journal
 
     private static let consensus: [Mutation] = [
         Mutation("vote-before-durable", .voteBeforeDurable, 3, "a vote is sent only when it is on disk"),
@@ -227,6 +230,17 @@ public struct Mutation: Sendable {
             "decide-behind-activation", .decideBehindActivation, 1,
             "older code decides nothing after newer code is activated", faults: [.earlyActivation],
             load: .purses),
+    ]
+
+    private static let atomic: [Mutation] = [
+        Mutation("cut-run-in-message", .cutRunInMessage, 1, "a message goes on to the end of a run", isAtomic: true),
+        Mutation("cut-run-in-load", .cutRunInLoad, 1, "a read for a peer goes on to the end of a run", isAtomic: true),
+        Mutation("cut-run-in-window", .cutRunInWindow, 1, "only whole runs leave memory", isAtomic: true),
+        Mutation(
+            "propose-before-all-decided", .proposeBeforeAllDecided, 1, "no command is logged if another one is refused",
+            isAtomic: true),
+        Mutation("key-on-first-only", .keyOnFirstOnly, 1, "every entity stores the request's key", isAtomic: true),
+        Mutation("ignore-tag", .ignoreTag, 1, "an id's tag chooses its shard", isAtomic: true),
     ]
 
     private static let journal: [Mutation] = [

@@ -12,6 +12,8 @@ final class Poison {
     let number: Int
     let entity: [UInt8]
     let isCommand: Bool
+    /// Set if it is the last part of an atomic request.
+    private(set) var atomic: AtomicRequest?
     var attempt: UInt64 = 0
     /// Whether the next caller knows that a process was lost.
     var knowsOfLoss = false
@@ -31,20 +33,36 @@ final class Poison {
     /// The upper bits of tokens: above those of callers, below those of readers and the operator.
     static let tokens: UInt64 = 0xF000
     var token: UInt64 { (Self.tokens + UInt64(number)) << 40 | attempt }
-    var payload: [UInt8] { Array((isCommand ? #"{"by":1,"poison":\#(number)}"# : #"{"poison":\#(number)}"#).utf8) }
+    /// What the crash guard knows it by.
+    var payload: [UInt8] { atomic?.query.payload ?? json }
+
+    private var json: [UInt8] { Array((isCommand ? #"{"by":1,"poison":\#(number)}"# : #"{"poison":\#(number)}"#).utf8) }
+
+    /// Sends it to the last of these entities, together with harmless parts for the others.
+    func makeAtomic(_ kind: String, _ ids: [[UInt8]]) {
+        let harmless = Array((isCommand ? #"{"by":1}"# : "{}").utf8)
+        let parts = ids.map {
+            AtomicRequest.Part(
+                entity: $0,
+                EncodedMessage(name: isCommand ? "increment" : "balance", payload: $0 == ids.last ? json : harmless))
+        }
+        atomic = try? AtomicRequest(kind: kind, parts)
+    }
 
     func request(_ kind: String) -> Request {
         if isCommand {
-            return .command(
-                EntityCommand(
-                    kind: kind, entity: entity, name: "increment", payload: payload,
-                    request: .key(Array("poison-\(number)".utf8)),
-                    attempt: knowsOfLoss ? .afterLoss : attempt > 1 ? .again : .first))
+            let key = RequestID.key(Array("poison-\(number)".utf8))
+            var command =
+                atomic?.command(key: key)
+                ?? EntityCommand(kind: kind, entity: entity, name: "increment", payload: json, request: key)
+            command.attempt = knowsOfLoss ? .afterLoss : attempt > 1 ? .again : .first
+            return .command(command)
         }
-        return .query(
-            EntityQuery(
-                kind: kind, entity: entity, name: "balance", payload: payload, consistency: .linearizable,
-                attempt: knowsOfLoss ? .afterLoss : .first))
+        var query =
+            atomic?.query
+            ?? EntityQuery(kind: kind, entity: entity, name: "balance", payload: json, consistency: .linearizable)
+        query.attempt = knowsOfLoss ? .afterLoss : .first
+        return .query(query)
     }
 }
 
@@ -78,6 +96,7 @@ extension Simulation {
     func startPoisons() {
         for number in 0..<Int.random(in: 1...2, using: &generator) {
             poisons.append(Poison(number: number, entity: entity(), isCommand: chance(1, of: 2)))
+            if isAtomic { poisons[number].makeAtomic(runtime.name, generator.taggedIDs()) }
             schedule(poisons[number], after: span(1_200, 3_000))
         }
     }

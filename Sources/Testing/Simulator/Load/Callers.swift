@@ -39,6 +39,8 @@ struct Caller {
         var action: Operation.Action
         /// The command or query of an application's load.
         var message: EncodedMessage?
+        /// Set if the operation is an atomic request, whose first entity is `entity`.
+        var atomic: AtomicCall?
         /// The request id of the newest attempt; nil for a read.
         var request: RequestID?
         /// As in `EntityCommand`, for a key that the shard may forget.
@@ -123,6 +125,7 @@ extension Simulation {
             return begin(number, required.action, on: required.entity, required: isChaos ? nil : required)
         }
         guard isChaos, !callers[number].isObserver else { return }
+        if isAtomic, chance(1, of: 2), let operation = atomicOperation(of: number) { return start(number, operation) }
         if chance(scenario.reads, of: 100) {
             guard chance(1, of: 6) else { return begin(number, .read, on: entity()) }
             return begin(
@@ -184,6 +187,9 @@ extension Simulation {
     }
 
     private func request(for operation: Caller.OpenOperation) -> Request {
+        if let request = operation.atomic?.request {
+            return operation.action == .read ? .query(request.query) : .command(request.command(key: operation.request))
+        }
         switch operation.action {
         case .increment(let by):
             var command = EntityCommand(

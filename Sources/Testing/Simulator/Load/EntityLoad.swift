@@ -3,13 +3,15 @@ internal import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastLinearizability
 public import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 package import HoldfastShards
 
 /// A load with an author's entities in place of the counters, and the check of its results.
 public struct EntityLoad: Sendable {
     /// Returns a random command or query.
     public typealias Draw = @Sendable (inout RandomGenerator) -> EncodedMessage
+    /// Returns the commands of a random atomic request.
+    package typealias AtomicDraw = @Sendable (inout RandomGenerator) -> [AtomicRequest.Part]
     /// Finds a problem in what callers saw, given each kind's committed records in the order of its shards' logs.
     package typealias Judge = @Sendable (_ records: [String: [EntryRecord]], _ seen: [Observation]) -> String?
 
@@ -21,12 +23,17 @@ public struct EntityLoad: Sendable {
         /// Nil if it only gets messages.
         var command: Draw?
         var query: Draw
+        /// Nil if it gets no atomic requests.
+        var atomic: AtomicDraw?
 
-        package init(runtime: KindRuntime, ids: [String] = [], command: Draw?, query: @escaping Draw) {
+        package init(
+            runtime: KindRuntime, ids: [String] = [], command: Draw?, atomic: AtomicDraw? = nil, query: @escaping Draw
+        ) {
             self.runtime = runtime
             self.ids = ids
             self.command = command
             self.query = query
+            self.atomic = atomic
         }
     }
 

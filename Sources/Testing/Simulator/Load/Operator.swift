@@ -152,6 +152,9 @@ extension Simulation {
         case .register(let shards):
             command = .registerKind(
                 name: unregisteredKind ?? runtime.name, shards: shards, replication: scenario.replication)
+            var change = DirectoryChange(command, request: .zero)
+            change.isTagged = isAtomic
+            return DirectoryRequest.change(change).request
         case .remove(let node): command = .remove(node: node)
         case .move(let group, let node): command = .move(group: group, node: node)
         case .join(let number):

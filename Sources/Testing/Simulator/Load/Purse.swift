@@ -1,6 +1,7 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// A version of the purse's code.
@@ -192,10 +193,16 @@ extension EntityLoad {
     /// Purses with two versions of their code send each other money, under every fault. At the end, no money may be
     /// lost or created, every bell must have rung and none early, and every effect must have ended once.
     public static var purses: EntityLoad {
-        let kind = Kind(runtime: KindRuntime(Purse<SecondPurse>.self), command: purseCommand) { _ in .wholeState }
+        let kind = Kind(runtime: KindRuntime(Purse<SecondPurse>.self), command: purseCommand, atomic: purseCommands) {
+            _ in .wholeState
+        }
         var load = EntityLoad([kind]) { records, _ in PurseBook(records[Purse<SecondPurse>.kind] ?? []).problem }
         load.older = KindRuntime(Purse<FirstPurse>.self)
         return load
+    }
+
+    private static func purseCommands(_ random: inout RandomGenerator) -> [AtomicRequest.Part] {
+        random.taggedIDs().map { AtomicRequest.Part(entity: $0, purseCommand(&random)) }
     }
 
     private static func purseCommand(_ random: inout RandomGenerator) -> EncodedMessage {

@@ -175,12 +175,13 @@ struct SimulatedDisk {
 
     /// Entries for a follower far behind; nil if one of them is damaged.
     func entries(
-        _ id: GroupID, from: LogIndex, through: LogIndex, isVerified: Bool
+        _ id: GroupID, from: LogIndex, through: LogIndex, isVerified: Bool, completingRun: Bool = false
     ) -> (entries: [Entry], previousTerm: Term)? {
         guard let group = groups[id], from > group.before.index, from <= group.last.index else { return ([], .zero) }
         let first = from - group.before.index - 1
-        let end = min(group.entries.count, through - group.before.index, first + Self.entriesPerRead)
+        var end = min(group.entries.count, through - group.before.index, first + Self.entriesPerRead)
         guard end > first else { return ([], .zero) }
+        while completingRun, end < group.entries.count, group.entries[end - 1].continuesRun { end += 1 }
         // The previous entry is checked, too, as its term is needed.
         if isVerified, !group.isSound(max(0, first - 1)..<end) { return nil }
         return (Array(group.entries[first..<end]), first == 0 ? group.before.term : group.entries[first - 1].term)

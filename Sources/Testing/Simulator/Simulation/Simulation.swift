@@ -36,6 +36,8 @@ public final class Simulation {
     /// The requests that callers send, if not increments and reads of counters.
     let load: EntityLoad?
     let runtime: KindRuntime
+    /// Whether the kinds have tags, and callers also send atomic requests.
+    let isAtomic: Bool
     /// The run's generator, followed by those of `scenario.faults`.
     private var generators: [RandomGenerator]
     private var currentGenerator = 0
@@ -59,6 +61,8 @@ public final class Simulation {
     var history: [Operation] = []
     /// The history of a run with an application's load.
     var observations: [Observation] = []
+    /// The atomic requests with commands that have ended.
+    var atomicCalls: [AtomicCall] = []
     var phase = Phase.chaos
     /// The coordinator's last report about the cluster.
     var isSettled = false
@@ -99,19 +103,22 @@ public final class Simulation {
 
     /// - Parameter nodes: the size of a large cluster, up to `Limits.nodesMax`; nil lets the seed choose three to seven.
     package init(
-        seed: UInt64, nodes: Int?, load: EntityLoad? = nil, mutation: Mutation? = nil, readers: Int = 0,
+        seed: UInt64, nodes: Int?, load: EntityLoad? = nil, isAtomic: Bool = false, mutation: Mutation? = nil,
+        readers: Int = 0,
         faults: [SimulatedFault] = SimulatedFault.allCases, trace: ((String) -> Void)? = nil
     ) {
         self.seed = seed
         let load = load ?? mutation?.load
         self.load = load
+        self.isAtomic = isAtomic || mutation?.isAtomic == true
         readersWanted = min(max(readers, 0), 256)
         runtime = load?.runtime ?? KindRuntime(Counter.self)
         watch = CommitWatch(kind: runtime.name)
         self.trace = trace
         digest = seed
         broken = mutation?.broken ?? []
-        var scenario = Scenario(seed: seed, load: Scenario.Load(load), nodes: nodes, faults: faults)
+        var scenario = Scenario(
+            seed: seed, load: Scenario.Load(load), nodes: nodes, isAtomic: self.isAtomic, faults: faults)
         network = Network(nodes: scenario.nodes)
         scenario.settings.breakRules(broken)
         if scenario.load == .purses, seed.isMultiple(of: 4) {
@@ -139,7 +146,8 @@ public final class Simulation {
         for host in hosts { host.inbox = [] }
         return RunReport(
             seed: seed, violation: violation, tally: tally, digest: digest, hosts: hosts.count, turns: turns,
-            operations: history.count + observations.count, eventPages: eventPages,
+            operations: history.count + observations.count + (load == nil ? atomicCalls.count : 0),
+            eventPages: eventPages,
             eventsFollowed: readers.reduce(0) { $0 + $1.events }, committed: watch.logs.joined().count,
             simulated: now - Instant(nanoseconds: 1_000_000_000))
     }

@@ -221,7 +221,9 @@ extension Simulation {
     }
 
     private func entriesRead(_ host: SimulatedHost, _ load: EngineOutputs.EntryLoad) {
-        let read = host.disk.entries(load.group, from: load.from, through: load.through, isVerified: verifiesChecksums)
+        let read = host.disk.entries(
+            load.group, from: load.from, through: load.through, isVerified: verifiesChecksums,
+            completingRun: !broken.contains(.cutRunInLoad))
         guard let read else { return damaged(host) }
         turn(host) { $0.entriesLoaded(load.group, for: load.peer, read.entries, previousTerm: read.previousTerm) }
     }
