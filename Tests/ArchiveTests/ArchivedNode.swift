@@ -123,22 +123,27 @@ struct ArchivedNode {
     var path: String { folder + "/archive" }
 
     /// - Parameter count: the entries that the node keeps of each shard; nil for all.
-    static func run(retaining count: Int? = nil, _ body: (inout ArchivedNode) async throws -> Void) async throws {
+    static func run(
+        retaining count: Int? = nil, isTagged: Bool = false, _ body: (inout ArchivedNode) async throws -> Void
+    ) async throws {
         let folder = FileManager.default.temporaryDirectory.path + "/holdfast-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: folder + "/archive", withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
-        let (node, wallets) = try await start(folder + "/node", retaining: count)
+        let (node, wallets) = try await start(folder + "/node", retaining: count, isTagged: isTagged)
         var test = ArchivedNode(folder: folder, node: node, wallets: wallets)
         do { try await body(&test) } catch { Issue.record(error) }
         await test.node.stop()
     }
 
-    static func start(_ folder: String, retaining count: Int? = nil) async throws -> (Node, EntityCollection<Wallet>) {
+    static func start(_ folder: String, retaining count: Int? = nil, isTagged: Bool = false) async throws -> (
+        Node, EntityCollection<Wallet>
+    ) {
         var configuration = NodeConfiguration(dataDirectory: folder)
         configuration.listenAddress = "127.0.0.1:0"
         configuration.logger.logLevel = .error
         (configuration.engine.checkpointEntries, configuration.engine.retainedEntries) = (10, count)
         configuration.engine.unreadEntriesMax = 0
+        if isTagged { configuration.taggedKinds = [Wallet.kind] }
         let node = try await Node.start(configuration, kinds: [Wallet.self, Counter.self])
         try await node.waitUntilReady()
         return (node, try await node.entities(Wallet.self, shards: 2))

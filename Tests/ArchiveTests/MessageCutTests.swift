@@ -44,6 +44,41 @@ import Testing
         }
     }
 
+    @Test func `no end lies inside an atomic request`() async throws {
+        try await ArchivedNode.run(isTagged: true) { test in
+            let tag = try #require((0...).lazy.map { "@t\($0)" }.first { (try? EntityID($0).shard(of: 2)) == 0 })
+            let (paid, _, last) = try await test.wallets.atomically(
+                .send(Wallet.Pay(to: ids[1]), to: "a:\(tag)"), .send(Wallet.Add(amount: 1), to: "b:\(tag)"),
+                .send(Wallet.Add(amount: 1), to: "c:\(tag)"))
+            try await test.wallets["a:\(tag)"].wait(for: paid, timeout: hangLimit)
+            try await test.archiver().round()
+            let reader = try JournalReader(file: try await test.archive.writeJournal(in: test.folder + "/draft").path)
+            defer { reader.close() }
+            let shards = try reader.shards().filter { $0.group != .directory }
+            let sender = shards[0].group
+
+            // The receiver has the message of the first command, so the sender needs the whole request.
+            var cut = MessageCut(reader)
+            for (shard, end) in zip(shards, [paid.index.previous, shards[1].lastIndex]) {
+                cut.add(shard.group, name: shard.shard, base: .zero, end: end, last: shard.lastIndex)
+            }
+            try cut.completeMessages()
+            #expect(cut.ends[sender] == last.index)
+
+            // An archive that lacks the last command gives none of them, even with --partial.
+            var run = Run(sender, name: shards[0].shard, after: LogPlace())
+            for entry in try reader.entries(sender, from: LogIndex(1), through: last.index.previous, bytesMax: .max)
+                .entries
+            { _ = run.append(entry) }
+            let file = try JournalFile.openRecovered(directory: test.folder + "/partial")
+            var draft = try JournalDraft(file, in: test.folder + "/partial", of: .random())
+            _ = try draft.add([run])
+            let ends = try draft.finish(at: [sender: last.index.previous], erasing: [:]).ends
+            #expect(ends == [shards[0].shard: paid.index.previous.rawValue])
+            try file.close()
+        }
+    }
+
     /// Such ends result from clocks that differ.
     @Test func `ends on both sides of a message move forward as little as possible`() async throws {
         try await ArchivedNode.run { test in

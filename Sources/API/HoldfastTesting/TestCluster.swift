@@ -37,13 +37,23 @@ public actor TestCluster {
         nodes: Int = 3, kinds: [any Entity.Type], shards: Int = 4, effects: EffectHandlers = EffectHandlers(),
         body: (TestCluster) async throws -> Result
     ) async throws -> Result {
+        try await run(nodes: nodes, kinds: kinds, taggedKinds: [], shards: shards, effects: effects, body: body)
+    }
+
+    /// Runs a cluster in which the kinds with these names have tags, so that they accept atomic requests.
+    public static func run<Result: Sendable>(
+        nodes: Int = 3, kinds: [any Entity.Type], taggedKinds: Set<String>, shards: Int = 4,
+        effects: EffectHandlers = EffectHandlers(),
+        body: (TestCluster) async throws -> Result
+    ) async throws -> Result {
         precondition((1...9).contains(nodes), "a test cluster has 1 to 9 nodes")
         let folder = NSTemporaryDirectory() + "/holdfast-test-cluster-\(UUID().uuidString.prefix(8))"
         let addresses = try FreePorts.pick(nodes).map { "127.0.0.1:\($0)" }
         var started: [Node] = []
         do {
             for position in 0..<nodes {
-                let configuration = configuration(position, folder, addresses, effects)
+                var configuration = configuration(position, folder, addresses, effects)
+                configuration.taggedKinds = taggedKinds
                 started.append(try await Node.start(configuration, kinds: kinds))
             }
             try await started[0].waitUntilReady()

@@ -207,9 +207,14 @@ final class ClusterLoop: CallCarrier {
         return true
     }
 
-    /// Answers a list that the shard's owner is too old for. Other requests wait for a connection that can carry them.
+    /// Answers a list that the shard's owner is too old for, and an atomic request in a cluster with any older node. Other
+    /// requests wait for a connection that can carry them.
     /// - Returns: whether it has answered.
     private func refuse(_ request: Request, _ correlation: UInt64, for link: NodeLink) -> Bool {
+        if request.isAtomic {
+            calls.answered(correlation, .failed(.atomicNeedsFinalize))
+            return true
+        }
         guard case .shard(let question) = request, link === ownerLink(of: group(of: request)),
             let refusal = question.refusal(in: link.version)
         else { return false }

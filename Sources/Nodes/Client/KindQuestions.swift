@@ -8,23 +8,24 @@ package import HoldfastProtocol
 package struct KindQuestions: Sendable {
     package let kind: String
     package let cluster: UniqueID
+    package let sharding: Sharding
     /// The number of shards, which never changes.
-    package let shards: Int
+    package var shards: Int { sharding.shards }
     let ask: @Sendable (Request) async -> Response
 
     /// - Throws: `.unknownKind` if the coordinator does not know it; other nodes may learn of a kind later.
     package init(_ kind: String, ask: @escaping @Sendable (Request) async -> Response) async throws(Failure) {
         self.kind = kind
         self.ask = ask
-        (cluster, shards) = try await Self.shape(of: kind, ask)
+        (cluster, sharding) = try await Self.shape(of: kind, ask)
     }
 
     private static func shape(
         of kind: String, _ ask: @Sendable (Request) async -> Response
-    ) async throws(Failure) -> (cluster: UniqueID, shards: Int) {
+    ) async throws(Failure) -> (cluster: UniqueID, sharding: Sharding) {
         while true {
             let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
-            if let record = map.kinds.first(where: { $0.name == kind }) { return (map.cluster, record.shards) }
+            if let record = map.kinds.first(where: { $0.name == kind }) { return (map.cluster, record.sharding) }
             let question = ShardQuestion(kind: kind, shard: 0, .read(.events(EventSelection(start: .end, limit: 0))))
             if case .failed(let failure) = await ask(.shard(question)) { throw failure.failure }
             // Another node knows the kind, so this one will in a moment.
@@ -33,6 +34,8 @@ package struct KindQuestions: Sendable {
             }
         }
     }
+
+    package func shard(of id: EntityID) -> Int { sharding.shard(of: id.bytes) }
 
     package func entities(in shard: Int, _ selection: EntitySelection) async throws(Failure) -> EntityPage {
         try await response(shard, .entities(selection)).decoded()
@@ -77,7 +80,7 @@ package struct KindQuestions: Sendable {
     package func timers(of entity: String, cancelling name: String? = nil) async throws(Failure) -> [(
         shard: ShardID, work: ShardWork
     )] {
-        let home = ShardID(kind: kind, number: try EntityID(entity).shard(of: shards))
+        let home = ShardID(kind: kind, number: shard(of: try EntityID(entity)))
         while true {
             var found = try await ShardWork.list(in: home, .timers(of: entity), ask: ask).map {
                 (shard: home, work: $0)
@@ -195,7 +198,7 @@ extension KindQuestions {
         shard: ShardID, receipt: ErasureReceipt
     ) {
         let id = try EntityID(entity)
-        let home = id.shard(of: shards)
+        let home = shard(of: id)
         if let key { _ = try RequestID(key: key) }
         if ifRevision != nil { try await requireFinalized(for: "erasing an entity at a revision") }
         while true {

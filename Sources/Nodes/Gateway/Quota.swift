@@ -1,6 +1,7 @@
 internal import HoldfastDirectory
 internal import HoldfastEntities
 internal import HoldfastNode
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import Synchronization
 
@@ -35,14 +36,14 @@ final class ShardQuota: Sendable {
         var all = 0
         /// The requests of each shard.
         var counts: [Int] = []
-        /// Where each kind's shards are in `counts`. Their number never changes.
-        var shards: [String: Range<Int>] = [:]
+        /// Where each kind's shards begin in `counts`. Their number never changes.
+        var shards: [String: (first: Int, sharding: Sharding)] = [:]
         var isLookingUp = false
 
-        mutating func add(_ kind: String, shards count: Int) {
+        mutating func add(_ kind: String, _ sharding: Sharding) {
             guard shards[kind] == nil else { return }
-            shards[kind] = counts.count..<counts.count + count
-            counts += repeatElement(0, count: count)
+            shards[kind] = (counts.count, sharding)
+            counts += repeatElement(0, count: sharding.shards)
         }
     }
 
@@ -53,14 +54,14 @@ final class ShardQuota: Sendable {
     init(_ slots: Int, _ backend: any GatewayBackend, shards: [String: Int] = [:]) {
         self.slots = slots
         self.backend = backend
-        state.withLock { for (kind, count) in shards { $0.add(kind, shards: count) } }
+        state.withLock { for (kind, count) in shards { $0.add(kind, Sharding(shards: count, isTagged: false)) } }
     }
 
     /// Nil if the shard is not known, so that the request is not counted.
     func acquire(_ kind: String, _ id: [UInt8]) throws(GatewayError) -> Slot? {
         guard let shards = shards(of: kind), let entity = try? EntityID(utf8: id) else { return nil }
-        let shard = ShardID(kind: kind, number: entity.shard(of: shards.count))
-        let position = shards.lowerBound + shard.number
+        let shard = ShardID(kind: kind, number: shards.sharding.shard(of: entity.bytes))
+        let position = shards.first + shard.number
         let isAdmitted = state.withLock { state in
             guard state.counts[position] < max(1, 4 * (slots - state.all)) else { return false }
             state.all += 1
@@ -84,14 +85,14 @@ final class ShardQuota: Sendable {
     }
 
     /// Nil until the cluster has answered. A kind's first requests are therefore not counted.
-    private func shards(of kind: String) -> Range<Int>? {
+    private func shards(of kind: String) -> (first: Int, sharding: Sharding)? {
         if let shards = state.withLock({ $0.shards[kind] }) { return shards }
         // One look-up at a time, as clients may send any number of unknown kinds.
         guard !state.withLock({ exchange(&$0.isLookingUp, with: true) }) else { return nil }
         Task {
             let map = try? await backend.clusterMap(timeout: .seconds(1))
             state.withLock { state in
-                for kind in map?.kinds ?? [] { state.add(kind.name, shards: kind.shards) }
+                for kind in map?.kinds ?? [] { state.add(kind.name, kind.sharding) }
                 state.isLookingUp = false
             }
         }

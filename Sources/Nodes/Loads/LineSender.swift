@@ -13,6 +13,8 @@ struct LineSender: Sendable {
     /// Before every attempt to send these lines. A shard refuses a line if it has forgotten keys since then.
     let position: FeedPosition
     let timeout: Duration
+    /// Whether the kind has tags.
+    var isTagged = false
 
     struct Item: Sendable {
         /// Among the file's commands, from 0.
@@ -180,8 +182,8 @@ struct LineSender: Sendable {
         var command = EntityCommand(
             kind: target.kind, entity: item.line.id, name: target.command, payload: item.line.payload,
             request: .key(key(of: item)))
-        let shard = (try? EntityID(utf8: item.line.id))?.shard(of: position.cursors.count)
-        command.firstSentAfter = shard.flatMap { position.cursors[$0]?.index } ?? .zero
+        let shard = Sharding(shards: position.cursors.count, isTagged: isTagged).shard(of: item.line.id)
+        command.firstSentAfter = position.cursors[shard]?.index ?? .zero
         return .command(command)
     }
 }

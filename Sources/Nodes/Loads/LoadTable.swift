@@ -16,6 +16,9 @@ struct LoadTable: Sendable {
     /// The prefix of the records of the kind's units. They look like claims, so that earlier releases ignore them.
     private let unitPrefix: String
 
+    /// Whether the kind that is loaded has tags.
+    var isTagged: Bool { shards.sharding.isTagged }
+
     private static let claimPrefix = "claim-"
 
     /// The first load registers the records' kind.

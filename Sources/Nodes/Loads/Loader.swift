@@ -188,7 +188,7 @@ struct Loader {
         let sender = LineSender(
             cluster: cluster, target: file.target, load: id,
             position: try FeedPosition(oldest?.start ?? record.beforeDoubt),
-            timeout: options.timeout)
+            timeout: options.timeout, isTagged: table.isTagged)
         var outcome = await sender.send(items, stopsAtDoubt: !options.skipsDoubtful)
         report.applied += outcome.applied
         repeatedKeys.count += outcome.repeatedKeys.count

@@ -226,7 +226,7 @@ extension ClusterAccess {
         var shards = 0..<questions.shards
         if let entity {
             let id = try EntityID(entity)
-            let number = id.shard(of: questions.shards)
+            let number = questions.shard(of: id)
             try await rebuild([id.bytes], in: ShardID(kind: kind, number: number), status, &found, timeout)
             shards = number..<number + 1
             guard found.entities > 0 || !found.obstacles.isEmpty else {

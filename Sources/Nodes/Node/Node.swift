@@ -256,7 +256,7 @@ public final class Node: ClusterAccess, Service {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
         let runtime = KindRuntime.withForms([kind])[0]
         try? await onLoop { $0.turn { $0.register(runtime) } }
-        _ = try await change(.registerKind(name: E.kind, shards: shards, replication: nil))
+        try await register(E.kind, shards: shards, isTagged: configuration.taggedKinds.contains(E.kind))
         return EntityCollection(channel: self, timeout: .seconds(10))
     }
 

@@ -41,6 +41,10 @@ public struct NodeConfiguration: Sendable {
     /// Performs the effects that entities ask for. Use the same handlers on every node, as each shard's owner runs
     /// them.
     public var effects = EffectHandlers()
+    /// The kinds that this node creates with tags, which atomic requests need. Use the same set on every node.
+    ///
+    /// An existing kind cannot get tags, except through a restore; see `RestoreOptions.taggedKinds`.
+    public var taggedKinds: Set<String> = []
     /// Times and limits of the core.
     public var engine = EngineSettings()
     /// Gets the node's log lines.

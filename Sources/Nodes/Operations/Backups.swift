@@ -199,6 +199,7 @@ public enum Backups {
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
         if !options.isPartial { try restoration.requireAllShards() }
+        try restoration.addTags(to: options.taggedKinds)
         if options.isDryRun { return restoration.summary }
         options.onPlan(restoration.summary)
         let total = try reader.rowCountMax()

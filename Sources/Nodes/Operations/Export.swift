@@ -40,12 +40,13 @@ package enum Exporter {
         let hasRetained = shards.contains { $0.firstIndex > LogIndex(1) && $0.firstIndex <= $0.checkpointIndex }
         try write(
             ExportLine.Header(
-                format: hasRetained ? 2 : 1,
+                format: directory.kinds.contains(where: \.isTagged) ? 3 : hasRetained ? 2 : 1,
                 cluster: try reader.identity().cluster?.description ?? "",
                 exportedAt: Timestamp.iso8601(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)),
                 kinds: directory.kinds.sorted { $0.firstGroup < $1.firstGroup }.map {
                     ExportLine.Header.Kind(
-                        name: $0.name, shards: $0.shards, replication: $0.replication, formerShards: $0.formerShards)
+                        name: $0.name, shards: $0.shards, replication: $0.replication, formerShards: $0.formerShards,
+                        tagged: $0.isTagged ? true : nil)
                 }, pausedEffects: directory.pausedEffects.isEmpty ? nil : directory.pausedEffects,
                 source: try SourceFacts(of: reader, directory, shards)))
         var entries = 0
@@ -77,8 +78,8 @@ package enum Exporter {
 /// A line of an export. `docs/reference/journal-format.md` describes them.
 enum ExportLine {
     /// The version of the export; programs that know only lower ones refuse the file. Format 2 has entries before
-    /// a checkpoint, and is used only if there are such.
-    static let newestFormat = 2
+    /// a checkpoint, and format 3 also has tagged kinds. An export has the lowest format that can hold it.
+    static let newestFormat = 3
 
     /// The first line.
     struct Header: Codable {
@@ -98,9 +99,11 @@ enum ExportLine {
             var replication: Int
             /// As `KindRecord.formerShards`.
             var formerShards: [Int]?
+            /// True or nil.
+            var tagged: Bool?
 
             enum CodingKeys: String, CodingKey {
-                case name, shards, replication
+                case name, shards, replication, tagged
                 case formerShards = "former_shards"
             }
         }
@@ -144,6 +147,8 @@ enum ExportLine {
         var salt: String?
         var metadata: JSONText?
         var actions: JSONText?
+        /// True if the next entry belongs to the same atomic request, otherwise nil.
+        var continues: Bool?
         /// Base64: of a checkpoint `ShardCheckpoint.encoded()`, of an opaque record its payload.
         var data: String?
 
@@ -161,7 +166,7 @@ enum ExportLine {
 
         enum CodingKeys: String, CodingKey {
             case shard, index, term, type, entity, revision, events, key, session, fingerprint, reply, data, age,
-                version, salt, metadata, actions
+                version, salt, metadata, actions, continues
             case recordedAt = "recorded_at"
         }
     }
@@ -209,6 +214,7 @@ extension ExportLine.Body {
         }
         recordedAt = Timestamp.iso8601(milliseconds: record.recordedAt.milliseconds)
         guard let details = record.details else { return true }
+        if record.continuesRun { continues = true }
         age = details.age.milliseconds
         version = details.version
         salt = details.salt.description
@@ -262,9 +268,11 @@ extension ExportLine.Body {
                     client: client, opened: session.opened, number: session.number,
                     acknowledgedBelow: session.acknowledgedBelow))
         }
-        return EntryRecord(
+        var record = EntryRecord(
             entity: Array(entity.utf8), firstRevision: revision, events: events.bytes, request: request,
             fingerprint: hash, reply: reply?.bytes ?? [], recordedAt: time, details: details)
+        record.continuesRun = continues ?? false
+        return record
     }
 }
 

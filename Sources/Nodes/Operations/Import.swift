@@ -125,7 +125,7 @@ package struct Importer {
         if let format = value["format"]?.integer, format > ExportLine.newestFormat {
             throw OperationFailure.newerVersion(name, "format \(format)", supported: ExportLine.newestFormat)
         }
-        hasRetained = value["format"]?.integer == 2
+        hasRetained = (value["format"]?.integer ?? 1) >= 2
         do throws(JSONError) {
             var first: UInt32 = 1
             let header = try JSON.decode(ExportLine.Header.self, from: line)
@@ -136,6 +136,7 @@ package struct Importer {
                 var record = KindRecord(
                     name: kind.name, shards: kind.shards, replication: kind.replication, firstGroup: GroupID(first))
                 record.formerShards = kind.formerShards
+                record.isTagged = kind.tagged ?? false
                 return record
             }
         } catch {
@@ -190,6 +191,8 @@ private struct ShardImporter {
     /// The revisions of erasures, by the hashes of their ids: an id that is used again continues there.
     private var erased: [UniqueID: [UInt64: UInt64]] = [:]
     private var isTrimmed = false
+    /// How many entries in a row have said that their atomic request continues.
+    private var runLength = 0
     /// Entries of a trimmed shard whose checkpoint has not come yet.
     private var isBeforeCheckpoint = false
 
@@ -215,6 +218,11 @@ private struct ShardImporter {
             throw InvalidLine("entry \(body.index) of \(body.shard) comes where \(log.next) should be")
         }
         let (type, payload) = try entry(body)
+        runLength = body.continues == true ? runLength + 1 : 0
+        guard runLength < Limits.atomicCommandsMax, runLength == 0 || kind.isTagged else {
+            throw InvalidLine(
+                "an atomic request needs a tagged kind, and has at most \(Limits.atomicCommandsMax) entries")
+        }
         if isBeforeCheckpoint {
             batch.stage(shard.group, entries: log.retain([(term, type, payload)]))
         } else {

@@ -14,6 +14,7 @@ package import HoldfastShards
 /// - A message that its sender would not send again is received. That includes those of a sender that was erased later.
 /// - A message to an entity that was erased later is received, as sending it again would create that entity.
 /// - A message whose answer the receiver has forgotten is completed.
+/// - An atomic request is whole.
 package struct MessageCut {
     private struct Log {
         var shard: ShardID?
@@ -146,14 +147,16 @@ package struct MessageCut {
             if open < below { unfinished.append(open) }
         }
         var end = log.end
+        var isInRun = false
         func isShort() -> Bool {
             while let last = unfinished.last, messages.hasCompleted(last) { unfinished.removeLast() }
-            return end < needed || number.map(messages.hasSent) == false || !unfinished.isEmpty
+            return isInRun || end < needed || number.map(messages.hasSent) == false || !unfinished.isEmpty
         }
         while isShort(), case let entries = try read(group, from: end.next, through: log.last), !entries.isEmpty {
             for entry in entries where isShort() {
                 messages.follow(entry)
                 end = entry.index
+                isInRun = entry.continuesRun
             }
         }
         while let delivery = later[group]?.first, delivery.index <= end {

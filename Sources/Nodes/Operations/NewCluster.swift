@@ -40,6 +40,12 @@ enum NewCluster {
         guard found.isSound else {
             throw OperationFailure.corrupt("the new journal failed verification: \(found.problems[0])")
         }
+        for shard in try made.shards()
+        where try made.endOfRun(in: shard.group, atOrBefore: shard.lastIndex) < shard.lastIndex {
+            throw OperationFailure.corrupt(
+                "\(shard.shard) ends inside an atomic request, at entry \(shard.lastIndex), so the source is incomplete. "
+                    + "Nothing was made; use another copy.")
+        }
         return absent.isEmpty ? nil : absent
     }
 
@@ -89,7 +95,9 @@ enum NewCluster {
                     subject: old.map { "a backup of cluster \($0.cluster)" } ?? "an export")
                 events += try (old?.acts ?? []).map { .acted(act: $0) } + state.record(act, at: now.milliseconds)
             }
-            try append(.general(events))
+            let kind: KindRecord? =
+                if case .registerKind(let name, _, _) = command { kinds.first { $0.name == name } } else { nil }
+            try append(DirectoryEvents(events, isTagged: kind?.isTagged ?? false))
         }
         for kind in kinds {
             guard let counts = kind.formerShards else { continue }
@@ -102,6 +110,7 @@ enum NewCluster {
         batch.hardState(.directory, term: term, vote: nil)
         batch.append(.directory, entries)
         batch.commit(.directory, entries.last!.index)
+        file.mayHaveTags = true
         try file.write(batch)
         return state
     }

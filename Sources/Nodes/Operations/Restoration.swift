@@ -29,7 +29,7 @@ package struct Restoration {
     private let erasures: ErasureList?
     private let withoutErasures: [GroupID: LogIndex]
     /// As they are in the new cluster.
-    private let kinds: [KindRecord]
+    private var kinds: [KindRecord]
     private var splitter: ShardSplitter
     private var entriesRead: Int64 = 0
     private let surveying: OperationProgress
@@ -68,7 +68,9 @@ package struct Restoration {
         let multiplied = zip(old.kinds, kinds).filter { $0.shards != $1.shards }.map {
             RestoreReport.Multiplied(kind: $0.name, from: $0.shards, to: $1.shards)
         }
-        splitter = ShardSplitter(Dictionary(uniqueKeysWithValues: multiplied.map { ($0.kind, ($0.from, $0.to)) }))
+        splitter = ShardSplitter(
+            Dictionary(uniqueKeysWithValues: multiplied.map { ($0.kind, ($0.from, $0.to)) }),
+            taggedKinds: Set(kinds.filter(\.isTagged).map(\.name)))
         if !multiplied.isEmpty { summary.multiplied = multiplied }
         var replicas: [String: ShardStatus] = [:]
         for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
@@ -150,6 +152,20 @@ package struct Restoration {
     /// Refuses impossible numbers of shards at once, as verifying a large backup takes minutes.
     package static func check(shards: [String: Int], in source: JournalReader) throws {
         if !shards.isEmpty { _ = try source.replayDirectory().kinds(multiplying: shards) }
+    }
+
+    /// Gives these kinds tags in the new cluster.
+    /// - Throws: `.refused` if a stored id has a tag, as it would then belong to another shard.
+    package mutating func addTags(to names: Set<String>) throws {
+        for name in names.sorted() {
+            let position = try old.position(ofKindToChange: name)
+            guard !kinds[position].isTagged else { continue }
+            for shard in old.shards where shard.kind == name {
+                if let replica = replicas[shard.name] { try source.requireNoTags(in: replica, of: name) }
+            }
+            kinds[position].isTagged = true
+        }
+        splitter.taggedKinds.formUnion(names)
     }
 
     /// - Throws: `.refused` if the source lacks shards, or entries without which a message is lost or doubled.

@@ -8,18 +8,8 @@ extension DirectoryState {
     /// - Parameter counts: new numbers of shards, by kind.
     func kinds(multiplying counts: [String: Int]) throws(OperationFailure) -> [KindRecord] {
         var result = kinds
-        let system = SystemKinds.all.map { $0.kind }
         for (name, count) in counts.sorted(by: { $0.key < $1.key }) {
-            guard !system.contains(name) else {
-                throw .usage("“\(name)” is the cluster's own kind, and keeps its shards. Nothing was made.")
-            }
-            guard let position = result.firstIndex(where: { $0.name == name }) else {
-                let known = kinds.map(\.name).filter { !system.contains($0) }
-                throw .noSuchThing(
-                    "the backup has no kind “\(name)”; it has \(known.isEmpty ? "none" : Problem.list(known)). "
-                        + "Nothing was made.")
-            }
-            try result[position].multiplyShards(to: count)
+            try result[position(ofKindToChange: name)].multiplyShards(to: count)
         }
         // The directory is a group, too.
         let total = result.reduce(0) { $0 + $1.shards }
@@ -30,6 +20,21 @@ extension DirectoryState {
                     + "\(most); ask for fewer. Nothing was made.")
         }
         return result
+    }
+
+    /// Finds a kind whose shards a restore is to change.
+    func position(ofKindToChange name: String) throws(OperationFailure) -> Int {
+        let system = SystemKinds.all.map { $0.kind }
+        guard !system.contains(name) else {
+            throw .usage("“\(name)” is the cluster's own kind, and keeps its shards. Nothing was made.")
+        }
+        guard let position = kinds.firstIndex(where: { $0.name == name }) else {
+            let known = kinds.map(\.name).filter { !system.contains($0) }
+            throw .noSuchThing(
+                "the backup has no kind “\(name)”; it has \(known.isEmpty ? "none" : Problem.list(known)). "
+                    + "Nothing was made.")
+        }
+        return position
     }
 }
 

@@ -88,9 +88,12 @@ private final class CrashCallers: Sendable {
             }
             commands += 1
             let key = RequestID.key(Array("caller-\(number)-\(commands)".utf8))
-            let observation = await send(load.kind, entity, command(&random), key, as: number)
-            seen[kind].append(observation)
-            if observation.outcome == .unknown { break }
+            if let atomic = load.atomic, Bool.random(using: &random) {
+                seen[kind] += await send(load.kind, atomic(&random), key, as: number)
+            } else {
+                seen[kind].append(await send(load.kind, entity, command(&random), key, as: number))
+            }
+            if seen[kind].last?.outcome == .unknown { break }
         }
         return seen
     }
@@ -149,6 +152,28 @@ private final class CrashCallers: Sendable {
         return observation
     }
 
+    /// Sends an atomic request in the same way. Each of its commands is then checked like a single one.
+    private func send(_ kind: String, _ parts: [AtomicRequest.Part], _ key: RequestID, as caller: Int) async
+        -> [Observation]
+    {
+        // `drawAtomicCommands` has checked the parts.
+        guard let request = try? AtomicRequest(kind: kind, parts) else { return [] }
+        let invoked = now
+        let response = await test.untilAnswered { _ in
+            await test.perform(.command(request.command(key: key)), as: caller)
+        }
+        let result =
+            response.map { AtomicResponse($0, to: request) }
+            ?? .failed(RequestFailure(.unknown, .timedOut, "it never got a response, although all nodes are up"))
+        if case .failed(let failed) = result { test.fail("the atomic request \(key) failed: \(failed.failure)") }
+        return parts.enumerated().map { position, part in
+            let outcome = Observation.Outcome(ofPart: position, in: result)
+            return Observation(
+                entity: part.entity, message: part.message, isCommand: true, request: key, invoked: invoked,
+                responded: outcome == .unknown ? .distantFuture : now, outcome: outcome)
+        }
+    }
+
     /// Reads the final states of one caller's share of the entities.
     func readShare(_ number: Int) async -> Seen {
         var seen = Seen(repeating: [], count: loads.count)
@@ -177,6 +202,7 @@ struct KindLoad: Sendable {
     var readPercent = 100
     /// Nil for a kind that only gets messages.
     var command: EntityLoad.Draw?
+    var atomic: EntityLoad.AtomicDraw?
     var query: EntityLoad.Draw = { _ in .wholeState }
     /// Checks what callers saw against what was committed.
     let findings: @Sendable (_ records: [EntryRecord], _ seen: [Observation], _ hasEarlierCode: Bool) -> [String]
@@ -189,6 +215,7 @@ struct KindLoad: Sendable {
         readPercent = workload.readPercent
         command = { workload.drawCommand(&$0) }
         query = { workload.drawQuery(&$0) }
+        if workload.atomicCommands != nil { atomic = { workload.drawAtomicCommands(&$0) } }
     }
 
     init<E: Entity>(invariant: @escaping @Sendable (E) -> Bool) {

@@ -48,7 +48,7 @@ extension MixedWorkload {
 
     private func report(_ seed: UInt64, trace: ((String) -> Void)?) throws -> RunReport {
         let kinds = loads.map {
-            EntityLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, query: $0.query)
+            EntityLoad.Kind(runtime: $0.runtime(), ids: $0.ids, command: $0.command, atomic: $0.atomic, query: $0.query)
         }
         let load = EntityLoad(kinds) { records, seen in
             let findings = loads.flatMap { load in
@@ -59,7 +59,8 @@ extension MixedWorkload {
             }
         }
         let report = SeedNotice.during(BrokenRule.replay(seed)) {
-            Simulation(seed: seed, load: load, trace: trace).run()
+            Simulation(seed: seed, nodes: nil, load: load, isAtomic: loads.contains { $0.atomic != nil }, trace: trace)
+                .run()
         }
         if let violation = report.violation { throw BrokenRule(seed: seed, finding: violation) }
         return report

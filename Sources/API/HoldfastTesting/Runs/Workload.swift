@@ -1,6 +1,8 @@
+internal import HoldfastClient
 public import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
+internal import HoldfastProtocol
 internal import HoldfastSimulator
 
 /// A test load for entities of one kind, with an invariant for every state.
@@ -26,6 +28,9 @@ public struct Workload<E: Entity>: Sendable {
     public var command: @Sendable (inout RandomGenerator) -> any Command<E>
     /// Returns a random query; nil asks for the whole state.
     public var query: (@Sendable (inout RandomGenerator) -> any Query<E>)?
+    /// Returns the commands of a random atomic request, for different ids with the same tag. If it is set, the kinds have
+    /// tags, and about half of the requests are atomic.
+    public var atomicCommands: (@Sendable (inout RandomGenerator) -> [(id: String, command: any Command<E>)])?
     /// Must be true for every state of an entity, including the first one.
     public var invariant: @Sendable (E) -> Bool
     /// The entities that callers use. Set them if commands name other entities, as a transfer does.
@@ -58,6 +63,13 @@ public struct Workload<E: Entity>: Sendable {
         let command = command(&random)
         do throws(Failure) { return try command.encodedMessage() } catch {
             preconditionFailure("the workload draws \(command), which cannot be sent: \(error.message)")
+        }
+    }
+
+    func drawAtomicCommands(_ random: inout RandomGenerator) -> [AtomicRequest.Part] {
+        let commands = (atomicCommands?(&random) ?? []).map { AddressedCommand<E>($0.command, to: $0.id) }
+        do throws(Failure) { return try AtomicRequest(commands).parts } catch {
+            preconditionFailure("the workload draws an atomic request that cannot be sent: \(error.message)")
         }
     }
 

@@ -127,6 +127,7 @@ struct Gaps {
         guard let entity = selection.entity, let id = try? EntityID(entity), damage == nil,
             let count = shardCounts[shard.kind]
         else { return true }
-        return id.shard(of: count) == shard.number
+        // The gaps do not say whether the kind has tags, so both possible shards count.
+        return [false, true].contains { Sharding(shards: count, isTagged: $0).shard(of: id.bytes) == shard.number }
     }
 }

@@ -86,9 +86,14 @@ struct JournalDraft {
         let reader = try JournalReader(directory: folder)
         defer { reader.close() }
         var cut = MessageCut(reader)
-        let before = logs.mapValues(\.base).merging(wanted, uniquingKeysWith: max)
+        var before = logs.mapValues(\.base).merging(wanted, uniquingKeysWith: max)
         for (group, log) in logs {
-            cut.add(group, name: log.name, base: log.base, end: before[group] ?? log.base, last: log.last)
+            // What is archived of a shard may end inside an atomic request.
+            let end = try reader.endOfRun(in: group, atOrBefore: before[group] ?? log.base)
+            before[group] = end
+            cut.add(
+                group, name: log.name, base: log.base, end: end,
+                last: try reader.endOfRun(in: group, atOrBefore: log.last))
         }
         if hasMessages { try cut.completeMessages() }
         let isErasedLater = cut.ends.contains { filters[$0]?.records(after: $1, following: nil).isEmpty == false }

@@ -33,6 +33,8 @@ public struct FeedError: Error, Hashable, Sendable, CustomStringConvertible {
 package struct FeedItem: Sendable {
     package var shard: Int
     package var event: FeedEvent
+    /// Whether its kind has tags.
+    package var isTagged = false
 }
 
 /// Some of a kind's events, and the position after them.
@@ -141,7 +143,9 @@ extension KindQuestions {
                         batch.hasMore = true
                         next = next ?? shard
                     case .there:
-                        batch.events += page.events.map { FeedItem(shard: shard, event: $0) }
+                        batch.events += page.events.map {
+                            FeedItem(shard: shard, event: $0, isTagged: sharding.isTagged)
+                        }
                         batch.position.cursors[shard] = page.through
                         if !page.isLast { asked.append(shard) }
                     }

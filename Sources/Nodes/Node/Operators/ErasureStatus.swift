@@ -30,7 +30,7 @@ extension ClusterOperator {
     package func erasureStatus(of entity: String?, in kind: String, patience: Duration) async throws -> ErasureStatus {
         let questions = try await questions(about: kind)
         let id = try entity.map { try EntityID($0) }
-        let shards = id.map { [$0.shard(of: questions.shards)] } ?? Array(0..<questions.shards)
+        let shards = id.map { [questions.shard(of: $0)] } ?? Array(0..<questions.shards)
         let end = ContinuousClock.now + patience
         var status = ErasureStatus()
         for start in stride(from: 0, to: shards.count, by: ErasureStatus.shardsAtOnce) {

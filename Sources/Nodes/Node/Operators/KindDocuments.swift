@@ -11,6 +11,8 @@ package struct KindDocument: Encodable, Sendable {
     @ExplicitNull package var program: UInt32?
     package var members: [MemberVersion]
     package var shards: [ShardVersion]
+    /// True for a kind with tags, otherwise missing.
+    package var tagged: Bool?
 
     package struct MemberVersion: Encodable, Sendable {
         package var node: NodeID
@@ -54,7 +56,9 @@ package struct KindDocument: Encodable, Sendable {
                 ShardVersion($0.shard, $0.code)
             }
             documents.append(
-                KindDocument(kind: record.name, program: own[record.name], members: members, shards: shards))
+                KindDocument(
+                    kind: record.name, program: own[record.name], members: members, shards: shards,
+                    tagged: record.isTagged ? true : nil))
         }
         return documents
     }

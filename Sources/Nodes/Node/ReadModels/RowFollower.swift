@@ -1,6 +1,7 @@
 internal import HoldfastEngine
 package import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import Logging
 
@@ -194,7 +195,7 @@ package struct RowSource<Database>: Sendable {
 public struct ErasedID: Sendable {
     private let notice: ErasureNotice
     private let shard: Int
-    private let shards: Int
+    private let sharding: Sharding
 
     init(_ item: FeedItem, shards: Int) throws(JSONError) {
         let event = item.event
@@ -203,13 +204,13 @@ public struct ErasedID: Sendable {
         }
         self.notice = notice
         shard = item.shard
-        self.shards = shards
+        sharding = Sharding(shards: shards, isTagged: item.isTagged)
     }
 
     /// Whether the erased entity had this id.
     public func matches(_ id: String) -> Bool {
         // Shards that were one before a restore all report its erasures. Only the entity's own is in order with the events
         // of a later entity of that id.
-        notice.isOf(id) && (try? EntityID(id))?.shard(of: shards) == shard
+        notice.isOf(id) && sharding.shard(of: Array(id.utf8)) == shard
     }
 }

@@ -170,6 +170,12 @@ struct JournalRestore: AsyncParsableCommand {
             valueName: "kind=count"))
     var shards: [String] = []
 
+    @Option(
+        help: ArgumentHelp(
+            "Give these kinds tags, for atomic requests: counter,ledger. No stored id may have a tag yet.",
+            valueName: "names"))
+    var taggedKinds: String?
+
     @Flag(help: "Restore even if a backup lacks shards, which then start empty, or some shards' newest entries.")
     var partial = false
 
@@ -182,6 +188,7 @@ struct JournalRestore: AsyncParsableCommand {
     func run() async throws {
         var options = RestoreOptions(until: until.map(Moment.init))
         options.shards = try shardCounts()
+        options.taggedKinds = Set(taggedKinds.map(NodeSettings.names) ?? [])
         options.kinds = Program.current.allKinds
         options.erasuresFile = erasures
         options.cluster = cluster

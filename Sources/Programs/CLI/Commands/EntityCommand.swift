@@ -13,7 +13,8 @@ struct EntityGroup: AsyncParsableCommand {
         commandName: "entity",
         abstract: "Send commands and queries to entities; read, list, aggregate and erase them.",
         subcommands: [
-            EntitySend.self, EntityAsk.self, EntityGet.self, EntityListing.self, EntityAggregate.self,
+            EntitySend.self, EntityAtomic.self, EntityAsk.self, EntityGet.self, EntityListing.self,
+            EntityAggregate.self,
             EntityTimers.self, EntityRebuild.self,
             EntityErase.self, EntityErasure.self, EntityLoad.self,
         ])

@@ -148,7 +148,7 @@ struct EntityErase: AsyncParsableCommand {
         for id in erasure.ids.prefix(Self.shownMax) {
             // An id is the first of those that begin with it.
             let selection = EntitySelection([.prefix: id], limit: 1)
-            let page = try await questions.entities(in: try EntityID(id).shard(of: questions.shards), selection)
+            let page = try await questions.entities(in: questions.shard(of: try EntityID(id)), selection)
             let state = page.entities.first { $0.id == id }?.state?.description ?? ""
             lines.append("  " + Printable.text("\(id)  \(state.prefix(100))\(state.count > 100 ? "…" : "")"))
         }

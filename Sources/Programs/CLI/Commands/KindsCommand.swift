@@ -49,6 +49,9 @@ struct KindsList: AsyncParsableCommand, ShowingCommand {
                 Self.keys(kind.shards.compactMap(\.keys)))
         }
         table.print()
+        for kind in kinds where kind.tagged == true {
+            StandardOutput.line("\(kind.kind) has tags, and accepts atomic requests")
+        }
         for member in kinds.flatMap(\.members) {
             if let problem = member.problem { StandardOutput.line("node \(member.node) \(Printable.text(problem))") }
         }

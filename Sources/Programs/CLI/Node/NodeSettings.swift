@@ -19,7 +19,7 @@ struct NodeSettings {
     var shards, httpRequestsMax, retain, retainUnread, checkpointEntries: Int?
     var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
-    var logLevelName, zone, preferredZone, kinds: String?
+    var logLevelName, zone, preferredZone, kinds, taggedKinds: String?
     var copyBytesPerSecond, entityMemoryBytes, stateBytesMax, keysMax: Int?
     var archive, archiveReach, archiveEraseWithin, s3Endpoint, s3Region, s3Credentials, s3CredentialsCommand: String?
     var archivePrune, s3PathStyle: Bool?
@@ -47,7 +47,12 @@ struct NodeSettings {
                 throw .usage("\(setting.key) is \(number); it must be from \(range.lowerBound) to \(range.upperBound)")
             }
         }
-        _ = try chosenKinds()
+        let running = try chosenKinds().map { $0.kind }
+        if let unknown = parts.node.taggedKinds.subtracting(running).min() {
+            throw .usage(
+                "tagged-kinds has “\(unknown)”, which this node does not run; it runs \(running.joined(separator: ",")). See --kinds"
+            )
+        }
         try checkHTTP()
         try checkHealing()
         var node = parts.node
@@ -60,13 +65,16 @@ struct NodeSettings {
         }
     }
 
+    /// The items of a list with commas.
+    static func names(in list: String) -> [String] {
+        list.split(separator: ",", omittingEmptySubsequences: false).map { $0.trimmingCharacters(in: .whitespaces) }
+    }
+
     /// The kinds that the node runs.
     func chosenKinds() throws(CommandFailure) -> [any Entity.Type] {
         let program = Program.current
         guard let kinds else { return program.kinds }
-        let names = kinds.split(separator: ",", omittingEmptySubsequences: false).map {
-            $0.trimmingCharacters(in: .whitespaces)
-        }
+        let names = Self.names(in: kinds)
         let known = program.allKinds.map { $0.kind }
         if let unknown = names.first(where: { !known.contains($0) }) {
             throw .usage("kinds has “\(unknown)”, which this program lacks; it has \(known.joined(separator: ","))")

@@ -121,6 +121,11 @@ extension Setting {
             "The kinds to run, with commas between: counter,ledger adds ledgers. Without it, counters, or all kinds of "
                 + "an application."),
         Setting(
+            "tagged-kinds", \.taggedKinds, .text, "names",
+            "The kinds to create with tags, separated by commas. Atomic requests need them. An existing kind gets tags only "
+                + "through `journal restore --tagged-kinds`."
+        ) { $0.node.taggedKinds = Set(NodeSettings.names(in: $1)) },
+        Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
             "Shards of each new kind. Only `journal restore --shards` changes them later, and the earlier number "

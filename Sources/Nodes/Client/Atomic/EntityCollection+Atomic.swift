@@ -1,0 +1,114 @@
+public import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+extension EntityCollection {
+    /// Sends commands to several entities, so that all of them take effect or none does.
+    ///
+    /// ```swift
+    /// let (quota, usage) = try await counters.atomically(
+    ///     .send(Counter.Add(by: 512, max: 1_000_000), to: "quota:@acme:2026-12"),
+    ///     .send(Counter.Increment(by: 512), to: "usage:@acme:2026-12-31"),
+    ///     requestID: "call-17")
+    /// ```
+    ///
+    /// The kind must have tags, and all ids must have the same one. A request has at most 100 commands, one for each
+    /// entity. It is retried like a single command.
+    /// - Parameters:
+    ///   - commands: each is decided on the state that its entity had before the request.
+    ///   - requestID: an idempotency key for the whole request. A retry gets the first receipts, even if it lists the
+    ///     commands in another order.
+    /// - Returns: a receipt for each command, in their order.
+    /// - Throws: `.refused` with the first entity that refused. The other errors mean the same as for a single command.
+    @discardableResult
+    public func atomically<each Reply>(
+        _ commands: repeat AtomicCommand<E, each Reply>, requestID: String? = nil
+    ) async throws(CommandError<AtomicRefusal>) -> (repeat Receipt<each Reply>) {
+        var addressed: [AddressedCommand<E>] = []
+        repeat addressed.append((each commands).addressed)
+        var responses = try await send(addressed, requestID: requestID)[...]
+        return (repeat try Self.receipt(of: each commands, responses.removeFirst(), requestID))
+    }
+
+    /// Sends a list of commands that have the same type of reply, so that all of them take effect or none does.
+    @discardableResult
+    public func atomically<Reply>(
+        _ commands: [AtomicCommand<E, Reply>], requestID: String? = nil
+    ) async throws(CommandError<AtomicRefusal>) -> [Receipt<Reply>] {
+        var receipts: [Receipt<Reply>] = []
+        for (command, response) in zip(commands, try await send(commands.map(\.addressed), requestID: requestID)) {
+            receipts.append(try Self.receipt(of: command, response, requestID))
+        }
+        return receipts
+    }
+
+    /// Asks several entities with the same tag at one instant, so that no reply shows a part of an atomic request.
+    ///
+    /// ```swift
+    /// let (quota, usage) = try await counters.askAtomically(
+    ///     .ask(Counter.Balance(), of: "quota:@acme:2026-12"), .ask(Counter.Balance(), of: "usage:@acme:2026-12-31"))
+    /// ```
+    public func askAtomically<each Reply>(_ queries: repeat AtomicQuery<E, each Reply>) async throws(Failure) -> (
+        repeat each Reply
+    ) {
+        var parts: [AtomicRequest.Part] = []
+        repeat parts.append(try (each queries).part())
+        var replies = try await ask(parts)[...]
+        return (repeat try (each queries).decode(replies.removeFirst()))
+    }
+
+    /// Sends a list of queries that have the same type of reply, and reads all their entities at one instant.
+    public func askAtomically<Reply>(_ queries: [AtomicQuery<E, Reply>]) async throws(Failure) -> [Reply] {
+        var parts: [AtomicRequest.Part] = []
+        for query in queries { parts.append(try query.part()) }
+        var replies: [Reply] = []
+        for (query, json) in zip(queries, try await ask(parts)) { replies.append(try query.decode(json)) }
+        return replies
+    }
+
+    private func send(_ commands: [AddressedCommand<E>], requestID: String?) async throws(CommandError<AtomicRefusal>)
+        -> [Response]
+    {
+        let request: AtomicRequest
+        let key: RequestID?
+        do throws(Failure) {
+            request = try AtomicRequest(commands)
+            key = try requestID.map(RequestID.init(key:))
+        } catch {
+            throw .notCommitted(error)
+        }
+        let response = await channel.perform(.command(request.command(key: key)), timeout: timeout)
+        switch AtomicResponse(key == nil ? response.replayed(false) : response, to: request) {
+        case .succeeded(let responses): return responses
+        case .refused(let position, let refusal):
+            let reason = commands[position].command.reason(in: refusal)
+            throw .refused(AtomicRefusal(index: position, id: commands[position].id, reason: reason))
+        case .failed(let failed) where failed.outcome == .unknown:
+            throw CommandError<AtomicRefusal>.outcomeUnknown(failed.failure).sent(under: requestID)
+        case .failed(let failed): throw .notCommitted(failed.failure)
+        }
+    }
+
+    private static func receipt<Reply>(of command: AtomicCommand<E, Reply>, _ response: Response, _ requestID: String?)
+        throws(CommandError<AtomicRefusal>) -> Receipt<Reply>
+    {
+        do throws(Failure) { return try command.receipt(CommandResponse(response, kind: E.kind)) } catch {
+            throw CommandError<AtomicRefusal>.outcomeUnknown(error).sent(under: requestID)
+        }
+    }
+
+    private func ask(_ parts: [AtomicRequest.Part]) async throws(Failure) -> [[UInt8]] {
+        let request = try AtomicRequest(kind: E.kind, parts)
+        return try request.replies(in: await channel.perform(.query(request.query), timeout: timeout)).map(\.value)
+    }
+}
+
+extension Command {
+    /// The typed refusal, or a `Failure` if a node with other code has made one that cannot be decoded.
+    fileprivate func reason(in refusal: Refused) -> any Error {
+        do { return try JSON.decode(Refusal.self, from: refusal.json) } catch {
+            return Failure(.unreadableReply, "\(refusal.message) (not readable as \(Refusal.self): \(error))")
+        }
+    }
+}

@@ -1,0 +1,92 @@
+import ArgumentParser
+import Foundation
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastNode
+import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastProtocol
+
+struct EntityAtomic: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "atomic",
+        abstract: "Send commands to several entities, so that all of them take effect or none does.",
+        discussion: """
+            The file has the same JSON as the body of POST /v1/atomic:
+              {"kind": "counter", "commands": [
+                {"id": "a:@acme", "command": "add", "payload": {"by": -5, "min": 0}},
+                {"id": "b:@acme", "command": "add", "payload": {"by": 5}}]}
+
+            The kind must have tags (see `node --tagged-kinds`), and all ids must have the same tag, here @acme. With \
+            "query" instead of "command" in every item, the entities are read at one instant.
+
+            Prints each id and its reply, separated by a tab. If an entity refuses, the exit code is 65.
+            """)
+
+    @Argument(help: ArgumentHelp("The request as JSON, or - for standard input.", valueName: "file"))
+    var path: String
+
+    @Option(help: ArgumentHelp("An idempotency key for safe retries. Default: a random one.", valueName: "id"))
+    var requestID: String?
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let document = try AtomicDocument(json: try contents())
+        let reports = try await cluster.withCluster { connection in
+            try await document.isRead ? ask(document.request, connection) : send(document.request, connection)
+        }
+        for report in reports {
+            output.show(report, text: "\(Printable.text(report.entity))\t\(report.reply?.description ?? "")")
+        }
+    }
+
+    /// The file as UTF-8. Editors and PowerShell may have written a byte order mark, or UTF-16.
+    private func contents() throws -> [UInt8] {
+        let limit = 4 * Limits.payloadBytesMax
+        var data = Data()
+        do {
+            let file =
+                path == "-" ? FileHandle.standardInput : try FileHandle(forReadingFrom: URL(fileURLWithPath: path))
+            while data.count <= limit, let more = try file.read(upToCount: limit), !more.isEmpty { data += more }
+        } catch {
+            throw CommandFailure.noSuchThing("\(path) cannot be read; name a JSON file, or - for standard input")
+        }
+        guard data.count <= limit else {
+            throw Failure(.tooLarge, "\(path) has more than \(limit) bytes; send fewer or smaller commands")
+        }
+        let isUTF16 = data.starts(with: [0xFF, 0xFE]) || data.starts(with: [0xFE, 0xFF])
+        if isUTF16, let text = String(data: data, encoding: .utf16) { return Array(text.utf8) }
+        return Array(data.trimmingPrefix([0xEF, 0xBB, 0xBF]))
+    }
+
+    private func send(_ request: AtomicRequest, _ connection: Cluster) async throws -> [EntityReport] {
+        let key = requestID ?? UniqueID.random().description
+        let command = request.command(key: try RequestID(key: key))
+        switch AtomicResponse(await connection.perform(.command(command), timeout: cluster.limit), to: request) {
+        case .succeeded(let responses):
+            return try zip(request.parts, responses).map { part, response in
+                guard case .replied(let receipt) = CommandResponse(response, kind: request.kind) else {
+                    throw CommandFailure(unknown: .unexpectedAnswer, requestID: key)
+                }
+                return EntityReport(
+                    kind: request.kind, entity: part.id, reply: JSONText(checked: receipt.reply), requestID: key,
+                    receipt: ReceiptLine(receipt))
+            }
+        case .refused(let position, let refusal):
+            throw CommandFailure(.refused, "refused", request.message(of: refusal, at: position), requestID: key)
+        case .failed(let failed) where failed.outcome == .unknown:
+            throw CommandFailure(unknown: failed.failure, requestID: key)
+        case .failed(let failed): throw CommandFailure(failed.failure, requestID: key)
+        }
+    }
+
+    private func ask(_ request: AtomicRequest, _ connection: Cluster) async throws -> [EntityReport] {
+        let replies = try request.replies(in: await connection.perform(.query(request.query), timeout: cluster.limit))
+        return zip(request.parts, replies).map { part, reply in
+            EntityReport(
+                kind: request.kind, entity: part.id, reply: JSONText(checked: reply.value), revision: reply.revision)
+        }
+    }
+}
