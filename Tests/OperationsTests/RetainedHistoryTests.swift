@@ -83,6 +83,47 @@ import Testing
         }
     }
 
+    @Test func `an export is a snapshot even if the first trim happens while it runs`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let node = try await start("one", retaining: 20)
+        let counter = try await node.entities(Counter.self, shards: 1)["c"]
+        for _ in 0..<10 { try await counter.send(Counter.Increment(by: 1)) }
+        let before = try shard("one/journal.db")
+        try #require(before.firstIndex == LogIndex(1))
+
+        let (lines, output) = AsyncThrowingStream.makeStream(of: [UInt8].self)
+        let trimming = DispatchGroup()
+        trimming.enter()
+        Thread.detachNewThread {
+            do {
+                _ = try reading("one/journal.db") { reader in
+                    try Exporter.write(reader) { line in
+                        output.yield(line)
+                        trimming.wait()
+                    }
+                }
+                output.finish()
+            } catch { output.finish(throwing: error) }
+        }
+        var exported = lines.makeAsyncIterator()
+        // The export now waits after its header.
+        _ = try await exported.next()
+        for _ in 0..<60 { try await counter.send(Counter.Increment(by: 1)) }
+        while try shard("one/journal.db").firstIndex <= before.lastIndex {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        trimming.leave()
+
+        var found: [Int64] = []
+        do {
+            while let line = try await exported.next() {
+                if let revision = try JSONValue.parse(line)["revision"]?.integer { found.append(revision) }
+            }
+        } catch { Issue.record(error) }
+        #expect(found == Array(1...10))
+        await node.stop()
+    }
+
     @Test func `a backup succeeds although checkpoints pass its cut, and trimming goes on after it`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let node = try await start("one", retaining: 5)

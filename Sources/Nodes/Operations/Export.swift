@@ -16,10 +16,7 @@ package enum Exporter {
         _ reader: JournalReader, progress: OperationProgress = { _, _ in }, line: ([UInt8]) throws -> Void
     ) throws -> Int {
         try reader.requireNoLoss()
-        guard try reader.shards().contains(where: { $0.firstIndex > LogIndex(1) }) else {
-            return try writeLines(reader, progress, line)
-        }
-        // A running node would trim the oldest entries before they are read.
+        // A running node may trim, move or erase entries at any time. Its WAL grows while the snapshot is open.
         return try reader.withSnapshot { try writeLines(reader, progress, line) }
     }
 

@@ -12,7 +12,10 @@ struct JournalExport: ParsableCommand {
         abstract: "Export a journal or a backup as JSON lines.",
         discussion: """
             One entry a line, with its shard, index and time; `docs/reference/journal-format.md` describes the lines. \
-            A running node's export is as of one moment. `holdfast journal import` creates a new cluster from it.
+            `holdfast journal import` creates a new cluster from the export.
+
+            The export of a running node is a consistent snapshot. The node's write-ahead log grows until the export \
+            ends, so export a backup instead if the node is busy and its journal is large.
             """)
 
     @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
