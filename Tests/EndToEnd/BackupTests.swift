@@ -59,6 +59,26 @@ extension EndToEnd {
             }
         }
 
+        @Test func `verifying a damaged backup lists all problems, as a failed restore promises`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(arguments: ["--shards", "2"])
+                _ = try await stage.increment("a", by: 1, at: node)
+                let backup = stage.folder + "/backup"
+                try #require(try await stage.run(["cluster", "backup", "--to", backup], at: node).exit == .code(0))
+                let manifest = backup + "/manifest.json"
+                try String(contentsOfFile: manifest, encoding: .utf8).replacing(#""index":"#, with: #""index":9"#)
+                    .write(toFile: manifest, atomically: false, encoding: .utf8)
+
+                let restore = try await stage.run(["journal", "restore", "--from", backup, "--data", backup + "-new"])
+                #expect(restore.errors.contains("`holdfast journal verify --from \(backup)`"), "\(restore)")
+                let verify = try await stage.run(["journal", "verify", "--from", backup])
+                #expect(verify.exit == .code(74) && !verify.errors.contains("journal verify"), "\(verify)")
+                for shard in ["counter/0", "counter/1"] {
+                    #expect(verify.output.contains("\(shard) ends at entry"), "\(verify)")
+                }
+            }
+        }
+
         /// This is why shards are held: of two successive commands on two shards, no backup may contain only the
         /// second.
         @Test func `a backup never has a later write without the earlier ones`() async throws {

@@ -58,40 +58,43 @@ package struct BackupSource {
     package func verify(
         replaying kinds: [KindRuntime] = [], progress: @escaping OperationProgress = { _, _ in }
     ) throws -> Verification {
+        let found = try inspect(replaying: kinds, progress: progress)
+        guard let problem = found.problems.first else { return found }
+        // Only the directory is compared with its manifest.
+        let backup = manifest.map { String(path.dropLast($0.file.count + 1)) } ?? path
+        throw OperationFailure.corrupt(
+            "\(path) is damaged and was not used: \(problem). Nothing was made. Try another backup; `holdfast "
+                + "journal verify --from \(backup)` lists everything that is wrong with this one.")
+    }
+
+    /// Does the same checks as `verify`, but returns all problems instead of throwing the first.
+    package func inspect(replaying kinds: [KindRuntime], progress: @escaping OperationProgress) throws -> Verification {
         let total = try reader.rowCountMax()
-        let found = try reader.verify(replaying: reader.applicable(kinds)) { progress($0, total) }
-        guard found.isSound else { throw damaged(found.problems[0]) }
-        guard let manifest else { return found }
-        let identity = try reader.identity()
-        guard identity.cluster?.description == manifest.cluster else {
-            throw damaged(
-                "it belongs to cluster \(identity.cluster?.description ?? "none"), and its manifest to "
-                    + "\(manifest.cluster)")
-        }
-        var lastIndexes: [GroupID: LogIndex] = [:]
-        for shard in try reader.shards() { lastIndexes[shard.group] = shard.lastIndex }
-        for shard in manifest.shards {
-            let group = GroupID(shard.group)
-            let index = LogIndex(shard.index)
-            guard lastIndexes[group] == index else {
-                throw damaged(
-                    "\(shard.shard) ends at entry \(lastIndexes[group] ?? .zero), but the manifest says "
-                        + "\(shard.index)")
-            }
-            guard index > .zero else { continue }
-            let digest = try reader.digest(group, from: index, through: index, bytesMax: 1)
-            if let damage = digest.damage { throw damaged("\(shard.shard): \(damage)") }
-            guard hexadecimal(digest.checksum) == shard.checksum else {
-                throw damaged("entry \(shard.index) of \(shard.shard) is not the one that the manifest names")
-            }
-        }
+        var found = try reader.verify(replaying: reader.applicable(kinds)) { progress($0, total) }
+        if found.isSound, let manifest { found.problems = try differences(from: manifest) }
         return found
     }
 
-    private func damaged(_ problem: String) -> OperationFailure {
-        OperationFailure.corrupt(
-            "\(path) is damaged and was not used: \(problem). Nothing was made. Try another backup; `holdfast "
-                + "journal verify --from \(path)` lists everything that is wrong with this one.")
+    private func differences(from manifest: BackupManifest) throws -> [String] {
+        let cluster = try reader.identity().cluster?.description
+        guard cluster == manifest.cluster else {
+            return ["it belongs to cluster \(cluster ?? "none"), and its manifest to \(manifest.cluster)"]
+        }
+        var lastIndexes: [GroupID: LogIndex] = [:]
+        for shard in try reader.shards() { lastIndexes[shard.group] = shard.lastIndex }
+        return try manifest.shards.compactMap { shard -> String? in
+            let group = GroupID(shard.group)
+            let index = LogIndex(shard.index)
+            guard lastIndexes[group] == index else {
+                return "\(shard.shard) ends at entry \(lastIndexes[group] ?? .zero), but the manifest says "
+                    + "\(shard.index)"
+            }
+            guard index > .zero else { return nil }
+            let digest = try reader.digest(group, from: index, through: index, bytesMax: 1)
+            if let damage = digest.damage { return "\(shard.shard): \(damage)" }
+            guard hexadecimal(digest.checksum) != shard.checksum else { return nil }
+            return "entry \(shard.index) of \(shard.shard) is not the one that the manifest names"
+        }
     }
 }
 

@@ -122,7 +122,7 @@ extension Archive {
                 "\(damaged(problem).message) Nothing was made. "
                     + (intact > .zero
                         ? "It is intact up to --until \(intact.text)."
-                        : "`holdfast journal verify --from` lists all that is wrong with it."))
+                        : "Put the damaged objects back from a copy of the archive, or use a backup."))
         }
     }
 }

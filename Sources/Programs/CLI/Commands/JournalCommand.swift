@@ -334,28 +334,31 @@ struct JournalVerify: AsyncParsableCommand {
 
     private func verify(backup path: String) throws {
         let source = try BackupSource(path)
-        guard source.manifest != nil else { return try verify(source.reader) }
         defer { source.reader.close() }
         let found = try output.withProgress("verifying") {
-            try source.verify(replaying: Verification.kinds, progress: $0.show)
+            try source.inspect(replaying: Verification.kinds, progress: $0.show)
         }
-        try output.show(found, ofFile: source.path, lines: ["sound, and matches its manifest: \(found.text)"])
+        let verdict = source.manifest == nil ? "sound" : "sound, and matches its manifest"
+        try report(found, ofFile: source.path, ifSound: verdict)
     }
 
     private func verify(_ reader: JournalReader) throws {
         defer { reader.close() }
-        let found = try output.verify(reader)
+        try report(try output.verify(reader), ofFile: reader.path, ifSound: "sound")
+    }
+
+    private func report(_ found: Verification, ofFile path: String, ifSound verdict: String) throws {
         var lines = found.problems
         if found.hasMoreProblems { lines.append("… and more") }
-        if found.isSound { lines.append("sound: \(found.text)") }
-        try output.show(found, ofFile: reader.path, lines: lines)
+        if found.isSound { lines.append("\(verdict): \(found.text)") }
+        try output.show(found, ofFile: path, lines: lines)
         guard found.isSound else {
             let count = "\(found.hasMoreProblems ? "more than " : "")\(counted(found.problems.count, "problem"))"
             throw CommandFailure.corrupt(
                 source.data.map {
-                    "\(reader.path) is damaged: \(count). Stop the node and repair it from its peers: holdfast "
+                    "\(path) is damaged: \(count). Stop the node and repair it from its peers: holdfast "
                         + "node repair --data \($0) --seed HOST:PORT. Without other nodes, restore a backup."
-                } ?? "\(reader.path) is damaged: \(count). Use another backup.")
+                } ?? "\(path) is damaged: \(count). Use another backup.")
         }
     }
 }
