@@ -320,11 +320,23 @@ extension ClusterAccess {
         -> ArchiveAnswer
     {
         let response = await perform(DirectoryRequest.archive(request).request, timeout: timeout)
-        // A coordinator of release 0.3 does not know the request.
+        // A coordinator reports a request from a later release as malformed.
         if case .failed(let failed) = response, failed.failure.code == .malformed {
-            let refusal = DirectoryRefusal.archiveNeedsFormat
-            throw Failure(Failure.Code(refusal.code.rawValue), refusal.message)
+            throw Failure(Failure.Code(DirectoryRefusal.Code.formatHoldout.rawValue), request.upgradeAdvice)
         }
         return try response.decoded()
+    }
+}
+
+extension ArchiveRequest {
+    /// What to tell the operator if the coordinator does not know this request.
+    fileprivate var upgradeAdvice: String {
+        switch self {
+        case .claimArchive, .releaseArchive, .beginArchive, .stopArchive, .archivePositions:
+            "archiving needs Holdfast 0.4 or later: \(DirectoryRefusal.archiveNeedsFormat.message)"
+        case .requestRound:
+            "this command needs Holdfast 0.6 or later, but the coordinator runs an earlier release. Upgrade all nodes "
+                + "and archivers, and try again. An archiver that is already running is not affected"
+        }
     }
 }
