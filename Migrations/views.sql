@@ -81,6 +81,8 @@ WITH replicas AS MATERIALIZED (
     max(c.log_index, coalesce(b.erased_through, 0)) AS erased_through,
     g.first_index <= c.log_index + 1 AND b.has_gaps IS NOT 1 AND b.is_behind IS NOT 1 AS is_whole,
     g.first_index > 1 AND g.group_id != 0 AND b.has_gaps IS NOT 1 AS is_trimmed,
+    -- A fetch that skips records cannot match messages with their completions. One that only ends early can.
+    b.has_gaps IS NOT 1 OR b.is_behind AS has_all_actions,
     CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.now') END AS checkpoint_time,
     coalesce(CASE WHEN json_valid(CAST(c.meta AS TEXT)) THEN json_extract(CAST(c.meta AS TEXT), '$.nextWork') END, 1) AS next_work
   FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica),
@@ -127,7 +129,7 @@ actions AS MATERIALIZED (
   CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'blob' THEN '[{"erased":0}]' WHEN json_valid(j.actions) THEN j.actions ELSE '[]' END) AS a
   CROSS JOIN json_each(CASE a.type WHEN 'object' THEN a.value ELSE '{}' END) AS t
   WHERE j.position >= (SELECT min(first_position) FROM replicas) AND j.type = 2 AND (j.actions NOT NULL OR typeof(j.events) = 'blob')
-    AND r.group_id != 0 AND j.log_index > r.checkpoint_index AND j.log_index <= r.commit_index),
+    AND r.group_id != 0 AND r.has_all_actions AND j.log_index > r.checkpoint_index AND j.log_index <= r.commit_index),
 -- Each step of a message. Later actions name it by its number, which follows from counting as a shard does.
 message_steps AS (
   SELECT shard, json_extract(item, '$.id') AS id, 0 AS log_index, 1 AS is_sent, json_type(item, '$.parked') IS NULL AS is_open

@@ -58,6 +58,46 @@ import Testing
         }
     }
 
+    @Test func `a wait names the release that an older coordinator needs`() async throws {
+        try await ArchivedNode.run { test in
+            let older = WatchedCluster(node: test.node) { _ in
+                .failed(RequestFailure(.invalid, Failure(.malformed, "unknown request")))
+            }
+            let failure = try await #require(throws: Failure.self) {
+                try await older.awaitRound(.wait, timeout: hangLimit)
+            }
+            #expect(failure.code.rawValue == "format-holdout")
+            #expect(failure.message.contains("0.6 or later") && !failure.message.contains("finalize"))
+        }
+    }
+
+    @Test func `a fetch counts a message as in flight only if it was at the end of the fetched time`() async throws {
+        try await ArchivedNode.run { test in
+            var times: [WallTime] = []
+            for _ in 0..<2 {
+                try await test.wallets["a"].send(Wallet.Pay(to: "b"))
+                while try await !test.node.questions(about: Wallet.kind).work().isEmpty {
+                    try await Task.sleep(for: .milliseconds(10))
+                }
+                times.append(try await test.moment())
+            }
+            try await test.archiver().round()
+            let count = "SELECT messages_under_way FROM journal_status"
+            for selection in [FetchSelection(), .init(entity: "a"), .init(since: times[0]), .init(until: times[0])] {
+                #expect(try await test.fetched(count, selection) == 0, "\(selection)")
+            }
+            #expect(try await test.fetched("SELECT complete FROM journal_status", FetchSelection(entity: "a")) == 0)
+
+            func timeOfFirst(_ action: String) async throws -> Int64 {
+                let query = "SELECT min(recorded_at) FROM journal WHERE instr(actions, '\"\(action)\":')"
+                return try #require(try await test.fetched(query))
+            }
+            let (sent, done) = (try await timeOfFirst("tell"), try await timeOfFirst("done"))
+            let inFlight: Int64 = sent < done ? 1 : 0
+            #expect(try await test.fetched(count, FetchSelection(until: WallTime(milliseconds: sent))) == inFlight)
+        }
+    }
+
     @Test func `a node that stops archives what it has answered`() async throws {
         try await ArchivedNode.run { test in
             await test.node.stop()

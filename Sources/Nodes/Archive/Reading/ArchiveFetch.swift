@@ -98,7 +98,7 @@ extension Archive {
         }
         let missing = gaps.missing(from: selection, end: newest.times.through)
         if !selection.isPartial { try refuse(missing, selection) }
-        try file.endExcerpt(of: excerpt.ends)
+        try file.endExcerpt(of: excerpt.ends, prefixes: excerpt.prefixes)
         try file.close()
         try JournalReader.makeSingleFile(folder + "/journal.db")
         return Fetched(
@@ -162,6 +162,11 @@ private struct Excerpt {
     private(set) var kinds: Set<String> = []
     private(set) var hasLaterRecords = false
     private(set) var entries = 0
+    /// The groups of which an entry was trimmed, lost, or is from before the selected time.
+    private var interrupted: Set<GroupID> = []
+
+    /// The groups that lack no record up to the end of the selected time.
+    var prefixes: Set<GroupID> { selection.entity == nil ? Set(ends.keys).subtracting(interrupted) : [] }
 
     init(_ file: JournalFile, of cluster: UniqueID, _ selection: FetchSelection) throws {
         self.file = file
@@ -183,6 +188,12 @@ private struct Excerpt {
             if let limit = limits[run.group] {
                 guard run.start.index < limit else { continue }
                 run.removeEntries(after: limit)
+            }
+            let hasEarlierRecords = selection.since.map { since in
+                run.entries.contains { $0.recordedAt?.isWithin(since: since, until: nil) == false }
+            }
+            if hasEarlierRecords == true || run.start.index != (ends[run.group] ?? .zero) {
+                interrupted.insert(run.group)
             }
             if ends.updateValue(run.end.index, forKey: run.group) == nil { batch.createGroup(run.descriptor) }
             if run.group != .directory { kinds.insert(run.descriptor.kind) }

@@ -29,11 +29,15 @@ extension JournalFile {
     }
 
     /// Marks the logs whose last entries, or all, were left out.
-    /// - Parameter ends: where the whole logs end.
-    package func endExcerpt(of ends: [GroupID: LogIndex]) throws(JournalError) {
+    /// - Parameters:
+    ///   - ends: where the whole logs end.
+    ///   - prefixes: the groups of which the file has every record from the first up to some point in time.
+    package func endExcerpt(of ends: [GroupID: LogIndex], prefixes: Set<GroupID> = []) throws(JournalError) {
         try transaction { () throws(JournalError) in
-            for (id, end) in ends where active(id).commit < end {
-                if let replica = active(id).replica { try noteGap(in: replica) }
+            for (id, end) in ends {
+                guard let replica = active(id).replica else { continue }
+                if active(id).commit < end { try noteGap(in: replica) }
+                if prefixes.contains(id) { try noteOnlyBehind(replica) }
             }
         }
     }

@@ -71,4 +71,9 @@ extension JournalFile {
     func noteGap(in replica: Int64) throws(JournalError) {
         try connection.execute("UPDATE view_bounds SET has_gaps = 1 WHERE replica = \(replica)")
     }
+
+    /// Marks a log with gaps as merely behind: it lacks no record before its end.
+    func noteOnlyBehind(_ replica: Int64) throws(JournalError) {
+        try connection.execute("UPDATE view_bounds SET is_behind = has_gaps WHERE replica = \(replica)")
+    }
 }
