@@ -213,6 +213,30 @@ import Testing
         }
     }
 
+    @Test(arguments: ["snapshots/", "ends/"])
+    func `an idle archive's metric stays under three minutes, and two probes notice a lost marker`(lost: String)
+        async throws
+    {
+        let delayMax = Duration.milliseconds(ArchiveRequest.delayMax.milliseconds)
+        #expect(ArchiveSettings().probeInterval + delayMax < .seconds(180))
+        try await ArchivedNode.run { test in
+            let store = WatchedStore(test.path)
+            let archiver = test.archiver(to: store) { $0.probeInterval = .zero }
+            try await test.add()
+            try await archiver.round()
+            for seconds in [120, 240] {
+                let (requests, due) = (store.requests, try await test.moment().adding(.seconds(seconds - 60)))
+                test.clocks.set(cluster: .seconds(seconds))
+                try await archiver.round()
+                #expect(await archiver.restorable ?? .zero > due)
+                #expect(store.requests == requests + 1)
+            }
+            try test.lose(try await test.objects(lost)[0])
+            for _ in 0..<2 { try await archiver.round() }
+            #expect(try await test.objects(lost).count == 1)
+        }
+    }
+
     @Test(arguments: [(0, 60), (60, 60), (-60, -60)])
     func `a wrong clock prunes nothing`(clusterDays: Int, archiverDays: Int) async throws {
         try await ArchivedNode.run(retaining: 20) { test in

@@ -125,10 +125,11 @@ package struct Archive: Sendable {
     }
 
     /// Reads a piece or a list of erasures, whose names end with their hash.
-    /// - Returns: what is wrong with it; nil if it is intact, or gone.
-    func damage(of name: String) async throws -> String? {
-        guard let bytes = try await store.get(name), !name.hasSuffix("-\(Checksum.xxh64(bytes))") else { return nil }
-        return "\(name) is cut short or altered"
+    /// - Returns: its size, and what is wrong with it if anything; nil if it is gone.
+    func inspect(_ name: String) async throws -> (size: Int64, damage: String?)? {
+        guard let bytes = try await store.get(name) else { return nil }
+        let isIntact = name.hasSuffix("-\(Checksum.xxh64(bytes))")
+        return (Int64(bytes.count), isIntact ? nil : "\(name) is cut short or altered")
     }
 
     /// Nil if there is no such object.

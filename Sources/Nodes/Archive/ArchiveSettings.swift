@@ -15,6 +15,9 @@ public struct ArchiveSettings: Hashable, Sendable {
     var roundsPerMerge: UInt64 = 16
     /// An archive with entries that the cluster lacks must have been left alone for this long; see `SecondWriter`.
     var quietTime = Duration.seconds(60)
+    /// How often the archiver of an idle cluster reads a marker from the store, which advances the restorable time.
+    /// The metric's documentation calls an age of three minutes a fault, so this must stay well below that.
+    var probeInterval = Duration.seconds(120)
 
     /// Settings with these values.
     public init(reach: Duration? = nil, prunes: Bool = false, eraseWithin: Duration = .seconds(86_400)) {

@@ -20,7 +20,7 @@ package struct ArchiveStatus: Encodable, Sendable {
     package var erasures: Int
     /// Erasures whose entities may still be in stored objects. No restore or fetch has them.
     package var pendingErasures: UInt64
-    /// Objects that are missing, and after `verify` those that are damaged.
+    /// Objects that are missing or damaged. Only `verify` finds all damage that leaves an object's size unchanged.
     package var problems: [String]
 }
 

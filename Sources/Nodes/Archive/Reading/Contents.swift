@@ -29,6 +29,20 @@ struct Contents: Sendable {
         (name as? LogName).flatMap { log[$0] } ?? (name as? PartName).flatMap { parts[$0] } ?? 0
     }
 
+    /// The other pieces that contain a piece according to their names, because it was merged or rewritten.
+    fileprivate func replacements(for name: String) -> [any PieceName] {
+        if let old = PartName(name) {
+            let all = partsBySnapshot[old.snapshot] ?? []
+            return all.filter { $0 != old && $0.history == old.history && $0.number == old.number }
+        }
+        guard let old = LogName(name) else { return [] }
+        return log.keys.filter { new -> Bool in
+            guard new != old, new.history == old.history, new.firstRound <= old.firstRound else { return false }
+            // Two archivers may have written the same round, and the earlier one may lack entries.
+            return (new.lastRound, new.time) >= (old.lastRound, old.time)
+        }
+    }
+
     /// Oldest first.
     var histories: [History] { Coverage(self).histories }
 
@@ -65,14 +79,28 @@ extension Contents {
 }
 
 extension Archive {
-    /// Reads the pieces that an archiver has marked as altered.
-    /// - Returns: what is still wrong with them, by their names.
+    /// Reads the pieces that an archiver has marked as altered, or has not recorded as intact at their present size.
+    /// - Returns: what is wrong with those that no intact piece replaces, by their names.
     func alteredPieces(in contents: Contents) async throws -> [String: String] {
         let marked = try await names(AlteredName.self)
+        let record = try await CheckedSizes(in: self)
         var found: [String: String] = [:]
-        for name in contents.pieces.map(\.text) where !marked.isEmpty && marked[AlteredName(piece: name)] != nil {
-            found[name] = try await damage(of: name)
+        for piece in contents.pieces {
+            let name = piece.text
+            // Without a record this would read the whole archive, which is the job of `verify`.
+            let isUnchecked = !record.isOutdated && !record.has(name, size: contents.bytes(of: piece))
+            guard isUnchecked || marked[AlteredName(piece: name)] != nil, let damage = try await inspect(name)?.damage
+            else { continue }
+            if try await !hasReplacement(for: name, in: contents) { found[name] = damage }
         }
         return found
+    }
+
+    /// Whether another piece has all content of this one. It reads that piece, to be sure that it is intact.
+    func hasReplacement(for name: String, in contents: Contents) async throws -> Bool {
+        for other in contents.replacements(for: name) {
+            do { if try await read(other) != nil { return true } } catch  where error.isDamage { continue }
+        }
+        return false
     }
 }

@@ -26,13 +26,10 @@ package actor Archiver {
         var erasedKeys = PendingKeys()
         /// The oldest marker that a restore of the newest moment needs. A bucket's rule deletes that first.
         var base: SnapshotName?
-        /// When the store last showed that it has both; nil before the first round.
+        /// When the store last showed that it has one of the two; nil before the first round.
         var confirmedAt: ContinuousClock.Instant?
-
-        func isCheckDue(at now: ContinuousClock.Instant) -> Bool {
-            guard let confirmedAt else { return true }
-            return now - confirmedAt >= Archiver.checkInterval
-        }
+        /// The probes read `base` and `marker` alternately, which halves the requests of an idle archiver.
+        var probesBaseNext = true
     }
 
     /// What the next round does. Only a round that ends in `writing` advances the metric, and lets the nodes trim.
@@ -71,8 +68,6 @@ package actor Archiver {
     private static let interval = Duration.seconds(5)
     /// How often the archive of an idle cluster notes that it is still complete.
     private static let idleInterval = Duration.seconds(900)
-    /// How often it asks whether the store still has the beginning and the end of the newest history.
-    private static let checkInterval = Duration.seconds(240)
     /// How often a round reads on for the erasures of entries that it found blank.
     private static let passesMax = 5
 
@@ -272,16 +267,19 @@ package actor Archiver {
         await beginRound()
         defer { endRound() }
         try Task.checkCancellation()
-        // That lists the objects, for which a stop has no time.
-        if head != nil, !purposes.isSubset(of: [.stop]) { state = .resuming }
+        // Resuming lists and reads objects, for which a stop has no time.
+        let vouches = !purposes.isSubset(of: [.stop])
+        if head != nil, vouches { state = .resuming }
         var wasOvertaken = false
         var attemptsLeft = 3
         while true {
             do {
-                guard case .broken = state else { return try await continueLog(movesEnd: !purposes.isEmpty) }
+                guard case .broken = state else {
+                    return try await continueLog(movesEnd: !purposes.isEmpty, vouches: vouches)
+                }
                 // Nodes would go on trimming up to the end of the broken history.
                 return try await TrimmingPause.of(cluster, try await readLogs().logs.status) { @Sendable in
-                    try await self.continueLog(movesEnd: true)
+                    try await self.continueLog(movesEnd: true, vouches: vouches)
                 }
             } catch {
                 let last = head
@@ -320,10 +318,13 @@ package actor Archiver {
     /// Another archiver has written since this one did, or the store has lost objects.
     private struct Overtaken: Error {}
 
-    private func continueLog(movesEnd: Bool) async throws -> (ends: [GroupID: LogPlace], problem: String?) {
+    /// - Parameter vouches: whether a caller takes this round as proof that the archive can be restored.
+    private func continueLog(movesEnd: Bool, vouches: Bool) async throws
+        -> (ends: [GroupID: LogPlace], problem: String?)
+    {
         let archive = try await archive
         try await repairErasures(of: archive)
-        var current = if let head { head } else { try await findHead(of: archive) }
+        var current = if let head { head } else { try await findHead(of: archive, vouches: vouches) }
         advance(to: current)
         let (time, problem) = try await copyNewEntries(to: archive, &current, movesEnd: movesEnd)
         current.isResumed = false
@@ -347,7 +348,8 @@ package actor Archiver {
     }
 
     /// Resumes the newest history, or begins one.
-    private func findHead(of archive: Archive) async throws -> Head {
+    private func findHead(of archive: Archive, vouches: Bool) async throws -> Head {
+        let wasResuming = if case .resuming = state { true } else { false }
         try await confirm(archive)
         let lists = erasures.sources
         let contents = try await Contents(of: archive)
@@ -355,11 +357,13 @@ package actor Archiver {
         upkeep.tags = upkeep.tags ?? contents.tags
         upkeep.isSearchCurrent = false
         try await loadErasures(of: archive, for: contents, expecting: lists)
+        try await checkBeforeResuming(archive, contents, vouches: vouches)
         try await repairErasures(of: archive)
-        try await checkOnTakeover(of: archive, contents)
         let coverage = Coverage(intact(contents))
         // Another archiver may have begun a new history already.
         if case .broken(let history, let reason) = state, (coverage.histories.last?.id ?? 0) <= history {
+            // The round must pause trimming first.
+            if wasResuming { throw BrokenHistory(reason: reason, history: history) }
             logger.warning("beginning a new history in the archive", metadata: ["reason": "\(reason)"])
             return try await beginHistory(in: archive, after: history)
         }
@@ -405,8 +409,9 @@ package actor Archiver {
         -> (WallTime?, problem: String?)
     {
         let began = ContinuousClock.now
-        let isCheckDue = movesEnd || head.isCheckDue(at: began)
-        if isCheckDue, let base = head.base, try await store.get(base.text) == nil { throw Overtaken() }
+        let isProbeDue = head.confirmedAt.map { began - $0 >= settings.probeInterval } ?? true
+        let probesBase = movesEnd || (isProbeDue && head.probesBaseNext)
+        if probesBase, let base = head.base, try await store.get(base.text) == nil { throw Overtaken() }
         var (logs, clock) = try await readLogs()
         // Another coordinator's clock may be slightly behind. A larger step back corrects a wrong clock.
         let time = head.through < clock.now.adding(Timeline.tolerance) ? max(clock.now, head.through) : clock.now
@@ -450,12 +455,15 @@ package actor Archiver {
             let markers = try await markers(in: archive, endingWith: head)
             head.through = time
             try await markEnd(of: &head, in: archive, replacing: markers)
-        } else if let marker = head.marker, isCheckDue {
-            guard try await store.get(marker.text) != nil else { throw Overtaken() }
+        } else if let marker = head.marker, isProbeDue || movesEnd {
+            if !probesBase, try await store.get(marker.text) == nil { throw Overtaken() }
         } else {
             return (nil, problem)
         }
-        if isCheckDue { head.confirmedAt = began }
+        if isProbeDue || movesEnd {
+            head.confirmedAt = began
+            head.probesBaseNext = !probesBase
+        }
         return (clock.now, problem)
     }
 

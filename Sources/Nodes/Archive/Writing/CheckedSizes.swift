@@ -1,6 +1,6 @@
 import HoldfastPrimitives
 
-/// The objects that an archiver has found whole, and their sizes at that time.
+/// The objects that an archiver has read and found intact, and their sizes at that time.
 ///
 /// A name does not show that an interrupted copy has cut its file short. This list is stored in the archive, so the next
 /// archiver reads only the objects that are new or have another size, wherever the archive is by then.
@@ -8,32 +8,44 @@ struct CheckedSizes: Sendable {
     private var hashes: Set<UInt64> = []
     /// Any list that was once stored is still true, so the newest is enough.
     private var stored: [SizesName]
+    /// Whether the stored list is missing or unreadable, or lacks objects that were added since.
+    private(set) var isOutdated = true
 
-    init(in archive: Archive, _ contents: Contents) async throws {
+    /// False for a new archive, and for one that release 0.5 or earlier has written.
+    var isStored: Bool { !stored.isEmpty }
+
+    init(in archive: Archive) async throws {
         stored = try await archive.names(SizesName.self).keys.sorted()
-        guard let newest = stored.last else {
-            // Release 0.5 kept no list. Reading all that it has stored could stop archiving for hours.
-            try await replace(by: contents.sizes, in: archive)
-            return
-        }
-        guard let bytes = try await archive.store.get(newest.text), Checksum.xxh64(bytes) == newest.hash else { return }
+        guard let newest = stored.last, let bytes = try await archive.store.get(newest.text),
+            Checksum.xxh64(bytes) == newest.hash
+        else { return }
         var reader = ByteReader(bytes)
-        for _ in 0..<(try reader.read(UInt64.self)) { hashes.insert(try reader.read()) }
+        let count = try? reader.read(UInt64.self)
+        while let hash = try? reader.read(UInt64.self) { hashes.insert(hash) }
+        isOutdated = count != UInt64(hashes.count)
     }
 
     func has(_ name: String, size: Int64) -> Bool { hashes.contains(Self.hash(name, size)) }
 
-    /// Stores the list, unless the stored one has all of these objects.
-    mutating func replace(by sizes: [String: Int64], in archive: Archive) async throws {
-        let current = Set(sizes.map(Self.hash))
-        guard stored.count != 1 || !current.isSubset(of: hashes) else { return }
+    mutating func add(_ name: String, size: Int64) {
+        if hashes.insert(Self.hash(name, size)).inserted { isOutdated = true }
+    }
+
+    /// Stores the list, without the objects that are not in `sizes`.
+    /// - Returns: the new list; nil if the stored one was up to date.
+    func store(in archive: Archive, keeping sizes: [String: Int64]) async throws -> CheckedSizes? {
+        guard isOutdated || stored.count > 1 else { return nil }
+        var new = self
+        new.hashes.formIntersection(sizes.map(Self.hash))
         var writer = ByteWriter()
-        writer.write(UInt64(current.count))
-        for hash in current.sorted() { writer.write(hash) }
+        writer.write(UInt64(new.hashes.count))
+        for hash in new.hashes.sorted() { writer.write(hash) }
         let name = SizesName(hash: Checksum.xxh64(writer.bytes))
         try await archive.store.put(name.text, bytes: writer.bytes)
         try await archive.delete(stored)
-        (hashes, stored) = (current, [name])
+        new.stored = [name]
+        new.isOutdated = false
+        return new
     }
 
     private static func hash(_ name: String, _ size: Int64) -> UInt64 {

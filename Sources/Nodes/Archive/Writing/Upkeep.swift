@@ -8,7 +8,7 @@ import Logging
 struct Upkeep {
     /// Whether it has checked the objects since it took the lease.
     var hasChecked = false
-    /// Nil until it has read the objects that are not in the stored list, after it took the lease.
+    /// Nil until it has loaded the stored list, after it took the lease.
     var sizes: CheckedSizes?
     /// Whether anything was stored since the last listing.
     var hasChanges = true
@@ -126,6 +126,7 @@ extension Archiver {
             var merged: Set<String> = []
             await attempt("merge") { try await merge(in: archive, intact(contents), replaced: &merged) }
             await attempt("check") { try await check(archive, contents, except: merged) }
+            await attempt("discard") { try await discardLeftovers(in: archive, contents) }
             await attempt("erase") { try await erase(in: archive, contents, at: try await readLogs().time.now) }
             await attempt("snapshot") { try await takeSnapshotIfDue(in: archive, intact(contents)) }
             await attempt("prune") { try await prune(in: archive, contents) }
@@ -166,79 +167,5 @@ extension Archiver {
         upkeep.objects = contents.tags.count
         upkeep.damaged = upkeep.damaged.filter { contents.tags[$0.key] != nil }
         return contents
-    }
-
-    /// Without the objects that are known to be damaged.
-    func intact(_ contents: Contents) -> Contents { contents.without(Set(upkeep.damaged.keys)) }
-
-    /// Reads the objects that no archiver has found whole at their present size, before it continues their history.
-    func checkOnTakeover(of archive: Archive, _ contents: Contents) async throws {
-        guard upkeep.sizes == nil else { return }
-        let sizes = try await CheckedSizes(in: archive, contents)
-        if contents.sizes.allSatisfy(sizes.has) {
-            upkeep.sizes = sizes
-        } else {
-            try await check(archive, contents, except: [], known: sizes)
-        }
-    }
-
-    /// Reads the objects that are new or were changed since they were checked, and one of the others in turn.
-    private func check(
-        _ archive: Archive, _ contents: Contents, except merged: Set<String>, known: CheckedSizes? = nil
-    ) async throws {
-        var checked =
-            if let sizes = known ?? upkeep.sizes { sizes } else { try await CheckedSizes(in: archive, contents) }
-        let sizes = contents.sizes
-        let all = sizes.keys.sorted()
-        var wanted = all.filter { name in
-            let isChanged = upkeep.tags.map { $0[name] != contents.tags[name] } ?? false
-            return isChanged || (upkeep.damaged[name] == nil && !checked.has(name, size: sizes[name] ?? 0))
-        }
-        var whole = sizes.filter { !merged.contains($0.key) }
-        if upkeep.tags == nil { upkeep.tags = contents.tags }
-        if !upkeep.hasChecked {
-            upkeep.marked = Set(try await archive.names(AlteredName.self).keys)
-            if !upkeep.marked.isEmpty { wanted += all.filter { upkeep.marked.contains(AlteredName(piece: $0)) } }
-        }
-        if let next = upkeep.nextInTurn(of: all), !wanted.contains(next) { wanted.append(next) }
-        for name in wanted where !merged.contains(name) {
-            try Task.checkCancellation()
-            let damage = try await archive.damage(of: name)
-            if damage != nil { whole[name] = nil }
-            let hasNewTag = upkeep.tags?[name].map { $0 != contents.tags[name] } ?? false
-            if ErasuresName(name) != nil {
-                upkeep.erasuresDamage = damage ?? upkeep.erasuresDamage
-            } else if damage != nil || hasNewTag {
-                // It may have been put back from a copy.
-                upkeep.damaged[name] = damage
-            }
-            upkeep.tags?[name] = contents.tags[name]
-        }
-        upkeep.tags = contents.tags
-        noteDamage(in: contents)
-        upkeep.hasChecked = true
-        let markers = Set(upkeep.damaged.keys.map(AlteredName.init(piece:)))
-        for marker in markers.subtracting(upkeep.marked) { try await archive.mark(marker) }
-        try await archive.delete(upkeep.marked.subtracting(markers))
-        upkeep.marked = markers
-        try await checked.replace(by: whole.filter { upkeep.damaged[$0.key] == nil }, in: archive)
-        upkeep.sizes = checked
-    }
-
-    private func noteDamage(in contents: Contents) {
-        let coverage = Coverage(intact(contents))
-        let histories = coverage.histories
-        func damage(of history: History) -> [String] {
-            let altered = contents.pieces.filter { $0.history == history.id }.compactMap { upkeep.damaged[$0.text] }
-            let missing = coverage.problems(of: history)
-            // Another object may have the same content.
-            return missing.isEmpty || altered.isEmpty ? missing : altered
-        }
-        let wholeCopy = coverage.complete.last { $0.first?.from == .zero && damage(of: $0).isEmpty }
-        upkeep.unrepaired = histories.filter { $0.id >= (wholeCopy?.id ?? 0) }.flatMap(damage)
-        let newest = histories.last.flatMap { history in
-            damage(of: history).first.map { BrokenHistory(reason: $0, history: history.id) }
-        }
-        note(newest, restorable: coverage.moments.last?.upperBound ?? .zero)
     }
 }

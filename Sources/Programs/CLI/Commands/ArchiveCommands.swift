@@ -113,8 +113,9 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
         commandName: "status",
         abstract: "Show which moments an archive can be restored to.",
         discussion: """
-            It needs no cluster, and reads little more than the names of the objects. Exits with 74 if one is missing; \
-            `holdfast journal verify --from` also finds those that are altered.
+            This command needs no cluster. It lists the objects, and reads only those that the archiver has not \
+            checked at their current size. It exits with 74 if an object is missing or damaged. To read every \
+            object, use `holdfast journal verify --from`.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -140,7 +141,7 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
             )
         } else {
             lines.append(
-                "That goes by the objects' names. `holdfast journal verify` reads them, as you should for a copy.")
+                "This is a quick check. To read every object, as you should for a copy, use `holdfast journal verify`.")
         }
         if status.erasures > 0 {
             let rest =
