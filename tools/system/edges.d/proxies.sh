@@ -138,3 +138,62 @@ case_rolling_restart_behind_nginx() {
     start_nginx <<<"$(documented nginx)"
     check_rolling_restart $!
 }
+
+# Stops node 3, and puts lost_response.py in front of the other two, on `relay_port`.
+start_failing_cluster() {
+    start_balanced_cluster
+    kill "${members[3]}"
+    wait "${members[3]}"
+    holdfast counter increment alice
+    relay_port=$(free_port)
+    python3 "$root/tools/system/edges.d/lost_response.py" "$relay_port" "$http" "${members[1]}" "${members[2]}" \
+        >attempts 2>relay.log &
+    relay=$!
+}
+
+# status_of PATH [OPTION…]: sends a request through the proxy, and leaves its body in the file `response`.
+status_of() {
+    curl --silent --max-time 120 --cacert ca.pem --output response --write-out '%{http_code}' \
+        -H "Authorization: Bearer $(cat admin.token)" "https://127.0.0.9:$front$1" "${@:2}"
+}
+
+# A command commits, its node dies, and the proxy repeats it on the last node, which responds that nothing happened.
+check_lost_majority() {
+    local n status increment=(/v1/entities/counter/alice/increment --json '{"by": 1}')
+    until [ "$(status_of /v1/entities/counter/alice) $(status_of /readyz)" = "200 200" ]; do
+        kill -0 "$1"
+        kill -0 "$relay"
+        sleep 0.1
+    done
+    status=$(status_of "${increment[@]}")
+    echo "the attempts got $(xargs <attempts), and the caller $status: $(cat response)"
+    [ "$(uniq attempts | xargs)" = "200 503" ]
+    [ "$status" = 504 ]
+    lacks no-majority response
+    [[ $(status_of /own/route --request PUT) == 50[24] ]]
+    # The proxy's own 503 could follow an attempt that took effect, too.
+    kill "$relay"
+    wait "$relay" || true
+    [[ $(status_of "${increment[@]}") == 50[24] ]]
+    for n in 1 2 3; do kill -0 "${members[n]}" 2>/dev/null || start_member $n; done
+    holdfast cluster wait 3 --settled
+    [ "$(holdfast counter get alice)" = 2 ]
+}
+
+# Without node 3 in the configuration, the proxy's last attempt always reaches a node.
+documented_for_relay() { http=$relay_port documented "$1" | grep -vF 127.0.0.3; }
+
+case_two_failing_nodes_behind_haproxy() {
+    command -v haproxy >/dev/null || skip "there is no haproxy"
+    start_failing_cluster
+    documented_for_relay haproxy >haproxy.cfg
+    haproxy -db -f haproxy.cfg &
+    check_lost_majority $!
+}
+
+case_two_failing_nodes_behind_nginx() {
+    command -v nginx >/dev/null || skip "there is no nginx"
+    start_failing_cluster
+    start_nginx <<<"$(documented_for_relay nginx)"
+    check_lost_majority $!
+}
