@@ -139,11 +139,11 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: tmp, mountPath: /tmp}
+            # A directory of the data volume, because `kubectl drain` refuses pods that have a local scratch volume.
+            - {name: data, mountPath: /tmp, subPath: tmp}
             - {name: tls, mountPath: /etc/holdfast/tls, readOnly: true}
             - {name: tokens, mountPath: /etc/holdfast/tokens, readOnly: true}
       volumes:
-        - {name: tmp, emptyDir: {}}
         - {name: tls, secret: {secretName: holdfast-tls, defaultMode: 0440}}
         - {name: tokens, secret: {secretName: holdfast-tokens, defaultMode: 0440}}
   volumeClaimTemplates:

@@ -158,7 +158,8 @@ class Container:
     def lose_volume(self) -> None:
         sh(f"kill -KILL {self.pid}")
         self.process.wait(30)
-        sh(f"rm -r {self.data}/*")
+        # A pod's /tmp stays mounted here, where the kubelet would create it again.
+        sh(f"find {self.data} -mindepth 1 ! -path {self.data}/tmp -delete")
 
     def wait_for_log(self, text: str) -> None:
         wait(f"{self.host} logs: {text}", lambda: text in self.log.read_text())
@@ -185,19 +186,21 @@ class Pod(Container):
         sources = {"data": volumes.setdefault(f"data-{fields['metadata.name']}", folder())}
         sources["data"].chmod(0o2775)
         for volume in pod["volumes"]:
-            if "emptyDir" in volume:
-                sources[volume["name"]] = folder()
-                sources[volume["name"]].chmod(0o2777)
-                continue
             sources[volume["name"]] = secrets[volume["secret"]["secretName"]]
             sh(f"chmod {volume['secret']['defaultMode']:o} {sources[volume['name']]}/*")
+        mounts = {}
+        for each in self.spec["volumeMounts"]:
+            source = sources[each["name"]]
+            path = mounts[each["mountPath"]] = source / each.get("subPath", "")
+            # The kubelet creates a missing subPath with the mode of its volume.
+            path.mkdir(exist_ok=True)
+            path.chmod(source.stat().st_mode)
         run("chgrp", "-R", str(security["fsGroup"]), *sources.values())
         super().__init__(
             f"{fields['metadata.name']}.{stateful['spec']['serviceName']}.default.svc",
             images[self.spec["image"].split(":")[0]],
             [expand(word) for word in self.spec["args"]], f"{security['runAsUser']}:{security['runAsGroup']}",
-            map("=".join, variables.items()),
-            {each["mountPath"]: sources[each["name"]] for each in self.spec["volumeMounts"]})
+            map("=".join, variables.items()), mounts)
 
     def stop(self) -> None:
         self.execute(self.spec["lifecycle"]["preStop"]["exec"]["command"])
