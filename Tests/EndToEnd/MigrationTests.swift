@@ -88,11 +88,12 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a cluster with ledgers keeps its holds, keys and erasures, and delivers its open messages`()
-            async throws
-        {
+        @Test(arguments: ["0.5.0-3", "0.6.0-3"])
+        func `a cluster with ledgers keeps its holds, keys and erasures, and delivers its open messages`(
+            release: String
+        ) async throws {
             try await Stage.run { stage in
-                try await unpack("0.5.0-3", on: stage)
+                try await unpack(release, on: stage)
                 let clock = try clockAnHourAfterRecording(on: stage)
                 let ports = try FreePorts.pick(3)
                 let seeds = ports.map { "127.0.0.1:\($0)" }
@@ -105,28 +106,32 @@ extension EndToEnd {
                 for node in nodes { try await node.waitUntilReady() }
                 let ledgers = Ledgers(stage: stage, node: nodes[0])
                 try await ledgers.run("cluster wait 3 --settled --timeout 60")
-                try await ledgers.expectContents(transferred: 100)
+                try await ledgers.expectContents(of: release, transferred: 100)
                 try await ledgers.run("cluster finalize")
                 try await ledgers.run("journal verify")
             }
         }
 
+        private static let ledgerCopies: [(release: String, file: String)] =
+            ["0.5.0-3", "0.6.0-3"].flatMap { [($0, "backup"), ($0, "export.jsonl"), ($0, "archive")] }
+            + [("0.6.0-3", "node-export.jsonl")]
+
         /// The shards are trimmed, and the archive has their checkpoints in parts.
-        @Test(arguments: ["backup", "export.jsonl", "archive"])
-        func `a backup, export or archive with ledgers becomes a cluster`(file: String) async throws {
+        @Test(arguments: ledgerCopies)
+        func `a backup, export or archive with ledgers becomes a cluster`(release: String, file: String) async throws {
             try await Stage.run { stage in
-                try await unpack("0.5.0-3", on: stage)
+                try await unpack(release, on: stage)
                 let clock = try clockAnHourAfterRecording(on: stage)
                 var launch = try stage.launch("new", arguments: Ledgers.kinds)
                 launch.environment.merge(clock) { $1 }
                 let ledgers = Ledgers(stage: stage, node: try await start(launch, from: file, on: stage))
                 try await ledgers.run("timers release")
-                try await ledgers.expectContents(transferred: 0)
+                try await ledgers.expectContents(of: release, transferred: 0)
                 try await ledgers.run("journal verify")
             }
         }
 
-        @Test(arguments: [("0.4.0-3", "holdfast-examples"), ("0.5.0-3", "holdfast")])
+        @Test(arguments: [("0.4.0-3", "holdfast-examples"), ("0.5.0-3", "holdfast"), ("0.6.0-3", "holdfast")])
         func `a cluster of a release continues its archive`(release: String, program: String) async throws {
             try await Stage.run { stage in
                 try await unpack(release, on: stage)
@@ -153,8 +158,24 @@ extension EndToEnd {
             }
         }
 
+        @Test func `the sizes that a release has recorded reveal a truncated object`() async throws {
+            try await Stage.run { stage in
+                try await unpack("0.6.0-3", on: stage)
+                let archive = stage.folder + "/archive"
+                let name = try #require(try FileManager.default.contentsOfDirectory(atPath: archive + "/parts").min())
+                let file = URL(filePath: "\(archive)/parts/\(name)")
+                let size = try Data(contentsOf: file).count
+                // The status does not read an object that has its recorded size, so it accepts the zeros.
+                for (count, exit) in [(size, Int32(0)), (size - 1, 74)] {
+                    try Data(count: count).write(to: file)
+                    let status = try await stage.run(["archive", "status", "--from", archive])
+                    #expect(status.exit == .code(exit), "\(status)")
+                }
+            }
+        }
+
         private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {
-            let command = file == "export.jsonl" ? "import" : "restore"
+            let command = file.hasSuffix(".jsonl") ? "import" : "restore"
             let made = try await stage.run(
                 ["journal", command, "--from", "\(stage.folder)/\(file)", "--data", launch.data],
                 environment: launch.environment, executable: launch.executable)
@@ -224,6 +245,10 @@ extension EndToEnd {
         /// A cluster with the data of the scenario `ledgers` in `Releases/Golden/record`.
         private struct Ledgers {
             static let kinds = ["--kinds", "counter,ledger"]
+            /// When the holds `long` and `newest` of each recording expire.
+            private static let endsOfHolds: [String: (Int64, Int64)] = [
+                "0.5.0-3": (1_830_222_299_730, 1_830_222_307_391), "0.6.0-3": (1_830_363_301_937, 1_830_363_311_244),
+            ]
 
             let stage: Stage
             let node: ChildNode
@@ -255,12 +280,12 @@ extension EndToEnd {
             }
 
             /// Also settles two holds, so call it once.
-            func expectContents(transferred: Int) async throws {
+            func expectContents(of release: String, transferred: Int) async throws {
                 let balance = 1_463 - transferred
                 try await expectSoon("entity ask ledger bob balance", prints: "{\(figures(transferred))}")
                 // The timer ends the hold `short`.
-                let holds =
-                    #"{"hold":"long","by":-100,"until":1830222299730},{"hold":"newest","by":-3,"until":1830222307391}"#
+                let (long, newest) = try #require(Self.endsOfHolds[release])
+                let holds = #"{"hold":"long","by":-100,"until":\#(long)},{"hold":"newest","by":-3,"until":\#(newest)}"#
                 try await expectSoon(
                     "entity ask ledger alice holds", prints: #"{\#(figures(balance, held: 103)),"holds":[\#(holds)]}"#)
                 let reason = "the hold “unknown” has ended, ran out more than a day ago, or never existed"
