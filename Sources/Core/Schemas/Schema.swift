@@ -46,9 +46,10 @@ public struct EntitySchema: Sendable {
     }
 
     private static func command<E: Entity, C: Command<E>>(_: C.Type, of _: E.Type, named name: String) -> Message {
-        Message(
-            name: name, body: Schema.of(C.self), reply: Schema.of(C.Reply.self),
-            refusal: C.Refusal.self == Never.self ? nil : Schema.of(C.Refusal.self))
+        var message = Message(name: name, body: Schema.of(C.self), reply: Schema.of(C.Reply.self))
+        // In a conditional expression, `nil` would become JSON's null.
+        if C.Refusal.self != Never.self { message.refusal = Schema.of(C.Refusal.self) }
+        return message
     }
 
     private static func query<E: Entity, Q: Query<E>>(_: Q.Type, of _: E.Type, named name: String) -> Message {

@@ -63,11 +63,13 @@ package struct TypedClient {
         return Kind(
             name: E.kind, type: type, state: state, event: types.declare(.events(events), named: "event"),
             messages: messages.map { message, isQuery in
-                Message(
+                // Callers may pass any command to `isRefused`, so one that never refuses still has a refusal type.
+                let refusal: JSONValue? = isQuery ? .none : .some(message.refusal ?? [:])
+                return Message(
                     name: message.name, isQuery: isQuery, body: types.type(of: message.body, named: message.name),
                     isBodyNeeded: message.body["required"] != nil || message.body["oneOf"] != nil,
                     reply: types.type(of: message.reply, named: message.name + "-reply"),
-                    refusal: message.refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") })
+                    refusal: refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") })
             })
     }
 

@@ -13,7 +13,7 @@ _RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line", "ma
 def _offered() -> set[str]:
     """`ReferenceTests` keeps these pages equal to what the program has."""
     commands = re.findall(
-        r"^- `([a-z][a-z-]*(?: [a-z][a-z-]*)?)[ `]", (_REFERENCE / "commands.md").read_text(), re.MULTILINE
+        r"^Usage: `([a-z][a-z-]*(?: [a-z][a-z-]*)?) ", (_REFERENCE / "commands.md").read_text(), re.MULTILINE
     )
     settings = re.findall(r"^- `([a-z][a-z0-9-]*)` \((.*?)\):", (_REFERENCE / "settings.md").read_text(), re.MULTILINE)
     # The option of a list has no `s`.

@@ -13,15 +13,15 @@ extension HTTPOperation {
     /// The cluster's members, shards and format.
     static let cluster: [HTTPOperation] = [
         HTTPOperation(
-            .get, "/v1/cluster", id: "cluster", "Show problems, members, shards, owners and lag",
-            role: .read, label: "cluster", responses: .read(overviewSchema, named: "Cluster")
+            .get, "/v1/cluster", id: "cluster", "Show problems, nodes, shards, leaders and lag",
+            role: .read, label: "cluster", responses: .read(overviewSchema.named("Cluster"))
         ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
         HTTPOperation(
             .get, "/v1/cluster/log", id: "clusterLog", "List what operators did, oldest first",
             role: .operate, label: "cluster", responses: .read(.record(["acts": .objects]))
         ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) },
         HTTPOperation(
-            .post, "/v1/cluster/move", id: "move", "Choose a shard's owner; null lets the cluster choose",
+            .post, "/v1/cluster/move", id: "move", "Choose a shard's leader; null lets the cluster choose",
             role: .operate,
             body: .required(
                 .record(["shard": .matching(JSONValue.shardPattern)], optional: ["node": .nullable(nodeID)])),
@@ -30,7 +30,7 @@ extension HTTPOperation {
             .post, "/v1/cluster/remove", id: "remove", "Drain and remove a node",
             role: .operate, body: .required(.record(["node": nodeID])), handler: removeNode),
         HTTPOperation(
-            .post, "/v1/cluster/finalize", id: "finalize", "Let the cluster write this version's formats",
+            .post, "/v1/cluster/finalize", id: "finalizeFormat", "Let the cluster write this version's formats",
             role: .operate
         ) { Answer(json: ["format": try await $0.finalizeFormat()]) },
         HTTPOperation(
@@ -43,12 +43,12 @@ extension HTTPOperation {
     static let node: [HTTPOperation] = [
         HTTPOperation(
             .get, "/healthz", id: "alive", "Whether the process should keep running",
-            role: nil, label: "health", responses: .read(Health.schema, named: "Health"), handler: liveness),
+            role: nil, label: "health", responses: .read(Health.schema.named("Health")), handler: liveness),
         HTTPOperation(
             .get, "/readyz", id: "ready", "Whether the node should get requests; if not, why",
             role: nil, label: "readiness",
-            responses: Responses().errors(400).adding(200, "Ready", .reference("Health"))
-                .adding(503, "Not ready", .reference("Health")),
+            responses: Responses().errors(400).adding(200, "Ready", Health.schema.named("Health"))
+                .adding(503, "Not ready", Health.schema.named("Health")),
             handler: readiness),
         HTTPOperation(
             .get, "/metrics", id: "metrics", "Metrics for Prometheus",

@@ -35,7 +35,8 @@ extension HTTPOperation {
                     optional: [
                         "sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any"), "note": .text,
                         "groups": .list(of: aggregateGroup),
-                    ]),
+                    ]
+                ).named("Aggregate"),
                 "The result over all shards; min and max are null if no entity has a value"),
             handler: aggregate),
         HTTPOperation(
@@ -43,6 +44,7 @@ extension HTTPOperation {
             role: .read, scope: .entities, label: "state", parameters: [.consistency, .revision, .at],
             responses: .read(.record(["state": "{state}", "revision": .count]))
                 .adding(304, "If-None-Match names its revision", .null)
+                .adding(409, "The state at that time is not known, because a clock was ahead")
                 .adding(412, "If-Match does not name its revision"),
             isLimitedByShard: true, firstStep: state),
         HTTPOperation(
@@ -65,7 +67,7 @@ extension Parameter {
         self.init(parameter.rawValue, parameter.summary, .object(schema))
     }
 
-    fileprivate static let after = Parameter("after", "The value of next on the previous page.")
+    fileprivate static let after = Parameter("after", "The value of `next` on the previous page.")
 }
 
 private let listParameters: [ListParameter] = [.condition, .select, .prefix, .order]
@@ -73,7 +75,8 @@ private let aggregatedValues: [ListParameter] = [.sum, .min, .max, .group]
 private let aggregateParameters = aggregatedValues + ListParameter.filters
 private let aggregateGroup = JSONValue.record(
     ["key": .reference("Any"), "count": .count],
-    optional: ["sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any")])
+    optional: ["sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any")]
+).named("AggregateGroup")
 
 extension APIRequest {
     /// These parameters of the URL, narrowed to the ids that the token allows.
@@ -109,7 +112,8 @@ private struct Noted<Document: Encodable>: Encodable {
 /// Quarantined entities are listed without a state.
 private let listedEntity = JSONValue.record(
     ["id": .text, "revision": .count, "state": ["anyOf": ["{state}", .reference("Any")]]],
-    optional: ["quarantined": .flag])
+    optional: ["quarantined": .flag]
+).named("{kind}-listed-entity")
 
 private func list(_ request: APIRequest) async throws -> Answer {
     struct Page: Encodable {
@@ -273,12 +277,15 @@ private func erase(_ request: APIRequest) async throws -> Answer {
 extension Parameter {
     fileprivate static let count = Parameter(
         "count", "Required: the number of entities that match, as /v1/aggregates/{kind} gives it.",
-        .integer(in: 0...100_000))
+        .integer(in: 0...bulkErasureMax))
 }
+
+private let bulkErasureMax: Int64 = 100_000
 
 private let erasureReport = JSONValue.record(
     ["counted": .count, "erased": .count, "changed": .count, "unknown": .count, "remaining": .count],
-    optional: ["unfinished": .text, "erasedWithoutEvents": .count, "note": .text])
+    optional: ["unfinished": .text, "erasedWithoutEvents": .count, "note": .text]
+).named("ErasureReport")
 
 /// Proxies give up on a silent request, and then nobody learns what was erased.
 private let bulkErasureTime = Duration.seconds(20)
@@ -291,6 +298,11 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
     _ = try idempotencyKey(request.fields)
     let given = ListParameter.filters.filter { request.text(Parameter($0)) != nil }
     for parameter in given { try parameter.require(request.text(Parameter(parameter))) }
+    if let count = request.text(.count).flatMap({ UInt64(decimal: $0) }), count > bulkErasureMax {
+        throw GatewayError.malformed(
+            "count is \(count), but one request can erase at most \(bulkErasureMax) entities, so nothing was erased. "
+                + "Narrow prefix or where and erase them in parts, or use `entity erase` on the command line")
+    }
     guard !given.isEmpty, let count = try request.number(.count) else {
         throw GatewayError.malformed(
             "erasing many entities needs prefix or where, and count: the number that /v1/aggregates/\(request.target.kind) "

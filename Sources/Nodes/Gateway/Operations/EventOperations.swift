@@ -24,7 +24,8 @@ extension Parameter {
 
 private let eventSchema = JSONValue.record(
     ["revision": .count, "data": "{event}", "index": .count, "term": .count, "recordedAt": .text],
-    optional: ["type": .text, "requestID": .text, "caller": .text])
+    optional: ["type": .text, "requestID": .text, "caller": .text]
+).named("{kind}-event")
 
 private func listEvents(_ request: APIRequest) async throws -> Answer {
     struct Page: Encodable {

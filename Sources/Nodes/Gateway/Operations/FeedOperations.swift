@@ -15,24 +15,27 @@ extension HTTPOperation {
             role: .read, scope: .entities, label: "feed", parameters: [.after, .limit, .type], responses: feedResponses
         ) { try await feed(FeedQuery(url: $0), $0) },
         HTTPOperation(
-            .post, "/v1/events/{kind}", id: "{kind}-feed", "The same, for positions too long for a URL",
+            .post, "/v1/events/{kind}", id: "{kind}-feed",
+            "List a kind's events from a position that is too long for a URL",
             role: .read, scope: .entities, label: "feed", body: .optional(FeedQuery.schema), responses: feedResponses,
             allowsForeignPages: true
         ) { try await feed(FeedQuery(body: $0.body()), $0) },
         HTTPOperation(
             .get, "/v1/consumers", id: "consumers", "List consumers, their positions and lag",
             role: .read, scope: .entities, label: "cluster",
-            responses: .read(.record(["consumers": .list(of: consumerSchema)]), named: "Consumers"), handler: consumers),
+            responses: .read(.record(["consumers": .list(of: consumerSchema.named("Consumer"))]).named("Consumers")),
+            handler: consumers),
         HTTPOperation(
             .get, "/v1/projections", id: "projections", "List this node's read models and their lag",
             role: .read, label: "cluster",
-            responses: .read(.record(["projections": .list(of: readModelSchema)]), named: "Projections"),
+            responses: .read(
+                .record(["projections": .list(of: readModelSchema.named("Projection"))]).named("Projections")),
             handler: readModels),
         HTTPOperation(
             .post, "/v1/projections/rebuild", id: "rebuildProjection", "Rebuild one of this node's read models",
             role: .operate, body: .required(.record(["name": .text])), handler: rebuildReadModel),
         HTTPOperation(
-            .post, "/v1/projections/skip", id: "skipChanges", "Skip the changes that block one of them",
+            .post, "/v1/projections/skip", id: "skipChanges", "Skip the changes that block a read model",
             role: .operate, body: .required(.record(["name": .text])), handler: skipChanges),
     ]
 }
@@ -40,15 +43,18 @@ extension HTTPOperation {
 // MARK: Feeds
 
 extension Parameter {
-    fileprivate static let after = Parameter("after", "A position, or now.")
-    fileprivate static let type = Parameter("type", "Names of events, separated by commas.")
+    fileprivate static let after = Parameter(
+        "after", "Start after this `position` of an earlier response, or at `now`.")
+    fileprivate static let type = Parameter("type", "Only events with these names, separated by commas.")
 }
 
 private let eventSchema = JSONValue.record(
     ["id": .text, "revision": .count, "data": "{event}", "shard": .text, "index": .count, "recordedAt": .text],
-    optional: ["type": .text, "requestID": .text, "caller": .text])
+    optional: ["type": .text, "requestID": .text, "caller": .text]
+).named("{kind}-feed-event")
 private let feedResponses = Responses.read(
-    .record(["events": .list(of: eventSchema), "position": .text, "more": .flag]), "Events, and the position after them"
+    .record(["events": .list(of: eventSchema), "position": .text, "more": .flag]).named("{kind}-feed-page"),
+    "Events, and the position after them"
 )
 .errors(413, 415).adding(409, "The position is of another cluster or kind, or from before a restore")
 

@@ -12,7 +12,7 @@ extension HTTPOperation {
         HTTPOperation(
             .get, "/v1/outbox", id: "outbox", "List pending messages and effects",
             role: .read, scope: .entities, label: "outbox", parameters: [.kind, .parked],
-            responses: .read(.record(["items": .objects]), named: "Outbox"), handler: outbox),
+            responses: .read(.record(["items": .objects]).named("Outbox")), handler: outbox),
         HTTPOperation(
             .post, "/v1/outbox/retry", id: "retryWork", "Retry parked items: one, all, or a kind's or handler's",
             role: .operate,
@@ -91,7 +91,10 @@ private let selectionSchema: JSONValue = {
     let members: JSONObject = [
         "id": .nullable(workID), "all": .nullable(.flag), "kind": .nullable(.text), "handler": .nullable(.text),
     ]
-    return JSONValue.record([:], optional: members).adding("oneOf", [.record(["id": .text]), ["anyOf": .array(many)]])
+    // Either one item or many. With `oneOf`, code generators would make a type for each alternative.
+    let isForMany: JSONValue = ["anyOf": .array(many)]
+    return JSONValue.record([:], optional: members).adding("if", .record(["id": .text]))
+        .adding("then", ["not": isForMany]).adding("else", isForMany)
 }()
 
 private struct WorkSelection: Codable {

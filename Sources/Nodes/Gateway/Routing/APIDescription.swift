@@ -7,10 +7,12 @@ internal import HoldfastShards
 /// Describes the table of operations in OpenAPI 3.1, with a path for each kind, command and query.
 struct APIDescription {
     private var paths = JSONObject()
-    private var schemas: JSONObject = ["Any": [:], "Error": .error(["refusal": [:], "oldestPosition": .text])]
+    private var components = SchemaComponents()
     private var ids: Set<String> = []
 
     init(kinds: [KindRuntime], application: [HTTPOperation] = []) {
+        let details = JSONValue.errorDetails(["refusal": [:], "oldestPosition": .text]).named("ErrorDetails")
+        _ = components.publish(.record(["error": details]), as: "Error")
         for kind in kinds {
             let schema = BuiltInKinds.refinedSchema(of: kind.entity)
             for operation in HTTPOperation.all where operation.path.contains("{kind}") {
@@ -31,12 +33,12 @@ struct APIDescription {
             "openapi": "3.1.0",
             "info": [
                 "title": "Holdfast", "version": "1",
-                "description": "Durable entities over HTTP. Any node answers for any entity.",
+                "description": "Durable entities over HTTP. Any node accepts requests for any entity.",
             ],
             "paths": .object(paths),
             "components": [
-                "schemas": .object(schemas),
-                "responses": ["error": Responses.response("What is wrong, and under which id", .reference("Error"))],
+                "schemas": .object(components.schemas),
+                "responses": ["error": Responses.Entry(description: "What is wrong, and under which id").json],
                 "securitySchemes": ["token": ["type": "http", "scheme": "bearer"]],
             ],
             // Whether tokens are required depends on the configuration.
@@ -45,25 +47,30 @@ struct APIDescription {
     }
 
     private mutating func add(_ operation: HTTPOperation, _ placeholders: Placeholders) {
+        let id = uniqueID(placeholders.fill(text: operation.id))
         var entry: JSONObject = [
-            "operationId": .string(uniqueID(placeholders.fill(text: operation.id))),
+            "operationId": .string(id),
             "summary": .string(placeholders.fill(text: operation.summary)),
         ]
-        if !operation.parameters.isEmpty { entry["parameters"] = .array(operation.parameters.map(Self.describe)) }
+        if !operation.parameters.isEmpty {
+            entry["parameters"] = .array(operation.parameters.map { describe($0, of: id) })
+        }
         if let body = operation.body {
             // A command without required members needs no body.
             let isRequired =
                 if case .required = body { placeholders.message.map { $0.body["required"] != nil } ?? true } else {
                     false
                 }
-            entry["requestBody"] = [
-                "required": .bool(isRequired),
-                "content": ["application/json": ["schema": placeholders.fill(body.schema)]],
-            ]
+            let schema = components.publish(placeholders.fill(body.schema), as: id + "-request")
+            entry["requestBody"] = ["required": .bool(isRequired), "content": ["application/json": ["schema": schema]]]
         }
-        let responses = operation.responses.byStatus.sorted { $0.key < $1.key }
-        entry["responses"] = .object(JSONObject(responses.map { ("\($0.key)", placeholders.fill($0.value)) }))
-        if let (name, schema) = operation.responses.component { schemas[name] = schema }
+        var responses = JSONObject()
+        for (status, var response) in operation.responses.byStatus.sorted(by: { $0.key < $1.key }) {
+            let name = id + (status < 400 ? "-response" : "-failure")
+            response.schema = components.publish(placeholders.fill(response.schema), as: name)
+            responses["\(status)"] = response.json
+        }
+        entry["responses"] = .object(responses)
 
         let path = placeholders.fill(text: operation.path)
         var item =
@@ -73,11 +80,12 @@ struct APIDescription {
         paths[path] = .object(item)
     }
 
-    /// The command “b-c” of the kind “a” and the command “c” of the kind “a-b” would get the same id.
+    /// The command “b-c” of the kind “a” and the command “c” of the kind “a-b” would get the same id. Generators
+    /// also give “a-b” and “a_b” the same method name.
     private mutating func uniqueID(_ wanted: String) -> String {
         var id = wanted
         var number = 1
-        while !ids.insert(id).inserted {
+        while !ids.insert(SchemaComponents.typeName(id)).inserted {
             number += 1
             id = "\(wanted)-\(number)"
         }
@@ -88,10 +96,11 @@ struct APIDescription {
         "name": "id", "in": "path", "required": true, "description": "1 to 512 bytes of UTF-8.", "schema": .entityID,
     ]
 
-    private static func describe(_ parameter: Parameter) -> JSONValue {
+    private mutating func describe(_ parameter: Parameter, of id: String) -> JSONValue {
         var entry: JSONObject = [
             "name": .string(parameter.name), "in": parameter.location == .header ? "header" : "query",
-            "description": .string(parameter.description), "schema": parameter.schema,
+            "description": .string(parameter.description),
+            "schema": components.publish(parameter.schema, as: "\(id)-\(parameter.name)"),
         ]
         if parameter.location == .path { (entry["in"], entry["required"]) = ("path", true) }
         if parameter.location == .restOfQuery { (entry["style"], entry["explode"]) = ("form", true) }
@@ -115,22 +124,55 @@ private struct Placeholders {
         switch schema {
         case .array(let items): .array(items.map(fill))
         case .object(let object): .object(JSONObject(object.members.map { ($0.key, fill($0.value)) }))
-        case .string("{state}"): entity?.state ?? [:]
-        case .string("{event}"): entity?.eventData ?? [:]
+        case .string("{state}"): named(entity?.state, "{kind}-state")
+        case .string("{event}"): named(eventData, "{kind}-event-data")
         case .string("{payload}"): message?.body ?? [:]
-        case .string("{reply}"): message?.reply ?? [:]
-        case .string("{refusal}"): message?.refusal ?? [:]
+        case .string("{reply}"): named(message?.reply, "{kind}-{command}-reply")
+        case .string("{refusal}"): named(message?.refusal, "{kind}-{command}-refusal")
+        case .string(let text): .string(fill(text: text))
         default: schema
         }
+    }
+
+    private func named(_ schema: JSONValue?, _ name: String) -> JSONValue { (schema ?? [:]).named(fill(text: name)) }
+
+    /// One object with the fields of all events. Given alternatives, a generated client would take the first that it
+    /// can decode, and silently lose the fields that this one lacks.
+    private var eventData: JSONValue {
+        var fields = JSONObject()
+        var lines: [String] = []
+        for (name, data) in entity?.eventCases ?? [] {
+            guard let own = data["properties"]?.object else { return [:] }
+            lines.append("\(name)(\(own.keys.joined(separator: ", ")))")
+            for field in own.members { fields[field.key] = Self.union(fields[field.key] ?? field.value, field.value) }
+        }
+        guard !lines.isEmpty else { return [:] }
+        return JSONValue.record([:], optional: fields)
+            .adding("description", .string("The event's type determines its fields: \(lines.joined(separator: "; "))."))
+    }
+
+    /// Allows any value if two events use one name for different types.
+    private static func union(_ left: JSONValue, _ right: JSONValue) -> JSONValue {
+        if left == right || left.wrappedSchema == .some(right) { return left }
+        return right.wrappedSchema == .some(left) ? right : [:]
     }
 }
 
 /// The responses of an operation. In their schemas, `"{state}"`, `"{event}"`, `"{reply}"` and `"{refusal}"` stand for
 /// the kind's types, as `"{payload}"` does in a request's.
 struct Responses: Sendable {
-    fileprivate var byStatus: [Int: JSONValue] = [:]
-    /// A schema that has a name in `components`, which generated clients use for its type.
-    fileprivate var component: (name: String, schema: JSONValue)?
+    struct Entry {
+        var description: String
+        var schema = JSONValue.reference("Error")
+        var mediaType = "application/json"
+
+        fileprivate var json: JSONValue {
+            guard !schema.isNull else { return ["description": .string(description)] }
+            return ["description": .string(description), "content": [mediaType: ["schema": schema]]]
+        }
+    }
+
+    private(set) var byStatus: [Int: Entry] = [:]
 
     /// Errors of all operations that ask the cluster.
     static let common = Responses().errors(400, 401, 403, 404, 503)
@@ -138,22 +180,18 @@ struct Responses: Sendable {
     static let change = common.errors(409, 413, 415).adding(200, "Done", .reference("Any"))
         .adding(202, "Accepted; it takes some time", .reference("Any"))
 
-    static func read(
-        _ schema: JSONValue = .reference("Any"), named name: String? = nil, _ description: String = "Success"
-    ) -> Responses {
-        var responses = common.errors(410, 500).adding(200, description, name.map(JSONValue.reference) ?? schema)
-        responses.component = name.map { ($0, schema) }
-        return responses
+    static func read(_ schema: JSONValue = .reference("Any"), _ description: String = "Success") -> Responses {
+        common.errors(410, 500).adding(200, description, schema)
     }
 
     static func text(_ mediaType: String) -> Responses {
-        Responses(byStatus: [200: response("Success", .text, mediaType: mediaType)]).errors(400, 401)
+        Responses(byStatus: [200: Entry(description: "Success", schema: .text, mediaType: mediaType)]).errors(400, 401)
     }
 
     /// - Parameter schema: `.null` for a response without a body.
     func adding(_ status: Int, _ description: String, _ schema: JSONValue = .reference("Error")) -> Responses {
         var responses = self
-        responses.byStatus[status] = Self.response(description, schema)
+        responses.byStatus[status] = Entry(description: description, schema: schema)
         return responses
     }
 
@@ -174,13 +212,6 @@ struct Responses: Sendable {
         500: "The entity cannot be read",
         503: "Nothing happened; try again after Retry-After seconds",
     ]
-
-    fileprivate static func response(_ description: String, _ schema: JSONValue, mediaType: String = "application/json")
-        -> JSONValue
-    {
-        guard !schema.isNull else { return ["description": .string(description)] }
-        return ["description": .string(description), "content": [mediaType: ["schema": schema]]]
-    }
 }
 
 /// JSON Schemas, as the table of operations writes them.
@@ -212,6 +243,17 @@ extension JSONValue {
         return .object(schema)
     }
 
+    /// Chooses the name of an object's type in generated clients; see `SchemaComponents`. It may contain `{kind}`.
+    func named(_ name: String) -> JSONValue { adding("title", .string(name)) }
+
+    /// The schema of `T`, if this is the schema of `T?`.
+    var wrappedSchema: JSONValue? {
+        guard let options = self["anyOf"]?.array, options.count == 2, options[1] == ["type": "null"] else {
+            return .none
+        }
+        return options[0]
+    }
+
     /// The same object, without other members.
     var closed: JSONValue { adding("additionalProperties", false) }
 
@@ -221,8 +263,10 @@ extension JSONValue {
         return .object(members)
     }
 
-    static func error(_ details: JSONObject) -> JSONValue {
-        .record(["error": .record(["code": .text, "message": .text, "requestID": .text], optional: details)])
+    static func error(_ details: JSONObject) -> JSONValue { .record(["error": errorDetails(details)]) }
+
+    fileprivate static func errorDetails(_ optional: JSONObject) -> JSONValue {
+        .record(["code": .text, "message": .text, "requestID": .text], optional: optional)
     }
 
     static func nullable(_ schema: JSONValue) -> JSONValue {

@@ -106,18 +106,6 @@ package final class HTTPOperation: Sendable {
     private func parameterNames(in location: Parameter.Location) -> [String] {
         parameters.filter { $0.location == location }.map(\.name)
     }
-
-    /// For the reference page: `POST /path?parameter {member,optional?} Header:`.
-    package var synopsis: String {
-        let query = parameterNames(in: .query).joined(separator: "&")
-        var parts = [method.rawValue, query.isEmpty ? path : "\(path)?\(query)"]
-        if let schema = body?.schema, let members = schema["properties"]?.object?.keys {
-            let required = schema["required"]?.array ?? []
-            parts.append(
-                "{" + members.map { required.contains(.string($0)) ? $0 : $0 + "?" }.joined(separator: ",") + "}")
-        }
-        return (parts + parameterNames(in: .header).map { $0 + ":" }).joined(separator: " ")
-    }
 }
 
 /// A parameter of an operation. `APIRequest` checks its value against the schema that `/openapi.json` shows.
@@ -141,7 +129,8 @@ struct Parameter: Sendable {
     }
 
     static let consistency = Parameter(
-        "consistency", "linearizable: includes everything answered before. local: what one replica has applied.",
+        "consistency",
+        "linearizable: includes every acknowledged command (the default). local: what one replica has applied.",
         .oneOf(["linearizable", "local"]))
     static let limit = Parameter(
         "limit", "The most items on a page; \(pageSize) by default.", .integer(in: 1...Int64(pageSizeMax)))

@@ -10,7 +10,7 @@ struct InitCommand: ParsableCommand {
         abstract: "Create a package with an example entity and its tests.",
         discussion: """
             The package builds a program with Holdfast's commands for its own entities. Its tools/try runs three \
-            nodes with a dashboard, and `tools/swift test` runs its tests, including a crash test.
+            nodes with a dashboard, and `./tools/swift test` runs its tests, including a crash test.
             """)
 
     @Argument(help: "The name of the program and its folder: letters, digits, - and _.")

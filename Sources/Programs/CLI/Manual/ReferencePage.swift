@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import HoldfastGateway
+import HoldfastNode
 import HoldfastOperations
 import HoldfastProtocol
 import HoldfastTestSwitches
@@ -20,7 +21,7 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             case .commands: Self.ofCommands(try .root())
             case .errors: Self.ofErrors
             case .metrics: Self.ofMetrics
-            case .http: Self.ofHTTP
+            case .http: HTTPReference.paragraphs
             case .alerts: Self.ofAlerts
             case .alertRules: [Alert.ruleFile]
             }
@@ -71,27 +72,39 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
     private static func ofCommands(_ root: CommandHelp) -> [String] {
         let settings = Set(Setting.all.map(\.option))
         var shared: [String: CommandHelp.Argument] = [:]
-        func entries(_ command: CommandHelp, _ path: String) -> [(term: String, text: String)] {
+        func paragraphs(_ command: CommandHelp, _ path: String, level: String) -> [String] {
             let own = command.visibleArguments.filter { argument in
                 guard let name = argument.preferredName?.name else { return true }
                 if Self.shared.contains(name) { shared[name] = argument }
                 return !Self.shared.contains(name) && !(path.hasPrefix("node") && settings.contains(name))
             }
-            let below = command.visibleSubcommands.flatMap { entries($0, path + " " + $0.commandName) }
-            guard below.isEmpty || !own.isEmpty else { return below }
-            return [(code(([path] + own.map(\.usage)).joined(separator: " ")), command.abstract ?? "")] + below
+            let below = command.visibleSubcommands.flatMap { paragraphs($0, path + " " + $0.commandName, level: "###") }
+            var parts = ["\(level) \(code(path))", command.abstract ?? ""]
+            if below.isEmpty || !own.isEmpty {
+                let needed = own.filter { $0.preferredName == nil || !$0.isOptional }
+                let words = needed.map { $0.isOptional ? "[\($0.usage)]" : $0.usage }
+                parts.append("Usage: " + code(([path] + words + ["[options]"]).joined(separator: " ")))
+                parts.append(list(own.map { (code($0.usage), $0.explanation) }))
+            }
+            for paragraph in (command.discussion ?? "").components(separatedBy: "\n\n") {
+                // Examples and tables are laid out for a terminal.
+                let isLaidOut = paragraph.contains("\n") || paragraph.hasPrefix(" ")
+                parts.append(isLaidOut ? "```text\n\(paragraph)\n```" : paragraph)
+            }
+            return parts.filter { !$0.isEmpty } + below
         }
-        let commands = root.visibleSubcommands.flatMap { entries($0, $0.commandName) }
+        let commands = root.visibleSubcommands.flatMap { paragraphs($0, $0.commandName, level: "##") }
         return [
             "# Commands",
             """
-            `\(root.commandName) COMMAND --help` says what each option does. `node` and `node repair` also take \
-            [each setting](settings.md) as an option.
+            This page describes every command of `\(root.commandName)` and its options. \
+            `\(root.commandName) COMMAND --help` prints the same information. `node` and `node repair` also take \
+            [each setting](settings.md) as an option. The [exit codes](errors.md#exit-codes) are the same for all commands.
             """,
-            list(commands),
-            "Every command but `manual` takes `--json`. Those that connect to a cluster take all of these:",
-            list(Self.shared.map { (code("--" + $0), shared[$0]?.abstract ?? "") }),
-        ]
+            "## Common options",
+            "Every command except `manual` takes `--json`. Commands that connect to a cluster take all of these options:",
+            list(Self.shared.compactMap { shared[$0] }.map { (code($0.usage), $0.explanation) }),
+        ] + commands
     }
 
     /// Options that are listed once for all commands.
@@ -118,7 +131,7 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static var ofMetrics: [String] {
         let introduction = """
-            `GET /metrics` answers in Prometheus' text format. Counters begin at 0 when the node starts. The \
+            `GET /metrics` responds in Prometheus' text format. Counters begin at 0 when the node starts. The \
             application's metrics (swift-metrics) follow the node's. The [alerts](alerts.md) cover what should wake you.
             """
         let metrics = sections(Metric.all) {
@@ -142,43 +155,25 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
         }
         return ["# Alerts", introduction] + alerts
     }
-
-    private static var ofHTTP: [String] {
-        let introduction = """
-            Any node answers for any entity. Its `/openapi.json` has all schemas and statuses; see also \
-            [errors](errors.md). After a path come its query parameters, `{members,optional?}` of its JSON body, and \
-            `Headers:`.
-
-            With tokens, send `Authorization: Bearer TOKEN`. The role `operate` includes `write`, which includes \
-            `read`. A token with limits only gets its own kinds, ids and commands.
-            """
-        let roles: [AccessRole?] = AccessRole.allCases + [nil]
-        let operations = roles.flatMap { role in
-            sections(HTTPOperation.all.filter { $0.role == role }, heading: \.requiredToken) {
-                (code($0.synopsis), $0.summary + ".")
-            }
-        }
-        return ["# HTTP API", introduction] + operations
-    }
-}
-
-extension HTTPOperation {
-    fileprivate var requiredToken: String {
-        guard let role else { return "Without a token" }
-        return switch scope {
-        case .entities, .command: "Role `\(role.rawValue)`"
-        case .erasure: "Role `\(role.rawValue)`, not limited to commands"
-        case .cluster: "Role `\(role.rawValue)`, without limits"
-        }
-    }
 }
 
 extension CommandHelp.Argument {
-    /// `[--limit <n>]`
+    /// `--limit <n>`
     fileprivate var usage: String {
-        var text = preferredName.map { "--" + $0.name } ?? ""
-        if kind != "flag" { text += (text.isEmpty ? "" : " ") + "<\(valueName ?? "")>" }
-        return isOptional ? "[\(text)]" : text
+        let option = preferredName.map { ["--" + $0.name] } ?? []
+        return (option + (kind == "flag" ? [] : ["<\(valueName ?? "")>"])).joined(separator: " ")
+    }
+
+    fileprivate var explanation: String {
+        var sentences = [abstract, discussion].compactMap { $0?.replacing("\n", with: " ") }
+        if kind != "flag" {
+            if let allValues, !allValues.isEmpty {
+                sentences.append("Values: `\(allValues.joined(separator: "`, `"))`.")
+            }
+            if let defaultValue, !defaultValue.isEmpty { sentences.append("The default is `\(defaultValue)`.") }
+            if isRepeating { sentences.append("It can be repeated.") }
+        }
+        return sentences.filter { !$0.isEmpty }.joined(separator: " ")
     }
 }
 

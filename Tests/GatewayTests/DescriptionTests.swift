@@ -1,0 +1,95 @@
+import HTTPTypes
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastLedger
+import HoldfastShards
+import TestSupport
+import Testing
+
+@testable import HoldfastGateway
+
+/// The OpenAPI document and the HTTP reference. `tools/checks/openapi` also runs a validator.
+@Suite(.queued, .endsIfHung) struct DescriptionTests {
+    private struct Parcel: Entity {
+        static let kind = "air-parcel"
+        static let commands: Commands<Self> = [:]
+        enum Size: Int, Codable { case small, large }
+        enum Place: Codable { case depot, van(number: Int) }
+        enum Event: Codable, Sendable { case weighed(grams: Int, by: String), moved(grams: Int?, by: Int) }
+
+        // These two are also keywords of JSON Schema.
+        var title: Int16 = 0
+        var type: UInt32?
+        var price = 0.0
+        var size = Size.small
+        var places: [Place] = []
+
+        mutating func apply(_ event: Event) {}
+    }
+
+    private let document = APIDescription(
+        kinds: [KindRuntime(Counter.self), KindRuntime(Ledger.self), KindRuntime(Parcel.self)]
+    ).json
+
+    private func parts(of value: JSONValue) -> [JSONValue] {
+        [value] + (value.array ?? value.object?.members.map(\.value) ?? []).flatMap(parts)
+    }
+
+    private func fields(of component: String) throws -> JSONValue {
+        try #require(document["components"]?["schemas"]?[component]?["properties"])
+    }
+
+    @Test func `every integer has a width, no schema is null, and every object with fields has a name`() throws {
+        for part in parts(of: document) {
+            #expect(!part.isNull)
+            let type = part["type"]?.string ?? part["type"]?.array?.first?.string
+            if type == "integer" { #expect(["int32", "int64"].contains(part["format"]?.string), "\(part)") }
+        }
+        let unnamed = parts(of: document["paths"] ?? .null).filter { $0["properties"]?.object?.isEmpty == false }
+        #expect(unnamed.isEmpty)
+        #expect(try fields(of: "LedgerReserveReply")["until"]?["format"] == "int64")
+    }
+
+    @Test func `an application's types get widths and names too`() throws {
+        let state = try fields(of: "AirParcelState")
+        let formats = ["title", "type", "price", "size"].map { state[$0]?["format"]?.string }
+        #expect(formats == ["int32", "int64", "double", "int64"])
+        #expect(try fields(of: "AirParcelStatePlacesItem")["van"] == .reference("AirParcelStatePlacesItemVan"))
+        let event = try fields(of: "AirParcelEventData")
+        #expect(event["grams"]?["type"] == ["integer", "null"])
+        #expect(event["by"] == [:])
+    }
+
+    @Test func `different schemas never share a name`() {
+        var components = SchemaComponents()
+        let references = [("a-b", "x"), ("ab", "y"), ("a_b", "x")].map {
+            components.publish(.record([$0.1: .text]), as: $0.0)
+        }
+        #expect(references == ["AB", "Ab2", "AB"].map(JSONValue.reference))
+    }
+
+    @Test func `every route for entities has an example, and a node responds as it shows`() async throws {
+        let operations = HTTPOperation.all.filter(\.concernsEntities)
+        #expect(Set(operations.map(\.id)) == Set(HTTPExample.all.map(\.operation)))
+        try await GatewayStage.runNode { address in
+            for example in HTTPExample.all {
+                let method = try #require(operations.first { $0.id == example.operation }).method.rawValue
+                let answer = try await HTTPAnswer.to(
+                    method, example.target, example.headers, body: example.body, at: address)
+                let shown = try JSONValue.parse(Array(example.response.utf8))
+                #expect(
+                    answer.status == example.status.code && Self.stable(answer.json) == Self.stable(shown), "\(answer)")
+            }
+        }
+    }
+
+    /// Blanks the values that depend on the cluster or the time.
+    private static func stable(_ value: JSONValue) -> JSONValue {
+        let varying: Set = [
+            "shard", "index", "term", "recordedAt", "position", "due", "since", "expiresAt", "clean", "pending",
+        ]
+        if let items = value.array { return .array(items.map(stable)) }
+        guard let fields = value.object?.members else { return value }
+        return .object(JSONObject(fields.map { ($0.key, varying.contains($0.key) ? .null : stable($0.value)) }))
+    }
+}
