@@ -154,6 +154,9 @@ import Testing
         #expect(try problems(node).isEmpty, "it may be over in a moment")
         for _ in 0..<100 { node.turn(after: .milliseconds(100)) { $0.tick() } }
         #expect(try problems(node) == ["shard-time-ahead: counter/0 on node 1 is 3600 s ahead of the clocks"])
+        let status: ShardCode = try node.document(
+            node.ask(.shard(ShardQuestion(kind: "counter", shard: 0, .read(.status)))))
+        #expect(status.time == ShardTime(shard: Moment(milliseconds: 3_605_000), clocks: Moment(milliseconds: 0)))
         node.wall = WallTime(milliseconds: 3_600_000)
         #expect(try problems(node).isEmpty)
     }

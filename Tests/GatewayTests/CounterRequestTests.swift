@@ -29,7 +29,7 @@ import Testing
 
     @Test func `increment refuses the members of add, and ignores others as before`() async throws {
         try await GatewayStage.runNode { address in
-            for member in ["min", "max", "expiresIn"] {
+            for member in ["min", "max", "expiresIn", "Max", "EXPIRESIN", "expires_in", "Minimum"] {
                 let answer = try await HTTPAnswer.to(
                     "POST", Self.path + "/increment", body: #"{"by":1,"\#(member)":5}"#, at: address)
                 #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
@@ -37,7 +37,38 @@ import Testing
             }
             let other = try await HTTPAnswer.to(
                 "POST", Self.path + "/increment", body: #"{"by":1,"note":5}"#, at: address)
-            #expect(other.json["reply"] == 1)
+            #expect(other.json["reply"] == 1 && other.json["ignored"] == ["note"])
+        }
+    }
+
+    @Test func `increment rejects the fields of a batch item, unless they change nothing`() async throws {
+        try await GatewayStage.runNode { address in
+            func increment(_ body: String, _ headers: [String] = []) async throws -> HTTPAnswer {
+                try await .to("POST", Self.path + "/increment", headers, body: body, at: address)
+            }
+            for field in ["key", "Key", "ifRevision", "IFREVISION", "id", "kind", "payload", "outcomeOf"] {
+                let answer = try await increment(#"{"by":1,"\#(field)":"x"}"#)
+                #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
+            }
+            let repeated = try await increment(#"{"by":1,"id":"a","key":"k","Max":null}"#, ["Idempotency-Key: k"])
+            #expect(repeated.json["reply"] == 1 && repeated.json["ignored"] == ["Max", "id", "key"], "\(repeated)")
+            #expect(try await !increment(#"{"by": 1}"#).body.contains("ignored"))
+
+            let items = ["key", "ttl"].map {
+                #"{"kind":"counter","id":"a","command":"increment","payload":{"by":1,"\#($0)":"x"}}"#
+            }
+            let batch = try await HTTPAnswer.to(
+                "POST", "/v1/batch", body: #"{"requests":[\#(items.joined(separator: ","))]}"#, at: address)
+            let results = try #require(batch.json["results"]?.array)
+            #expect(results[0]["status"] == 400)
+            #expect(results[1]["body"]?["ignored"] == ["ttl"])
+        }
+    }
+
+    @Test func `an erasure of too many entities says how to divide it`() async throws {
+        try await GatewayStage.runNode { address in
+            let answer = try await HTTPAnswer.to("DELETE", "/v1/entities/counter?prefix=a&count=150000", at: address)
+            #expect(answer.status == 400 && answer.message.contains("Narrow prefix or where"), "\(answer)")
         }
     }
 

@@ -45,6 +45,26 @@ import Testing
         }
     }
 
+    @Test func `a caller whose effect was dropped gets 202, alone and in a batch`() async throws {
+        let printer = Printer()
+        try await GatewayStage.runNode(effects: printer.handlers) { address in
+            func print(key: String) async throws -> HTTPAnswer {
+                try await .to("POST", "/v1/entities/note/a/print?wait=60", ["Idempotency-Key: \(key)"], at: address)
+            }
+            #expect(try await print(key: "first").status == 202)
+            let outbox = try await HTTPAnswer.to("GET", "/v1/outbox", at: address)
+            let id = try #require(outbox.json["items"]?[0]?["id"]?.string)
+            _ = try await HTTPAnswer.to("POST", "/v1/outbox/drop", body: #"{"id":"\#(id)"}"#, at: address)
+            let dropped = try await print(key: "first")
+            #expect(dropped.status == 202 && dropped.body.contains("an operator dropped"), "\(dropped)")
+            let body = #"{"requests":[{"kind":"note","id":"a","command":"print","key":"first"}]}"#
+            let batch = try await HTTPAnswer.to("POST", "/v1/batch?wait=60", body: body, at: address)
+            #expect(batch.json["results"]?[0]?["status"] == 202, "\(batch)")
+            printer.bringPaper()
+            #expect(try await print(key: "second").status == 200)
+        }
+    }
+
     @Test func `waiting callers leave the request slots to others, and are bounded themselves`() async throws {
         var effects = EffectHandlers()
         let (started, start) = AsyncStream.makeStream(of: Void.self)

@@ -97,6 +97,22 @@ import Testing
         #expect(try leader.replica.state("a").json == #"{"paid":0}"#)
     }
 
+    @Test func `every replica remembers which flow lost a message, also after a restart`() throws {
+        var leader = try Leader(KindRuntime(Till.self))
+        leader.replica.machine.beginWork(clusterHash: 7)
+        for _ in 0..<2 { _ = try leader.run(Self.command("pay", #"{"cents":5}"#)) }
+        let flows = leader.replica.machine.allWork.compactMap(\.order.flow).map { LogIndex($0) }
+        let drop = try leader.replica.machine.settlementRecord(
+            .drop, of: 1, named: "it", wall: .zero, at: .zero, salt: .zero)
+        leader.log.append(.record, drop)
+        var follower = try Replica(KindRuntime(Till.self))
+        try follower.follow(leader.log)
+        try follower.checkpoint()
+        try follower.restart()
+        let dropped = flows.map { follower.machine.hasDroppedWork(of: $0) }
+        #expect(dropped == [true, false])
+    }
+
     @Test func `the next owner goes on with what the log says, under the same number`() throws {
         var leader = try Leader(KindRuntime(Till.self))
         leader.replica.machine.beginWork(clusterHash: 7)

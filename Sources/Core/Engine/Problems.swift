@@ -174,15 +174,12 @@ extension Engine {
         }
     }
 
-    /// Well above the second by which clocks may differ, so that a change of owner does not cause this problem.
-    private static let aheadMax = Span.seconds(5)
-
     /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.
     private var shardProblems: [Problem] {
         var found: [Problem] = []
         for replica in replicas where replica.servingTerm != nil && replica.isShard {
             let ahead = replica.shard!.time - time
-            let isAhead = ahead > Self.aheadMax
+            let isAhead = ahead > ShardTime.tolerance
             // The other problems keep a replica active.
             guard
                 replica.isActive || !replica.shard!.quarantines.isEmpty || !quarantine[replica.group].isEmpty

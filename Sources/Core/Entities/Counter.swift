@@ -1,4 +1,5 @@
 public import HoldfastJSON
+import HoldfastPrimitives
 
 /// The built-in kind: a sum of increments. Written as an application would write it.
 public struct Counter: Entity, AlwaysStorable, Hashable {
@@ -33,7 +34,7 @@ public struct Counter: Entity, AlwaysStorable, Hashable {
         public var by: Int64
 
         /// True, as it will never get another member, and callers of release 0.1 may send some. The members of
-        /// ``Add`` are refused all the same.
+        /// ``Add`` are rejected all the same, in any letter case.
         public static let ignoresUnknownMembers = true
 
         /// Adds `by`.
@@ -112,11 +113,17 @@ extension Counter.Event: DirectJSON {
 }
 
 extension Counter.Increment: DirectJSON {
+    /// The fields of ``Counter/Add``, and its limits spelled out. Ignoring one would count beyond the caller's limit.
+    private static let rejectedFields = Set(
+        (Mirror(reflecting: Counter.Add(by: 0)).children.compactMap(\.label) + ["minimum", "maximum"])
+            .map(NearestName.folded))
+
     public init(json: JSONReader) throws {
         by = try json.member("by").int64()
-        // Ignoring one of these would count beyond the caller's limit.
-        for name in ["min", "max", "expiresIn", "minimum", "maximum", "expires_in", "expires-in"]
-        where try json.optionalMember(name) != nil {
+        guard (try? json.onlyMember()) == nil else { return }
+        for name in try json.value([String: JSONText].self).keys.sorted()
+        where name != "by" && Self.rejectedFields.contains(NearestName.folded(name)) {
+            guard try json.optionalMember(name) != nil else { continue }
             throw Failure(
                 .unknownMember,
                 "increment has no member “\(name)”, and nothing happened. Send the command “add”, which has "

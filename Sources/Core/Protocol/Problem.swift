@@ -258,7 +258,8 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "a shard's time is ahead, as clocks once were, so its timers, holds and windows last twice as long",
                 "Correct any clock that is still wrong, and wait: the shard's time runs at half speed until the clocks "
-                    + "have caught up. Meanwhile `Retry-After` is too long, and `--at` goes by the shard's time."
+                    + "have caught up. Until then, events get timestamps in the future, and `--at` fails where its "
+                    + "result would depend on when they really happened."
             )
         case .sharedHost:
             (

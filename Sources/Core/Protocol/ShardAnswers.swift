@@ -15,6 +15,8 @@ public struct ShardCode: Codable, Hashable, Sendable {
     public var heldTimers: SuspendedTimers?
     /// Nil from an older program.
     package var keys: ShardKeys?
+    /// Nil from a leader of release 0.6 or earlier.
+    package var time: ShardTime?
 
     public struct Quarantined: Codable, Hashable, Sendable {
         public var entity: String

@@ -73,6 +73,15 @@ package struct FlowProgress: Codable, Sendable {
     package var open: ShardWork?
     /// False if the owner has seen the whole flow, and no receiver has refused a message.
     package var mayHaveRefusals: Bool
+    /// True if an operator has dropped one of the flow's items, and otherwise nil.
+    package var hasDrops: Bool?
+
+    /// What to tell a caller whose flow has lost an item; nil if it has not.
+    package var dropNotice: String? {
+        guard hasDrops == true else { return nil }
+        return "the command took effect, but an operator dropped one of its messages or effects with `outbox drop`, "
+            + "so that change may never be made"
+    }
 
     package init(open: ShardWork?, mayHaveRefusals: Bool) {
         self.open = open

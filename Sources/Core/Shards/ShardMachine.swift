@@ -54,6 +54,12 @@ public struct ShardMachine: Sendable {
     var clock: ShardClock
     /// The time of the newest entry applied or proposed.
     package var time: WallTime { clock.now }
+    /// The time that the leader would give to a decision now.
+    package func decisionTime(at instant: Instant, wall: WallTime) -> WallTime {
+        var clock = clock
+        clock.read(at: instant, wall: wall)
+        return clock.time
+    }
     /// The newest code version that has decided here; older code must not decide after it.
     public internal(set) var version: UInt32
     package internal(set) var forms: ShardForms

@@ -38,10 +38,10 @@ extension ClusterAccess {
     ///
     /// The shard's owner keeps the question until then. It is asked again after a failover, by a client each second,
     /// and if the owner is of release 0.5 or has too many waiters.
-    /// - Returns: false if no receiver has refused a message of the flow; true if that is possible.
+    /// - Returns: how the flow has ended.
     @discardableResult
     package func waitForFlow(of entity: [UInt8], in shard: ShardID, at index: LogIndex, timeout: Duration)
-        async throws(Failure) -> Bool
+        async throws(Failure) -> FlowProgress
     {
         let start = ContinuousClock.now
         var remaining: Duration { max(max(timeout, .zero) - start.duration(to: .now), .zero) }
@@ -55,7 +55,7 @@ extension ClusterAccess {
             var isOver = patience == .zero
             do throws(Failure) {
                 let progress = try FlowProgress(response, of: entity)
-                guard let item = progress.open else { return progress.mayHaveRefusals }
+                guard let item = progress.open else { return progress }
                 reason = item.status(in: shard)
                 isOver = isOver || item.parked != nil || remaining == .zero
             } catch {
@@ -78,9 +78,22 @@ extension ClusterAccess {
         return nil
     }
 
+    /// Waits for a command's flow, and describes its dropped and refused messages; nil if all were delivered.
+    /// - Parameter query: the kind's query for refused messages, if it has one.
+    package func undeliveredMessages<Reply>(
+        of entity: [UInt8], _ receipt: Receipt<Reply>, by query: (any RefusedMessagesQuery.Type)?,
+        waiting patience: Duration, timeout: Duration
+    ) async throws(Failure) -> String? {
+        let end = try await waitForFlow(of: entity, in: receipt.shard, at: receipt.index, timeout: patience)
+        guard end.mayHaveRefusals, let query,
+            let refusals = try await refusedMessages(by: query, of: entity, at: receipt.revision, timeout: timeout)
+        else { return end.dropNotice }
+        return end.hasDrops == true ? refusals + "; an operator also dropped one of its messages or effects" : refusals
+    }
+
     /// The messages of a command that their receivers have refused, as a sentence; nil if there are none, or if the
     /// cluster's kind of that name does not have the query. Ask once the command's flow has ended.
-    package func refusedMessages<Q: RefusedMessagesQuery>(
+    private func refusedMessages<Q: RefusedMessagesQuery>(
         by _: Q.Type, of entity: [UInt8], at revision: UInt64, timeout: Duration
     ) async throws(Failure) -> String? {
         let refusals = try await reply(to: Q(of: revision), of: entity, timeout: timeout).map(Q.refusals) ?? []

@@ -60,7 +60,8 @@ extension EntityReference {
     /// The entity's state after all events that were recorded up to a time, and its revision then.
     ///
     /// The times are the shard's, as in `RecordedEvent.recordedAt`. A future time gives the current state.
-    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on.
+    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on; `shard-time-ahead`
+    ///   if a clock was ahead, and the result depends on when an event with a future timestamp really happened.
     /// - Complexity: all events up to that time, unless there are no later ones.
     public func state(asOf time: Moment) async throws(Failure) -> (state: E, revision: UInt64) {
         var state = E()

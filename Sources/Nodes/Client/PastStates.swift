@@ -21,7 +21,8 @@ package struct PastState {
     /// Gets the current state if it was the same then. Otherwise passes the events up to that time to `apply`, which
     /// begins with the initial state.
     /// - Returns: the revision at that time, and the state as JSON unless it is the result of `apply`.
-    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on.
+    /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on; `shard-time-ahead`
+    ///   if it depends on when an event with a timestamp in the future really happened.
     package func read(applying apply: (EntityEvent) throws(Failure) -> Void) async throws(Failure) -> (
         revision: UInt64, state: [UInt8]?
     ) {
@@ -30,6 +31,7 @@ package struct PastState {
         let origin = try await origin(before: now.revision)
         var revision = origin
         var from = LogIndex.zero
+        var lastIncluded: Moment?
         // A shard's time never goes back, and the newest event is known to be later.
         while revision < now.revision {
             guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
@@ -40,14 +42,33 @@ package struct PastState {
                 guard event.recordedAt <= time.milliseconds else {
                     // The time may be before the erasure.
                     if origin > 0, revision == origin { throw erased }
+                    try await checkCut(between: lastIncluded, and: event, in: now.shard)
                     return (revision, nil)
                 }
                 try apply(event)
                 revision = event.revision
                 from = event.index
+                lastIncluded = Moment(milliseconds: event.recordedAt)
             }
         }
         return (revision, nil)
+    }
+
+    /// An event with a timestamp in the future may really have happened before the requested time. Leaving it out is
+    /// right only if the caller evidently means the shard's time: it names an event's timestamp, or a time among the
+    /// future ones.
+    private func checkCut(between lastIncluded: Moment?, and next: EntityEvent, in shard: UInt32) async throws(Failure)
+    {
+        guard lastIncluded != time else { return }
+        let question = ShardQuestion(kind: kind, shard: shard, .read(.status))
+        let status: ShardCode = try await channel.perform(.shard(question), timeout: timeout).decoded()
+        guard let now = status.time, now.isAhead(Moment(milliseconds: next.recordedAt)) else { return }
+        if let lastIncluded, now.isAhead(lastIncluded) { return }
+        throw Failure(
+            Failure.Code("shard-time-ahead"),
+            "\(unknown): a clock was ahead, so revision \(next.revision) has the future timestamp "
+                + "\(Timestamp.iso8601(milliseconds: next.recordedAt)), and may really be from before that time. Read "
+                + "the current state, or list the entity's events and ask for the timestamp of one of them")
     }
 
     /// Whether the entity's newest event is not after the time.

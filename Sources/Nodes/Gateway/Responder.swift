@@ -18,6 +18,7 @@ final class Responder: Sendable {
     let security: TransportSecurity?
     let application: ApplicationRoutes
     let kinds: KindNames
+    let clocks: ShardClocks
     let connections = OpenConnections()
     /// Watches whether this process can accept more connections.
     let accepting = AcceptWatch()
@@ -46,6 +47,7 @@ final class Responder: Sendable {
         self.application = application
         self.security = security
         kinds = KindNames(backend)
+        clocks = ShardClocks(backend)
         requests = Quota(configuration.requestsMax)
         batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
         waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)

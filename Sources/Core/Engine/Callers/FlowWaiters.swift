@@ -82,9 +82,10 @@ extension Engine {
         guard let replica = replica(waiter.group) else { return respond(to: waiter.origin, .failed(.notLeader)) }
         let item = replica.shard!.openItem(in: waiter.wait.filter)
         if let item, item.parked == nil, now < waiter.deadline { return flowWaiters.add(waiter) }
-        let progress = FlowProgress(
+        var progress = FlowProgress(
             open: item == nil ? nil : openItem(of: waiter.wait, in: replica),
             mayHaveRefusals: waiter.wait.index <= replica.refusalsThrough)
+        if replica.shard!.hasDroppedWork(of: waiter.wait.index) { progress.hasDrops = true }
         respond(to: waiter.origin, .json(progress))
     }
 

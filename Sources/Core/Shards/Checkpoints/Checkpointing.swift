@@ -215,7 +215,7 @@ extension ShardMeta {
             work = StoredWork(
                 next: stored.nextWork ?? 1, clusterHash: stored.lineage ?? 0,
                 items: try stored.work.map(WorkItem.list) ?? [],
-                rows: stored.workRows)
+                rows: stored.workRows, droppedFlows: stored.droppedFlows ?? [])
             version = stored.version ?? 1
             forms = stored.forms ?? ShardForms()
             tombstones = stored.graveyard ?? TombstoneTable()
@@ -247,6 +247,7 @@ extension ShardMeta {
         if work.next > 1 {
             if work.rows == nil { stored.work = WorkItem.json(of: work.items) }
             stored.workRows = work.rows
+            if !work.droppedFlows.isEmpty { stored.droppedFlows = work.droppedFlows }
             stored.nextWork = work.next
             stored.lineage = work.clusterHash
         }
@@ -267,6 +268,8 @@ extension ShardMeta {
         var now: Int64?
         var work: JSONText?
         var workRows: Int?
+        /// Written once an operator has dropped a message or effect. Releases up to 0.6 ignore it.
+        var droppedFlows: [UInt64]?
         var nextWork: UInt64?
         var lineage: UInt64?
         /// Written once it is above 1.

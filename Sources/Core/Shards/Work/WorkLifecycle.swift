@@ -80,6 +80,9 @@ extension ShardMachine {
     /// The first item that passes the filter.
     package mutating func openItem(in filter: WorkFilter) -> WorkItem? { work.items(filter, limit: 1).first }
 
+    /// Whether an operator has dropped a message or effect that the command at this index began.
+    package mutating func hasDroppedWork(of flow: LogIndex) -> Bool { work.droppedFlows.contains(flow.rawValue) }
+
     /// Keeps an item's answer for the context of its follow-up.
     package mutating func keep(_ answer: WorkAnswer, of id: UInt64) { schedule?.answers[id] = answer }
 

@@ -200,6 +200,11 @@ struct WorkTable: Sendable {
     private(set) var next: UInt64
     /// A hash of the id of the cluster that assigned the newest numbers; 0 before the first.
     private(set) var clusterHash: UInt64
+    /// The flows from which an operator has dropped a message or effect, oldest drop first. Only callers who wait are
+    /// told of them. No decision may depend on them, because a checkpoint of release 0.6 lacks them.
+    private(set) var droppedFlows: [UInt64]
+    /// Operators drop items one at a time, and every checkpoint contains the whole list.
+    private static let droppedFlowsMax = 1_024
     /// A program has few, so they are searched one by one.
     private(set) var queues: [QueuedItems] = []
     private var timersByName = SortedMap<TimerKey, UInt64>()
@@ -243,6 +248,7 @@ struct WorkTable: Sendable {
         }
         next = stored.next
         clusterHash = stored.clusterHash
+        droppedFlows = stored.droppedFlows
         // A key with equal halves would give every entity the same hash.
         self.pepper = pepper ?? UniqueID(high: 0, low: 1)
         for item in (stored.items + rows).sorted(by: { $0.id < $1.id }) { insert(item) }
@@ -261,7 +267,7 @@ struct WorkTable: Sendable {
         checkpoint.work += items(from: storedBelow)
         storedBelow = next
         outdated = []
-        return StoredWork(next: next, clusterHash: clusterHash, rows: count)
+        return StoredWork(next: next, clusterHash: clusterHash, rows: count, droppedFlows: droppedFlows)
     }
 
     // MARK: Reading
@@ -382,6 +388,7 @@ struct WorkTable: Sendable {
                 changed(again)
             case .drop(let number):
                 guard let item = self[number] else { continue }
+                if let flow = item.order.flow { droppedFlows = droppedFlows.suffix(Self.droppedFlowsMax - 1) + [flow] }
                 remove(item)
                 ended(item)
             case .restored(let hash):
@@ -515,4 +522,5 @@ struct StoredWork: Sendable {
     var items: [WorkItem] = []
     /// From floor 3 on: the number of items in the journal's table, so that a missing row is noticed.
     var rows: Int?
+    var droppedFlows: [UInt64] = []
 }

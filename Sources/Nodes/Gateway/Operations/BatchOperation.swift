@@ -19,7 +19,8 @@ extension HTTPOperation {
 }
 
 private let resultSchema = JSONValue.record(
-    ["status": .integer(in: 200...599), "body": ["type": "object"]], optional: ["replayed": .flag])
+    ["status": .integer(in: 200...599), "body": ["type": "object"]], optional: ["replayed": .flag]
+).named("BatchResult")
 
 /// Answers `POST /v1/batch`.
 struct Batch {
@@ -37,8 +38,10 @@ struct Batch {
                 "command": .name, "query": .name, "payload": [:], "key": Parameter.idempotencyKey.schema,
                 "ifRevision": .revision, "outcomeOf": Parameter.idempotencyKey.schema,
             ]
-        ).closed,
+        ).closed.named("BatchItem"),
     ]
+
+    static var itemFields: [String] { schema["items"]?["properties"]?.object?.members.map(\.key) ?? [] }
 
     private let http: APIRequest
 
@@ -62,8 +65,12 @@ struct Batch {
                 key = item.key
                 var request = try request(for: item)
                 if item.isCommand, !http.limits.isEmpty { request = try await checkingTargets(of: request) }
+                var ignored: [String] = []
+                if case .command(let command) = request, IgnoredFields.mayExist(in: command) {
+                    ignored = try IgnoredFields.of(command, await http.responder.kinds.names(of: command.kind))
+                }
                 let slot = try acquireSlot(for: item.subject, unless: &overloaded)
-                admitted.append(Admitted(item: item, request: request, slot: slot))
+                admitted.append(Admitted(item: item, request: request, slot: slot, ignored: ignored))
             } catch {
                 refusals[position] = GatewayError(error).answer(requestID: key ?? http.id)
             }
@@ -85,6 +92,7 @@ struct Batch {
         var slot: ShardQuota.Slot?
         /// As in the answer to a single command.
         var unfinished: String?
+        var ignored: [String] = []
     }
 
     /// Each request of a batch, or why it cannot be read.
@@ -232,11 +240,11 @@ struct Batch {
 
     // MARK: Results
 
-    private func answer(to item: BatchItem, _ response: Response, unfinished: String?) -> Answer {
+    private func answer(to item: BatchItem, _ response: Response, unfinished: String?, ignored: [String]) -> Answer {
         if item.isCommand {
             return Answer(
                 toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id,
-                unfinished: unfinished)
+                unfinished: unfinished, ignored: ignored)
         }
         do {
             guard item.isLookup else { return try QueryResult(response).answer }
@@ -286,10 +294,10 @@ struct Batch {
         let item = sent.item
         let isReplayed = item.isCommand && response.isReplayed
         // Most results are receipts, which need no answer of their own.
-        guard item.isCommand, sent.unfinished == nil,
+        guard item.isCommand, sent.unfinished == nil, sent.ignored.isEmpty,
             case .replied(let receipt) = CommandResponse(response, kind: item.subject.kind)
         else {
-            let answer = answer(to: item, response, unfinished: sent.unfinished)
+            let answer = answer(to: item, response, unfinished: sent.unfinished, ignored: sent.ignored)
             return Self.appendResult(answer, isReplayed: isReplayed, to: &json)
         }
         Self.appendResult(.ok, isReplayed: isReplayed, to: &json) { $0.append(receipt) }

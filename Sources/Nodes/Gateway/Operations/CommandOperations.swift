@@ -1,4 +1,3 @@
-internal import Foundation
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
@@ -15,11 +14,12 @@ extension HTTPOperation {
             body: .required("{payload}"), responses: commandResponses, isLimitedByShard: true, firstStep: command),
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}-get",
-            "Ask one {kind} for “{query}”, with members as parameters",
+            "Ask one {kind} for “{query}”, with its fields as parameters",
             role: .read, scope: .entities, label: "command", parameters: [.consistency, .members],
             responses: queryResponses, isLimitedByShard: true, firstStep: queryFromURL),
         HTTPOperation(
-            .post, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}", "Ask one {kind} for “{query}”, with JSON",
+            .post, "/v1/entities/{kind}/{id}/{query}", id: "{kind}-{query}",
+            "Ask one {kind} for “{query}”, with its fields in the body",
             role: .read, scope: .entities, label: "command", parameters: [.consistency],
             body: .optional("{payload}"), responses: queryResponses, isLimitedByShard: true, firstStep: queryFromBody),
     ]
@@ -30,8 +30,8 @@ extension HTTPOperation {
 extension Parameter {
     static let idempotencyKey = Parameter(
         "Idempotency-Key", in: .header,
-        "The request takes effect once under this key, and every retry gets the first answer. For a command, that has "
-            + "`Idempotent-Replayed: true`.",
+        "The request takes effect once under this key, and every retry gets the first response. A repeated command "
+            + "also gets `Idempotent-Replayed: true`.",
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
     static let flowLimit = Parameter(
         "wait",
@@ -44,11 +44,15 @@ extension Parameter {
 }
 
 private let receipt = JSONValue.record(["shard": .text, "index": .count, "term": .count, "revision": .count])
+    .named("Receipt")
+/// One schema for 200 and 202, because a generated client decodes every success into the same type.
+private let commandResult = JSONValue.record(
+    ["reply": "{reply}", "receipt": receipt], optional: ["unfinished": .text, "ignored": .list(of: .text)])
 private let commandResponses = Responses.common.errors(413, 415)
-    .adding(200, "Durable on a majority of the shard's replicas", .record(["reply": "{reply}", "receipt": receipt]))
+    .adding(200, "Durable on a majority of the shard's replicas", commandResult)
     .adding(
-        202, "Durable, but what it began has not ended, or a ledger's `also` was refused: `unfinished` says which",
-        .record(["reply": "{reply}", "receipt": receipt, "unfinished": .text])
+        202, "Durable, but a message or effect is still open, or was refused or dropped: `unfinished` says which",
+        commandResult
     )
     .adding(409, "The key was used for another command")
     .adding(410, "The entity was erased after the command with this key")
@@ -71,8 +75,10 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
         if let limits = request.caller?.limits {
             command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
         }
-        guard let condition else { return send(command, of: request, revision: nil, wait: wait) }
-        if let revision = condition.onlyRevision { return send(command, of: request, revision: revision, wait: wait) }
+        guard let condition else { return try send(command, of: request, revision: nil, wait: wait) }
+        if let revision = condition.onlyRevision {
+            return try send(command, of: request, revision: revision, wait: wait)
+        }
         return .task { [command] in
             let revision = try await condition.revision(for: request)
             return try await request.loop.answer(after: send(command, of: request, revision: revision, wait: wait))
@@ -81,22 +87,29 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
 }
 
 private func send(_ command: consuming EntityCommand, of request: APIRequest, revision: UInt64?, wait: UInt64?)
-    -> AnswerStep
+    throws(Failure) -> AnswerStep
 {
     command.expectedRevision = revision
+    let ignored = IgnoredFields.mayExist(in: command) ? try IgnoredFields.of(command, request.kind) : []
     let hasKey = command.request != nil
     return .call(.command(command)) { response in
         if response.isUnknownCommand { return .task { try await tryAsQuery(response, of: request, hasKey: hasKey) } }
+        if case .refused(let refused) = response, let end = request.expiry(of: refused) {
+            return try request.refuse(with: response, hasKey: hasKey, until: end)
+        }
         guard let wait, case .replied(let receipt) = CommandResponse(response, kind: request.target.kind) else {
-            return .answer(request.answer(to: response, hasKey: hasKey))
+            return .answer(request.answer(to: response, hasKey: hasKey, ignored: ignored))
         }
         let deadline = request.responder.beginWait(of: request.open, seconds: wait)
         let flow = CommandFlow(entity: request.target.id, receipt: receipt, deadline: deadline)
         // Most flows end well, and need no task.
         return .call(flow.request) { progress in
-            if flow.hasEndedWell(progress) { return .answer(request.answer(to: response, hasKey: hasKey)) }
+            if flow.hasEndedWell(progress) {
+                return .answer(request.answer(to: response, hasKey: hasKey, ignored: ignored))
+            }
             return .task {
-                request.answer(to: response, hasKey: hasKey, unfinished: await flow.unfinished(asked: request))
+                request.answer(
+                    to: response, hasKey: hasKey, unfinished: await flow.unfinished(asked: request), ignored: ignored)
             }
         }
     }
@@ -105,9 +118,34 @@ private func send(_ command: consuming EntityCommand, of request: APIRequest, re
 extension APIRequest {
     fileprivate var kind: KindNames.Names { responder.kinds.routedNames(of: target.kind) }
 
-    fileprivate func answer(to response: Response, hasKey: Bool, unfinished: String? = nil) -> Answer {
-        Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: id, unfinished: unfinished) {
-            kind.code?.command(named: target.name)?.expiringRefusal(from: $0)?.expiresAt
+    fileprivate func answer(to response: Response, hasKey: Bool, unfinished: String? = nil, ignored: [String] = [])
+        -> Answer
+    {
+        Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: id, unfinished: unfinished, ignored: ignored)
+    }
+
+    /// Until when a refusal holds, in the shard's time.
+    fileprivate func expiry(of refused: Refused) -> Moment? {
+        kind.code?.command(named: target.name)?.expiringRefusal(from: refused.json)?.expiresAt
+    }
+
+    /// Responds with a refusal and its `Retry-After`.
+    fileprivate func refuse(with response: Response, hasKey: Bool, until end: Moment) throws -> AnswerStep {
+        let entity = try EntityID(utf8: target.id)
+        let refusal = answer(to: response, hasKey: hasKey)
+        @Sendable func retry(after duration: Duration) -> Answer {
+            let seconds = (duration + .milliseconds(999)).components.seconds
+            var answer = refusal
+            // The window of a stored refusal may be long over.
+            if seconds >= 1 || !response.isReplayed { answer.fields[.retryAfter] = "\(max(1, seconds))" }
+            return answer
+        }
+        if let duration = responder.clocks.knownDuration(until: end, for: entity, of: target.kind) {
+            return .answer(retry(after: duration))
+        }
+        return .task { [self] in
+            let duration = await responder.clocks.duration(until: end, for: entity, of: target.kind, timeout: timeout)
+            return retry(after: duration ?? .zero)
         }
     }
 }
@@ -141,19 +179,16 @@ struct CommandFlow: Sendable {
 
     /// Whether the answer to `request` leaves nothing to report.
     func hasEndedWell(_ response: Response) -> Bool {
-        (try? FlowProgress(response, of: entity)).map { $0.open == nil && !$0.mayHaveRefusals } ?? false
+        (try? FlowProgress(response, of: entity)).map { $0.open == nil && !$0.mayHaveRefusals && $0.hasDrops != true }
+            ?? false
     }
 
-    /// Waits, and returns what is still open or was refused; nil if nothing is.
+    /// Waits, and returns what is still open, or was refused or dropped; nil if nothing is.
     func unfinished(asked http: APIRequest) async -> String? {
         do throws(Failure) {
-            guard
-                try await http.backend.waitForFlow(
-                    of: entity, in: receipt.shard, at: receipt.index, timeout: remaining),
-                let query = await http.responder.kinds.names(of: receipt.shard.kind).code?.refusedMessagesQuery
-            else { return nil }
-            return try await http.backend.refusedMessages(
-                by: query, of: entity, at: receipt.revision, timeout: http.timeout)
+            let query = await http.responder.kinds.names(of: receipt.shard.kind).code?.refusedMessagesQuery
+            return try await http.backend.undeliveredMessages(
+                of: entity, receipt, by: query, waiting: remaining, timeout: http.timeout)
         } catch {
             return error.message
         }
@@ -164,10 +199,10 @@ extension Answer {
     /// - Parameters:
     ///   - id: the request id for an error.
     ///   - unfinished: why the wait for the command's messages and effects ended before they did.
-    ///   - expiry: until when a refusal holds.
+    ///   - ignored: the fields of the payload that had no effect.
     init(
         toCommand response: Response, kind: String, hasKey: Bool, id: String, unfinished: String? = nil,
-        expiry: (_ refusal: [UInt8]) -> Moment? = { _ in nil }
+        ignored: [String] = []
     ) {
         switch CommandResponse(response, kind: kind) {
         case .replied(let receipt):
@@ -178,13 +213,13 @@ extension Answer {
                 body.insert(
                     contentsOf: #","unfinished":"#.utf8 + JSONValue.string(unfinished).serialized(), at: body.count - 1)
             }
+            if !ignored.isEmpty {
+                let names = JSONValue.array(ignored.map { .string($0) }).serialized()
+                body.insert(contentsOf: #","ignored":"#.utf8 + names, at: body.count - 1)
+            }
             self = Answer(unfinished == nil ? .ok : .accepted, encoded: body)
         case .refused(let json, let message):
-            var error = GatewayError.refused(message, json: json)
-            if let end = expiry(json) {
-                error.fields[.retryAfter] = seconds(until: end, isReplayed: response.isReplayed)?.description
-            }
-            self = error.answer(requestID: id)
+            self = GatewayError.refused(message, json: json).answer(requestID: id)
         case .notCommitted(let failure): self = GatewayError(failure).answer(requestID: id)
         case .outcomeUnknown(let failure):
             let advice =
@@ -194,13 +229,6 @@ extension Answer {
         // Not in the body, which stays the first answer's.
         if response.isReplayed { fields[.idempotentReplayed] = "true" }
     }
-}
-
-/// How long a refused caller must wait.
-private func seconds(until end: Moment, isReplayed: Bool) -> Int64? {
-    let seconds = ((end - Moment(Date())) + .milliseconds(999)).components.seconds
-    // The window of a remembered refusal may be long over. That of a new one is not, whatever this node's clock says.
-    return isReplayed && seconds < 1 ? nil : max(1, seconds)
 }
 
 func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
@@ -236,7 +264,7 @@ extension [UInt8] {
 
 extension Parameter {
     fileprivate static let members = Parameter(
-        "members", in: .restOfQuery, "The query's members by name, each read as its type.",
+        "members", in: .restOfQuery, "The query's fields by name, each read as its type.",
         ["type": "object", "additionalProperties": .text])
 }
 

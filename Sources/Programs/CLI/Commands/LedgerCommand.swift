@@ -198,9 +198,8 @@ struct LedgerSender: ParsableArguments {
             guard waits else { return }
             let refusals: String?
             do throws(Failure) {
-                try await ledger.wait(for: receipt, timeout: timeout)
-                refusals = try await cluster.refusedMessages(
-                    by: Ledger.UndeliveredChanges.self, of: Array(id.utf8), at: receipt.revision, timeout: timeout)
+                refusals = try await cluster.undeliveredMessages(
+                    of: Array(id.utf8), receipt, by: Ledger.UndeliveredChanges.self, waiting: timeout, timeout: timeout)
             } catch {
                 throw CommandFailure(unknown: error, requestID: request)
             }

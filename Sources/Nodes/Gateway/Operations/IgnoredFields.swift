@@ -1,0 +1,49 @@
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+/// Finds the unknown fields of a counter's `increment`, which accepts them because callers of release 0.1 may send some.
+///
+/// The command itself rejects the fields of `add`. Those of a batch item exist only in HTTP, and are rejected here.
+enum IgnoredFields {
+    /// A check that is cheap enough for every command: an object with a second field contains a comma.
+    static func mayExist(in command: borrowing EntityCommand) -> Bool {
+        command.name == "increment" && command.payload.contains(UInt8(ascii: ","))
+    }
+
+    /// The names that the response lists.
+    /// - Throws: if the caller evidently expects a field to have an effect, as with `"key": "call-17"`.
+    static func of(_ command: EntityCommand, _ kind: KindNames.Names) throws(Failure) -> [String] {
+        guard let code = kind.code, code == Counter.self,
+            let fields = try? JSON.decode([String: JSONText].self, from: command.payload)
+        else { return [] }
+        let ignored = fields.filter { $0.key != "by" }.sorted { $0.key < $1.key }
+        for (name, text) in ignored {
+            guard let meant = batchFields[name.lowercased()] else { continue }
+            // Nothing is lost if the field is null, or repeats what the request says in the right place.
+            if let value = try? JSONValue.parse(text.bytes), value.isNull || item(for: command)[meant] == value {
+                continue
+            }
+            throw Failure(
+                .unknownMember,
+                "increment has no field “\(name)”, and nothing happened. In a batch, “\(meant)” belongs beside the "
+                    + "payload. A single request has its entity in the path, its key in the header Idempotency-Key, "
+                    + "and its revision in If-Match")
+        }
+        return ignored.map(\.key)
+    }
+
+    private static let batchFields = Dictionary(uniqueKeysWithValues: Batch.itemFields.map { ($0.lowercased(), $0) })
+
+    /// The command as a batch would list it, without its payload.
+    private static func item(for command: EntityCommand) -> [String: JSONValue] {
+        var item: [String: JSONValue] = [
+            "kind": .string(command.kind), "id": .string(String(decoding: command.entity, as: UTF8.self)),
+            "command": .string(command.name),
+        ]
+        if case .key(let key)? = command.request { item["key"] = .string(String(decoding: key, as: UTF8.self)) }
+        if let revision = command.expectedRevision { item["ifRevision"] = .integer(Int64(clamping: revision)) }
+        return item
+    }
+}

@@ -1,0 +1,57 @@
+internal import Foundation
+internal import HoldfastDirectory
+internal import HoldfastEntities
+internal import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import Synchronization
+
+/// Converts the expiry in a refusal, which is in its shard's time, into the real time that the caller must wait.
+///
+/// A rate limiter under load refuses most requests, so refusals share a recent reading of their shard's time.
+final class ShardClocks: Sendable {
+    private struct Reading {
+        var time: ShardTime
+        /// The expiry that caused this reading. A later one may have been set after a jump of the shard's time.
+        var horizon: Moment
+        let takenAt = ContinuousClock.now
+
+        var age: Duration { .now - takenAt }
+    }
+
+    private static let readingLifetime = Duration.seconds(1)
+
+    private let backend: any GatewayBackend
+    /// For each kind, one element per shard. The number of shards never changes in a running cluster.
+    private let readings = Mutex<[String: [Reading?]]>([:])
+
+    init(_ backend: any GatewayBackend) { self.backend = backend }
+
+    /// Nil if the shard's leader must be asked.
+    func knownDuration(until end: Moment, for entity: EntityID, of kind: String) -> Duration? {
+        let reading = readings.withLock { all in all[kind].flatMap { $0[entity.shard(of: $0.count)] } }
+        guard let reading, end <= reading.horizon, reading.age < Self.readingLifetime else { return nil }
+        return reading.time.duration(until: end) - reading.age
+    }
+
+    /// Nil if the shard's leader does not respond.
+    func duration(until end: Moment, for entity: EntityID, of kind: String, timeout: Duration) async -> Duration? {
+        guard let count = await shardCount(of: kind, timeout: timeout) else { return nil }
+        let shard = entity.shard(of: count)
+        let question = ShardQuestion(kind: kind, shard: UInt32(shard), .read(.status))
+        guard let status: ShardCode = try? await backend.perform(.shard(question), timeout: timeout).decoded() else {
+            return nil
+        }
+        // During a rolling upgrade, a leader of release 0.6 does not report its time.
+        let time = status.time ?? ShardTime(shard: Moment(Date()), clocks: Moment(Date()))
+        readings.withLock {
+            $0[kind, default: Array(repeating: nil, count: count)][shard] = Reading(time: time, horizon: end)
+        }
+        return time.duration(until: end)
+    }
+
+    private func shardCount(of kind: String, timeout: Duration) async -> Int? {
+        if let count = readings.withLock({ $0[kind]?.count }) { return count }
+        return try? await backend.clusterMap(timeout: timeout).kinds.first { $0.name == kind }?.shards
+    }
+}
