@@ -158,6 +158,9 @@ package final class CrashTest: Sendable {
             guard let map = try? await cluster.clusterMap(timeout: .seconds(2)) else { return false }
             return Set(map.owners.filter { $0 != 0 }).count >= min(settings.nodes, map.owners.count)
         }
+        if let archive = settings.nodeEnvironment["HOLDFAST_ARCHIVE"] {
+            try await Self.waitForArchive(at: archive, of: cluster, within: settings.timeout)
+        }
         self.settings = settings
         self.fleet = fleet
         workload = settings.workload.map { ShellWorkload($0, in: settings, fleet: fleet) }
@@ -166,6 +169,26 @@ package final class CrashTest: Sendable {
         self.clients = clients
         clock = RunClock()
         fleet.proxy?.use(clock)
+    }
+
+    /// Nodes serve although their archive fails, so the run would pass without the archiving that was asked for.
+    private static func waitForArchive(at location: String, of cluster: Cluster, within limit: Duration) async throws {
+        // An archiver retries, so its first errors may be temporary.
+        let patienceEnd = ContinuousClock.now + .seconds(5)
+        var obstacle: String?
+        do throws(Failure) {
+            try await cluster.awaitRound(.wait, timeout: limit) { answer in
+                if answer.record.archiver != nil, patienceEnd < .now { obstacle = answer.obstacle }
+                return obstacle != nil
+            }
+        } catch {
+            // Any other error is from the release of `--earlier`, which cannot be asked.
+            if error.code == .timedOut { obstacle = error.message }
+        }
+        guard let obstacle else { return }
+        throw ChildError(
+            "the nodes cannot archive to \(location). Each run starts a new cluster, which needs an empty, writable "
+                + "directory or prefix. The archiver reports: \(obstacle)")
     }
 
     private func run(_ load: inout some CrashLoad) async -> CrashTestReport {
