@@ -64,17 +64,26 @@ import Testing
         settings.faults = Fault.ofTests.reversed()
         settings.workload = WorkloadSettings(command: "true")
         settings.workload?.isTest = true
+        settings.workload?.requiresAllFaults = true
         var plan = NemesisPlan(settings)
         let rounds = (0..<3).map { _ in Fault.ofTests.map { _ in plan.next() } }
         #expect(rounds[0].map(\.fault) == Fault.ofTests)
-        // The rest of 30 seconds is for restarts.
-        #expect(rounds[0].dropLast(2).map { $0.calm + $0.down }.reduce(0, +) < 17_000)
         for (number, round) in rounds.enumerated() {
             #expect(Set(round.map(\.fault)) == Set(Fault.ofTests))
             #expect(round.suffix(3).map(\.fault) == [.withhold, .away, .reads])
             #expect(round.first { $0.fault == .away }?.victims == [number])
             #expect(round.allSatisfy { !$0.strikesOwner })
         }
+    }
+
+    @Test func `the default faults begin with withhold`() {
+        var settings = CrashTestSettings(seed: 1, folder: "")
+        settings.faults = Fault.ofTests
+        settings.workload = WorkloadSettings(command: "true")
+        settings.workload?.isTest = true
+        var plan = NemesisPlan(settings)
+        let round = Fault.ofTests.map { _ in plan.next().fault }
+        #expect(round == [.withhold, .errors, .workload, .lag, .killall, .kill, .away, .reads])
     }
 
     @Test func `every node gets a fault`() {

@@ -86,7 +86,7 @@ import Testing
         func attempt(_ key: String, at second: Int64) -> AnswerFault? {
             faults.choose(for: add(to: "a", key: key), at: second * 1_000_000_000)[0]
         }
-        faults.mode = .withholding(round: 0)
+        faults.mode = .withholding(onlyServer: false)
         #expect((0...3).contains { _ in attempt("a", at: 0) != nil })
         let first = ["a", "b", "c", "d"].map { attempt($0, at: 0) }
         #expect(first == [.unknownAfterCommit, .unknownBeforeCommit, .unavailable, nil])
@@ -95,16 +95,63 @@ import Testing
         #expect(attempt("new", at: 34) == nil && attempt("a", at: 35) == nil)
     }
 
+    /// Sends new commands until one is chosen.
+    private func withhold(_ id: String, in faults: inout AnswerFaults) -> (ProxiedRequest, AnswerFault)? {
+        for number in 0...AnswerFaults.passedMax {
+            let request = add(to: id, key: "k\(number)")
+            if let fault = faults.choose(for: request, at: 0)[0] { return (request, fault) }
+        }
+        return nil
+    }
+
+    @Test func `each command of a single caller first loses the response to a commit, in whichever round`() {
+        var faults = AnswerFaults(seed: 1)
+        for expected in AnswerFaults.withholdings {
+            for id in ["rate", "quota", "usage:acme"] {
+                faults.heal()
+                faults.mode = .withholding(onlyServer: false)
+                #expect(withhold(id, in: &faults)?.1 == expected)
+            }
+        }
+    }
+
+    @Test func `refusals do not use up the turn of the withheld commit`() throws {
+        var faults = AnswerFaults(seed: 1)
+        faults.mode = .withholding(onlyServer: false)
+        for _ in 0..<5 {
+            let chosen = withhold("a", in: &faults)
+            let (request, fault) = try #require(chosen)
+            #expect(fault == .unknownAfterCommit)
+            faults.noteRefusal(of: request, at: 0)
+            #expect(faults.withheldUntil == nil)
+        }
+    }
+
+    @Test func `the next fault waits for interrupted commands, but only once for an abandoned one`() {
+        let commands = ["retried", "abandoned"].map { ProxiedCommand(kind: "counter", id: "a", name: "add", key: $0) }
+        var interrupted = InterruptedCommands()
+        interrupted.noteAttempt(of: commands[0])
+        interrupted.noteEndOfFault()
+        interrupted.noteAttempt(of: commands[1])
+        #expect(!interrupted.areDone)
+        interrupted.noteResponse(to: commands[0])
+        #expect(interrupted.areDone)
+        interrupted.noteEndOfFault()
+        #expect(!interrupted.areDone)
+        interrupted.noteEndOfFault()
+        #expect(interrupted.areDone)
+    }
+
     @Test func `a busy entity does not hide that a quiet one lacks answers of withhold`() {
         var faults = AnswerFaults(seed: 1)
         for key in ["a", "b", "c"] {
             _ = faults.choose(for: add(to: "quiet", key: key), at: 0)
             _ = faults.choose(for: add(to: "retried", key: "k"), at: 0)
         }
-        for round in 0..<3 {
+        for _ in 0..<3 {
             #expect(faults.partlyWithheld == ["add on counter `quiet`"])
             faults.heal()
-            faults.mode = .withholding(round: round)
+            faults.mode = .withholding(onlyServer: false)
             for number in 0..<9 { _ = faults.choose(for: add(to: "busy", key: "k\(number)"), at: 0) }
             _ = faults.choose(for: add(to: "quiet", key: "k"), at: 0)
         }
@@ -135,7 +182,7 @@ import Testing
     @Test func `a fault that stops a caller can take any of a call's first four commands`() {
         var faults = AnswerFaults(seed: 1)
         let stalls = [true, false].map { AnswerFaults.Mode.stalling(afterCommit: $0) }
-        for mode in stalls + [.withholding(round: 0)] {
+        for mode in stalls + [.withholding(onlyServer: false)] {
             let taken = (0..<40).compactMap { _ in
                 faults.heal()
                 faults.mode = mode
@@ -149,9 +196,10 @@ import Testing
         }
     }
 
-    @Test func `the test's own commands are not stalled in place of its server's`() {
+    @Test(arguments: [AnswerFaults.Mode.stalling(afterCommit: true), .withholding(onlyServer: true)])
+    func `the test's own commands are not stalled in place of its server's`(mode: AnswerFaults.Mode) {
         var faults = AnswerFaults(seed: 1)
-        faults.mode = .stalling(afterCommit: true)
+        faults.mode = mode
         #expect((0..<9).allSatisfy { faults.choose(for: add(to: "a", key: "k\($0)"), at: 0).isEmpty })
     }
 
@@ -159,7 +207,7 @@ import Testing
         var faults = AnswerFaults(seed: 1)
         for number in 0..<3 { _ = faults.choose(for: add(to: "order:\(number)", key: "k"), at: 0) }
         #expect(faults.partlyWithheld == ["add on counter `order:…`"])
-        faults.mode = .withholding(round: 0)
+        faults.mode = .withholding(onlyServer: false)
         let given = (3..<9).flatMap { faults.choose(for: add(to: "order:\($0)", key: "k"), at: 0).values }
         #expect(Set(given) == Set(AnswerFaults.withholdings) && faults.partlyWithheld.isEmpty)
     }
@@ -179,9 +227,9 @@ import Testing
         let start = "on counter `likes`"
         #expect(
             Set(UnansweredReport(unanswered, folders: []).lines) == [
-                "2 commands \(start) were committed without an answer, and never repeated under their key",
+                "2 commands \(start) were committed without a response, and never repeated under their key",
                 "  12:00:00.123Z add, key a", "  12:00:00.123Z add, key b",
-                "1 command \(start) was committed without an answer, and no retry succeeded",
+                "1 command \(start) was committed without a response, and no retry succeeded",
                 "  12:00:00.123Z add, key c, 2 attempts",
             ])
         for number in 0..<UnansweredCommands.entriesMax { fail("\(number)", .unknown) }

@@ -95,6 +95,12 @@ import Testing
         #expect(fails(struck: [.errors, .kill]) == false)
     }
 
+    @Test func `a single caller that ends after its withheld commit has met a fault`() {
+        let coverage = Coverage(given: [.withhold: [.unknownAfterCommit]], hasWithheldCommit: true)
+        let missed = coverage.missed(of: [.withhold, .kill], struck: [.withhold], areRequired: false) { _ in nil }
+        #expect(missed?.areRequired == false && missed?.faults == ["kill", "withhold (504 without a commit, 503)"])
+    }
+
     @Test func `a long run has no more intervals, and silence at its end is a gap`() {
         var report = CrashTestReport(seed: 1, nodes: 3)
         let second: Int64 = 1_000_000_000

@@ -61,7 +61,7 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
         wrong, right = threads.map(run, ["wrong", "right"], [SERVICE, corrected])
     assert wrong["failed"] == ["check"], wrong
     assert int(wrong["workload"]["check"]["output"][-1].split()[1]) > 100, wrong
-    assert "committed without an answer" in (shell.folder / "wrong/recovery.html").read_text()
+    assert "committed without a response" in (shell.folder / "wrong/recovery.html").read_text()
     assert right["passed"] and right["workload"]["receipts"] == 100, right
     page = (shell.folder / "right/recovery.html").read_text()
     assert page.count('<rect class="fault') >= sum(right["faults"].values()) > 1
@@ -88,6 +88,34 @@ def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list
     assert report["failed"] == failed, report
     assert words in (shell.folder / "run/page.html").read_text()
     assert eventually(lambda: not shell.leftovers())
+
+
+def test_a_call_of_several_commands_waits_for_only_one_restart(shell: Shell) -> None:
+    # The server logs its starts, and the calls that it has finished. After a start, it repeats the interrupted call.
+    commands = f"for n in 1 2 3 4 5; do {ADD} -m 600 -H Idempotency-Key:$(grep -c done log)-$n; done"
+    server = f"echo start >>log; sleep 1; while :; do {commands}; echo done >>log; sleep 0.2; done"
+    test = "until grep -q done log; do sleep 0.1; done; " + until_after("workload")
+    options = f"--faults workload --serve '{server}' --test '{test}'"
+    report = shell.run(f"{ONE_NODE.replace('--pace 10', '')} {options} 2>progress.log")
+    between_restarts = (shell.folder / "log").read_text().split("start")[2:4]
+    assert report["passed"] and ["done" in calls for calls in between_restarts] == [True, True], report
+
+
+def test_a_retry_with_another_payload_is_named_as_the_cause(shell: Shell) -> None:
+    (shell.folder / "two.json").write_text('{"by": 2}')
+    add = f"{ADD} -m 600 -H Idempotency-Key:k"
+    report = shell.run(f"{ONE_NODE} --faults reader --test '{add}; {add.replace('one.json', 'two.json')}'")
+    [rejected] = report["workload"]["rejected"]
+    assert (rejected["code"], rejected["count"], rejected["example"]["key"]) == ("request-id-conflict", 1, "k")
+    assert "409 request-id-conflict" in report["likelyCause"]["observation"]
+
+
+def test_the_archive_of_an_earlier_run_fails_the_run(shell: Shell) -> None:
+    line = f"{ONE_NODE} --setting archive=$PWD/archive --faults reader --test '{until_after('reader')}' 2>progress.log"
+    assert shell.run(line)["passed"]
+    process = shell.start(line)
+    output = process.communicate(timeout=UNTIL_IT_ENDS)[0] + (shell.folder / "progress.log").read_text()
+    assert process.returncode == 69 and "the nodes cannot archive" in output, output
 
 
 def test_a_fault_outlasts_a_test_whose_server_has_work_left(shell: Shell) -> None:

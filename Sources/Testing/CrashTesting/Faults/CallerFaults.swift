@@ -9,34 +9,25 @@ extension Nemesis {
     func followTest(_ workload: ShellWorkload) async throws {
         var plan = NemesisPlan(settings)
         try await workload.start()
+        await workload.waitUntilActive(within: settings.duration)
         while await !workload.isOver {
             let step = plan.next()
             guard skipNote(step.fault) == nil, step.fault != .reads || hasRepeatedReads else {
                 try await Task.sleep(for: .milliseconds(50))
                 continue
             }
-            // Each long fault can stop a caller for the rest of a short test, so they overlap with `away`.
-            if step.fault == .reads, record.fault == .away {
-                // One call must not wait for both.
-                let withheld = fleet.proxy?.changeFaults { $0.withheldUntil } ?? 0
-                try await wait(.nanoseconds(withheld - test.now) + .milliseconds(step.down))
-            } else if step.fault != .away || record.fault != .withhold {
-                try await waitForLongFaults()
-                let activity = coverage.tried.isEmpty ? nil : await workload.activity()
-                await workload.waitUntilActive(since: activity, within: settings.duration)
-                try await wait(.milliseconds(step.fault == .reads ? step.down : step.calm))
-            }
+            try await wait(.milliseconds(step.calm))
             try await fleet.checkAlive()
             if await workload.isOver { break }
             let before = fleet.proxy?.injected ?? [:]
-            try await strike(step)
+            let recorded = report.records.count
+            if !isFutile(step.fault) { try await strike(step) }
             coverage.given[step.fault, default: []].formUnion(injected(since: before))
             if await !workload.isOver { coverage.tried.insert(step.fault) }
+            guard report.records.count > recorded else { continue }
+            try await waitForLongFault(workload)
+            try await letCallersFinish(workload)
         }
-        if record.fault.isLong, await workload.hasCallers {
-            test.progress("the test has passed; the server gets the rest of the fault")
-        }
-        try await waitForLongFaults()
         try await fleet.checkAlive()
         if let failure = fleet.proxy?.record.failure { throw ChildError(failure) }
         coverage.usesHTTP = fleet.proxy?.callCount != 0
@@ -52,6 +43,32 @@ extension Nemesis {
         if coverage.lacking(.withhold).isEmpty {
             report.partlyWithheld = fleet.proxy?.changeFaults { $0.partlyWithheld } ?? []
         }
+    }
+
+    /// Waits between two faults, so that no call is delayed by both.
+    ///
+    /// The proxy cannot see where a service's calls end. So it waits for the commands that the fault has interrupted,
+    /// and then leaves time for the remaining commands of their calls.
+    private func letCallersFinish(_ workload: ShellWorkload) async throws {
+        guard let proxy = fleet.proxy else { return }
+        func pause(_ limit: Duration, orUntil condition: () -> Bool = { false }) async {
+            _ = await waitUntil(within: limit, every: .milliseconds(50)) { condition() ? true : await workload.isOver }
+        }
+        proxy.noteEndOfFault()
+        let activity = await workload.activity()
+        // The test's own requests do not show that its server has started.
+        if record.fault == .workload, serverCallsAtRestart > 0 {
+            await pause(settings.timeout) { proxy.serverCallCount > serverCallsAtRestart }
+        }
+        await workload.waitUntilActive(since: activity, within: settings.duration)
+        await pause(Self.patience / settings.pace) { proxy.areInterruptedCommandsDone }
+        await pause(.seconds(NemesisPlan.pauseSeconds) / settings.pace)
+        try Task.checkCancellation()
+    }
+
+    /// Whether an earlier fault has already waited in vain for the first HTTP request.
+    private func isFutile(_ fault: Fault) -> Bool {
+        fault.needsHTTPCommands && fleet.proxy?.callCount == 0 && coverage.tried.contains(where: \.needsHTTPCommands)
     }
 
     private var hasRepeatedReads: Bool { fleet.proxy?.changeFaults { !$0.repeatedReads.isEmpty } ?? false }
@@ -109,18 +126,22 @@ extension Nemesis {
         try await wait(Self.patience) { coverage.lacking(.errors).allSatisfy(injected(since: before).contains) }
     }
 
-    /// Returns once the commands are chosen; see `waitForLongFaults`.
+    /// Returns once the commands are chosen; see `waitForLongFault`.
     func withholdAnswers(_ step: PlannedFault) async throws {
         guard let proxy = fleet.proxy else { return }
-        let round = report.records.count { $0.fault == .withhold }
-        record.hasHappened = try await inject(.withholding(round: round), for: .milliseconds(step.down))
+        // A test often begins by setting up data for its server, with a client that does not outlast this fault.
+        let isFirst = coverage.tried.isEmpty && settings.workload?.requiresAllFaults == false
+        let mode = AnswerFaults.Mode.withholding(onlyServer: isFirst && settings.workload?.server != nil)
+        record.hasHappened = try await inject(mode, for: .milliseconds(step.down))
+        if record.hasHappened, proxy.changeFaults({ $0.isWithholdingCommit }) { coverage.hasWithheldCommit = true }
         record.endedAt = proxy.changeFaults { faults in
             faults.mode = .none
             return faults.withheldUntil ?? 0
         }
+        if !record.hasHappened { proxy.changeFaults { $0.heal() } }
     }
 
-    /// Returns once a read has failed; see `waitForLongFaults`.
+    /// Returns once a read has failed; see `waitForLongFault`.
     func failReads() async throws {
         guard let proxy = fleet.proxy else { return }
         proxy.changeFaults { $0.failRepeatedReads() }
@@ -145,7 +166,7 @@ extension Nemesis {
         record.hasHappened = try await killAndStart(workload, step)
         // While it waits for one. Each stall needs its own kill, as a caller that waits meets only the first.
         for afterCommit in [true, false] {
-            await workload.waitUntilActive(within: settings.duration)
+            try await letCallersFinish(workload)
             if await workload.isOver { return record.isWhole = false }
             _ = try await inject(.stalling(afterCommit: afterCommit), for: .seconds(1))
             record.isWhole = try await killAndStart(workload, step)
@@ -158,6 +179,7 @@ extension Nemesis {
         fleet.proxy?.changeFaults { $0.heal() }
         guard isKilled else { return false }
         try await Task.sleep(for: .milliseconds(step.down))
+        serverCallsAtRestart = fleet.proxy?.serverCallCount ?? 0
         try await workload.start()
         return true
     }
@@ -172,20 +194,21 @@ extension Nemesis {
         try await wait(.milliseconds(step.down))
     }
 
-    /// Returns at once; see `waitForLongFaults`.
+    /// Returns at once; see `waitForLongFault`.
     func keepAway(_ step: PlannedFault) async {
         await fleet.pause(step.victims[0])
         record.endedAt = test.now + step.down * 1_000_000
     }
 
-    /// Waits until `withhold`, `away` and `reads` have had their time.
-    private func waitForLongFaults() async throws {
-        for away in report.records.suffix(2) where away.fault == .away {
-            try await wait(.nanoseconds(away.endedAt - test.now))
-            for victim in away.victims { await fleet.resume(victim) }
+    /// Waits until `withhold`, `away` or `reads` has had its time.
+    private func waitForLongFault(_ workload: ShellWorkload) async throws {
+        guard record.fault.isLong else { return }
+        var rest: Duration { .nanoseconds(record.endedAt - test.now) }
+        _ = await waitUntil(within: rest, every: .milliseconds(50)) { await workload.isOver }
+        if rest > .zero, !Task.isCancelled, await workload.hasCallers {
+            test.progress("the test has passed; the server gets the rest of the fault")
         }
-        let end = report.records.suffix(2).map(\.endedAt).max() ?? 0
-        try await wait(.nanoseconds(end - test.now))
+        try await wait(rest)
         await heal()
     }
 
@@ -194,7 +217,7 @@ extension Nemesis {
         fleet.proxy?.changeFaults { $0.heal() }
         fleet.relay?.heal()
         for position in 0..<fleet.count { await fleet.resume(position) }
-        for position in report.records.indices.suffix(2) {
+        for position in report.records.indices.suffix(1) {
             report.records[position].endedAt = min(report.records[position].endedAt, test.now)
         }
     }

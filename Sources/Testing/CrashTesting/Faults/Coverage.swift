@@ -19,6 +19,9 @@ struct Coverage {
     /// Without HTTP, `workload` is only its kills.
     var usesHTTP = true
     var hasRepeatedReads = true
+    /// Whether a committed command got no response through all its retries. A single caller meets no more of
+    /// `withhold` in a round, so this is enough not to fail for having met no fault.
+    var hasWithheldCommit = false
 
     func lacking(_ fault: Fault) -> [AnswerFault] {
         let promised: [AnswerFault] =
@@ -70,7 +73,7 @@ struct Coverage {
             reasons.append("\(list): the test must send for about \(seconds) s longer")
         }
         guard !names.isEmpty else { return nil }
-        let isNoneMet = names.count == Set(faults).count
+        let isNoneMet = names.count == Set(faults).count && !hasWithheldCommit
         return MissedFaults(
             faults: names, reason: reasons.joined(separator: "; "), areRequired: areRequired || isNoneMet)
     }

@@ -15,6 +15,8 @@ final class Nemesis {
     var record = FaultRecord(fault: .kill, victims: [], at: 0)
     var report: CrashTestReport
     var coverage = Coverage()
+    /// How many HTTP requests the server had sent before its last restart.
+    var serverCallsAtRestart = 0
     private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }

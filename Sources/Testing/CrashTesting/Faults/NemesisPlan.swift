@@ -104,6 +104,9 @@ struct NemesisPlan {
     /// Of a test, from 0 on.
     private var round = -1
 
+    /// How long a test's callers are left alone between two faults, to finish the calls that the first has delayed.
+    static let pauseSeconds: Int64 = 3
+
     init(_ settings: CrashTestSettings) {
         self.settings = settings
         generator = RandomGenerator(seed: settings.seed)
@@ -131,34 +134,32 @@ struct NemesisPlan {
                 ? Int64.random(in: 0...400, using: &generator) : nil)
         guard settings.isTest else { return step }
         step.strikesOwner = false
-        if round == 0 { step.calm /= 3 }
+        step.calm /= 3
         // The first node comes first: a service with one address has that one, and clients send local reads there.
         if fault == .lag || fault == .away { step.victims = [round % settings.nodes] }
         return step
     }
 
-    /// A test's faults in their first order: those that find most, the others, and those that stop callers for long.
+    /// A test's faults in their usual order: those that find most, the others, and those that stop callers for long.
     static func firstRound(of faults: [Fault]) -> [Fault] {
         let first: [Fault] = [.errors, .answers, .workload, .lag, .killall]
         let others = Fault.allCases.filter { !first.contains($0) && !$0.isLong }
         return (first + others + [.withhold, .away, .reads]).filter(faults.contains)
     }
 
-    /// An estimate of how long a test must send to meet this fault, with two seconds for a pause and a restart.
+    /// An estimate of how much longer a test must run for this fault, with the pause and a second for a restart.
     static func secondsNeeded(for fault: Fault) -> Int64 {
-        switch fault {
-        case .away: 1
-        case .workload: 10
-        default: (down(fault).upperBound + 999) / 1_000 + 2
-        }
+        let seconds: Int64 =
+            switch fault {
+            case .withhold, .reads: AnswerFaults.withholdTime.components.seconds
+            case .workload: 8 + 2 * pauseSeconds
+            default: (down(fault).upperBound + 999) / 1_000
+            }
+        return seconds + pauseSeconds + 1
     }
 
-    /// The same for a whole round that has `withhold`.
-    static func secondsOfRound(of faults: [Fault]) -> Int64 {
-        let wait =
-            faults.contains(.away) ? down(.away).upperBound / 1_000 : AnswerFaults.withholdTime.components.seconds
-        return firstRound(of: faults).map(secondsNeeded).reduce(wait, +)
-    }
+    /// The same for a whole round.
+    static func secondsOfRound(of faults: [Fault]) -> Int64 { firstRound(of: faults).map(secondsNeeded).reduce(0, +) }
 
     /// Ranges that include times shorter and longer than the election time-out of 600 to 1,200 ms, and than the two
     /// seconds for which nodes wait for a lock.
@@ -174,8 +175,10 @@ struct NemesisPlan {
         case .errors: 4_000...4_000
         // The time in which its commands are chosen.
         case .withhold: 2_000...2_000
-        // Callers need some of it to find the new owners; before `reads`, to end the calls that `withhold` has kept.
-        case .lag, .reads: 5_000...5_000
+        // Callers need some of it to find the new owners.
+        case .lag: 5_000...5_000
+        // The proxy decides when it ends.
+        case .reads: 0...0
         // So much longer than `withhold` that a limit on waiting can tell them apart.
         case .away: 60_000...60_000
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200
@@ -201,6 +204,11 @@ struct NemesisPlan {
             remaining = Self.firstRound(of: settings.faults)
             let short = remaining.count { !$0.isLong }
             if round > 0 { remaining[..<short].shuffle(using: &generator) }
+            // Even a short test must meet a commit that never gets a response. One that has to meet every fault
+            // needs less time with the long ones last.
+            if round == 0, settings.workload?.requiresAllFaults == false, remaining.contains(.withhold) {
+                remaining = [.withhold] + remaining.filter { $0 != .withhold }
+            }
         }
         return remaining.removeFirst()
     }

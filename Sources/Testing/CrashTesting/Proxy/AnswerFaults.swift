@@ -32,7 +32,7 @@ struct AnswerFaults: Sendable {
         /// The fault `errors`.
         case errors
         /// Chooses the commands of the fault `withhold`, which stay withheld in later modes.
-        case withholding(round: Int)
+        case withholding(onlyServer: Bool)
         /// The server's commands get no answer, and their connections break when the stall is over.
         case stalling(afterCommit: Bool)
 
@@ -40,6 +40,14 @@ struct AnswerFaults: Sendable {
         var stopsCallers: Bool {
             switch self {
             case .withholding, .stalling: true
+            case .none, .dropping, .errors: false
+            }
+        }
+
+        var isOnlyForServer: Bool {
+            switch self {
+            case .withholding(let onlyServer): onlyServer
+            case .stalling: true
             case .none, .dropping, .errors: false
             }
         }
@@ -53,6 +61,7 @@ struct AnswerFaults: Sendable {
         .brokenAfterCommit, .unavailable, nil,
     ]
     private static let errorStarts = [0, 2, 4, 6, 8]
+    /// Each command meets them in this order. The first reveals most, and a single caller may meet no other.
     static let withholdings: [AnswerFault] = [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
     /// For how many entities one fault withholds commands, or fails a read.
     private static let entitiesMax = 32
@@ -62,23 +71,34 @@ struct AnswerFaults: Sendable {
     /// The fault `reads` spares what was read less often, such as the result that a test looks at in the end.
     static let repeatedReadsMin = 3
 
-    /// What has its own turns: a command of an entity, or the batches that begin with it.
+    /// What has its own turns: a command of an entity, or the batches or atomic requests that begin with it.
     private struct Subject: Hashable {
         /// Without its key.
         var command: ProxiedCommand
         var isBatch: Bool
 
+        /// Nil if the request has no command.
+        init?(_ request: ProxiedRequest) {
+            guard let first = request.commands.min(by: { $0.key < $1.key }) else { return nil }
+            command = first.value
+            command.key = nil
+            isBatch = request.commands.count > 1
+        }
+
         /// Stands for the entities whose ids begin with the same word, such as `order:17` and `order:18`; or with none.
+        /// An id that is only a word has no relatives.
         var family: Subject {
             var family = self
             let word = command.id.prefix(while: \.isLetter)
+            guard word != command.id else { return self }
             let separator = command.id.dropFirst(word.count).first.flatMap { $0.isNumber ? nil : $0 }
             family.command.id = (separator.map { word + [$0] } ?? "") + "…"
             return family
         }
 
         var text: String {
-            (isBatch ? "batches that begin with " : "") + "\(command.name) on \(command.kind) `\(command.id)`"
+            let start = command.isAtomic ? "atomic requests with " : isBatch ? "batches that begin with " : ""
+            return start + "\(command.name) on \(command.kind) `\(command.id)`"
         }
     }
 
@@ -86,25 +106,21 @@ struct AnswerFaults: Sendable {
         /// Commands, without their retries.
         var count = 0
         var lastKey: String?
-        var withholdings: Set<AnswerFault> = []
+        var withholdings: [AnswerFault: Int] = [:]
 
         /// Too few for each answer of `withhold`. Such entities share the answers with their family.
         var areFew: Bool { count < AnswerFaults.withholdings.count }
+        var lacksWithholdings: Bool { AnswerFaults.withholdings.contains { withholdings[$0, default: 0] == 0 } }
     }
 
     var mode = Mode.none {
         didSet {
             turns = [:]
-            firstTurns = [:]
-            familyTurns = [:]
             failedReads = []
             toPass = mode.stopsCallers ? Int.random(in: 0...Self.passedMax, using: &generator) : 0
         }
     }
     private var turns: [Subject: Int] = [:]
-    /// For `withhold`: with which answer an entity has begun, and with which the next one of a family will.
-    private var firstTurns: [Subject: Int] = [:]
-    private var familyTurns: [Subject: Int] = [:]
     /// Commands before the mode begins. Without them, it would always take the first command of an idle server's call.
     private var toPass = 0
     private var failedReads: Set<Substring> = []
@@ -113,9 +129,9 @@ struct AnswerFaults: Sendable {
     private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64)] = [:]
     /// For the whole run.
     private var subjects: [Subject: Sent] = [:]
-    /// The answers of `withhold` to entities with few commands, for the whole run.
-    private var familyWithholdings: [Subject: Set<AnswerFault>] = [:]
-    /// By path, for the whole run.
+    /// The answers of `withhold` to each family of entities, for the whole run.
+    private var familyWithholdings: [Subject: [AnswerFault: Int]] = [:]
+    /// By `ProxiedRequest.read`, for the whole run.
     private var readCounts: [Substring: Int] = [:]
     /// The paths of the fault `reads`.
     private var withheldReads: Set<Substring> = []
@@ -132,9 +148,9 @@ struct AnswerFaults: Sendable {
     var partlyWithheld: [String] {
         var all = subjects.filter { !$0.value.areFew }
         for (subject, sent) in subjects where sent.areFew {
-            all[subject.family, default: Sent(withholdings: familyWithholdings[subject.family] ?? [])].count += 1
+            all[subject.family, default: Sent(withholdings: familyWithholdings[subject.family] ?? [:])].count += 1
         }
-        return all.filter { !$0.value.areFew && $0.value.withholdings.count < Self.withholdings.count }.keys
+        return all.filter { !$0.value.areFew && $0.value.lacksWithholdings }.keys
             .map(\.text).sorted()
     }
 
@@ -176,11 +192,9 @@ struct AnswerFaults: Sendable {
 
     /// The faults of one attempt, by the positions of its commands. A batch takes one turn, for one of its commands.
     mutating func choose(for request: ProxiedRequest, at now: Int64) -> [Int: AnswerFault] {
-        if request.isRead { return failsRead(of: request.message.path, at: now) ? [0: .unavailable] : [:] }
+        if let read = request.read { return failsRead(of: read, at: now) ? [0: .unavailable] : [:] }
         let commands = request.commands.sorted { $0.key < $1.key }
-        guard let first = commands.first?.value else { return [:] }
-        var subject = Subject(command: first, isBatch: commands.count > 1)
-        subject.command.key = nil
+        guard let first = commands.first?.value, let subject = Subject(request) else { return [:] }
         if subjects[subject] != nil || subjects.count < Self.subjectsMax,
             first.key == nil || first.key != subjects[subject]?.lastKey
         {
@@ -189,7 +203,7 @@ struct AnswerFaults: Sendable {
         }
         let retries = request.commands.compactMapValues { withheld[$0] }.filter { now < $0.value.until }
         guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }
-        if isStalling, !request.isOfServer { return [:] }
+        if mode.isOnlyForServer, !request.isOfServer { return [:] }
         guard let (position, command) = commands.randomElement(using: &generator) else { return [:] }
         guard toPass == 0 else {
             toPass -= 1
@@ -202,20 +216,40 @@ struct AnswerFaults: Sendable {
             let turn = turns[subject] ?? Self.errorStarts[errorsStarted % Self.errorStarts.count]
             if turns.updateValue(turn + 1, forKey: subject) == nil { errorsStarted += 1 }
             return Self.errors[turn % Self.errors.count].map { [position: $0] } ?? [:]
-        case .withholding(let round):
+        case .withholding:
             let turn = turns[subject] ?? 0
             guard turn < Self.withholdings.count, turn > 0 || turns.count < Self.entitiesMax else { return [:] }
             turns[subject] = turn + 1
-            let areFew = subjects[subject]?.areFew ?? true
-            if turn == 0, areFew {
-                firstTurns[subject] = familyTurns[subject.family]
-                familyTurns[subject.family, default: 0] += 1
-            }
-            let fault = Self.withholdings[(round + (firstTurns[subject] ?? 0) + turn) % Self.withholdings.count]
-            if areFew { familyWithholdings[subject.family, default: []].insert(fault) }
-            subjects[subject]?.withholdings.insert(fault)
+            let fault = rarestWithholding(of: subject)
+            count(fault, of: subject, by: 1)
             if command.key != nil { withheld[command] = (fault, now + Self.withholdTime.nanoseconds) }
             return [position: fault]
         }
+    }
+
+    /// The node has refused a command whose commit was to be withheld, so the next command takes its turn.
+    ///
+    /// While another commit is withheld, the turn stays used. Otherwise an entity that refuses everything would never
+    /// meet the other responses.
+    mutating func noteRefusal(of request: ProxiedRequest, at position: Int) {
+        guard let command = request.commands[position], let subject = Subject(request),
+            withheld.removeValue(forKey: command) != nil, !isWithholdingCommit
+        else { return }
+        turns[subject]? -= 1
+        count(.unknownAfterCommit, of: subject, by: -1)
+    }
+
+    var isWithholdingCommit: Bool { withheld.values.contains { $0.fault.followsCommit } }
+
+    private func rarestWithholding(of subject: Subject) -> AnswerFault {
+        let sent = subjects[subject] ?? Sent()
+        let shared = sent.areFew ? familyWithholdings[subject.family] : nil
+        func uses(_ fault: AnswerFault) -> (Int, Int) { (sent.withholdings[fault] ?? 0, shared?[fault] ?? 0) }
+        return Self.withholdings.min { uses($0) < uses($1) } ?? .unknownAfterCommit
+    }
+
+    private mutating func count(_ fault: AnswerFault, of subject: Subject, by change: Int) {
+        subjects[subject]?.withholdings[fault, default: 0] += change
+        familyWithholdings[subject.family, default: [:]][fault, default: 0] += change
     }
 }

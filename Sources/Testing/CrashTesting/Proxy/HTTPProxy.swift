@@ -14,6 +14,7 @@ final class HTTPProxy: Sendable {
         /// Also those of dropped answers.
         var receipts = Receipts()
         var unanswered = UnansweredCommands()
+        var rejections = Rejections()
         /// By the fault `answers`.
         var answersDropped = 0
         /// The attempts of commands that it has failed.
@@ -29,6 +30,7 @@ final class HTTPProxy: Sendable {
         var faults: [Int: AnswerFault] = [:]
         /// Of the node's answer, if the caller gets that.
         var status: Int?
+        var body: [UInt8] = []
 
         static let lost = Ending()
 
@@ -45,6 +47,7 @@ final class HTTPProxy: Sendable {
     private struct State {
         var clock = RunClock()
         var record = Record()
+        var interrupted = InterruptedCommands()
         var faults: AnswerFaults
     }
 
@@ -81,12 +84,19 @@ final class HTTPProxy: Sendable {
         state.withLock { body(&$0.faults) }
     }
 
+    func noteEndOfFault() { state.withLock { $0.interrupted.noteEndOfFault() } }
+
+    var areInterruptedCommandsDone: Bool { state.withLock { $0.interrupted.areDone } }
+
     func end() { hasEnded.store(true, ordering: .relaxed) }
 
     // MARK: For connections
 
     func faults(for request: ProxiedRequest) -> [Int: AnswerFault] {
-        state.withLock { $0.faults.choose(for: request, at: $0.clock.now) }
+        state.withLock { state in
+            for command in request.commands.values { state.interrupted.noteAttempt(of: command) }
+            return state.faults.choose(for: request, at: state.clock.now)
+        }
     }
 
     /// - Returns: whether the fault `answers` drops this one.
@@ -108,14 +118,17 @@ final class HTTPProxy: Sendable {
             if request.isOfServer { state.record.serverCalls += 1 }
             state.record.timeline.add(Timeline.Call(from: from, to: state.clock.now, isAnswered: isAnswered))
             for fault in ending.faults.values where !request.isRead { state.record.injected[fault, default: 0] += 1 }
+            let clock = state.clock
+            state.record.rejections.note(ending, of: request, sentAt: clock.timestamp(from))
             for (position, command) in request.commands {
                 guard let outcome = ending.unansweredOutcome(at: position) else {
                     state.record.unanswered.noteAnswer(to: command)
+                    state.interrupted.noteResponse(to: command)
                     continue
                 }
                 state.record.unanswered.noteFailure(
                     of: command, outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
-                    sentAt: state.clock.timestamp(from))
+                    sentAt: clock.timestamp(from))
             }
         }
     }

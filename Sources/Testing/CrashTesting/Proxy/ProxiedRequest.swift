@@ -7,11 +7,14 @@ struct ProxiedCommand: Hashable, Sendable {
     var id: String
     var name: String
     var key: String?
+    /// Whether it is a part of an atomic request, whose key it has.
+    var isAtomic = false
 }
 
 /// The commands in an HTTP request, and how faults change the request and its answer.
 ///
 /// Commands, faults and results are by their position in the batch. A single command has position 0.
+/// An atomic request is never split: a fault of any of its commands fails the whole request.
 struct ProxiedRequest {
     /// What a node has answered to one command.
     struct Result {
@@ -27,8 +30,8 @@ struct ProxiedRequest {
     /// Whether the command of `--serve` has sent it.
     var isOfServer = false
     private(set) var commands: [Int: ProxiedCommand] = [:]
-    /// Whether it reads an entity from its owner.
-    private(set) var isRead = false
+    /// Names what it reads from a leader; nil if it is no such read.
+    private(set) var read: Substring?
     /// Nil unless it is a batch.
     private var items: [[UInt8]]?
 
@@ -49,18 +52,40 @@ struct ProxiedRequest {
                         name: item.member("command").string(), key: item.optionalMember("key")?.string())
                 }
             }
+        } else if message.method == "POST", path == ["v1", "atomic"] {
+            parseAtomic(queries: queries)
         } else if path.starts(with: ["v1", "entities"]), path.count >= 4 {
             let key = message["idempotency-key"]
             if message.method == "DELETE" {
                 commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: "erase", key: key)
             } else if message.method == "POST", path.count == 5, queries[path[2]]?.contains(path[4]) != true {
                 commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: path[4], key: key)
-            } else {
-                isRead = ["GET", "POST"].contains(message.method) && !message.target.contains("consistency=local")
+            } else if ["GET", "POST"].contains(message.method), !message.target.contains("consistency=local") {
+                read = message.path
             }
         }
     }
 
+    /// Orders the commands by id, as a retry may list them in another order.
+    private mutating func parseAtomic(queries: [String: [String]]) {
+        guard let body = try? JSONValue.parse(message.body), let kind = body["kind"]?.string,
+            let items = body["commands"]?.array
+        else { return }
+        let key = message["idempotency-key"]
+        let parts = items.compactMap { item -> ProxiedCommand? in
+            guard let id = item["id"]?.string, let name = item["command"]?.string ?? item["query"]?.string else {
+                return nil
+            }
+            return ProxiedCommand(kind: kind, id: id, name: name, key: key, isAtomic: true)
+        }.sorted { $0.id < $1.id }
+        guard parts.count == items.count, !parts.isEmpty else { return }
+        for (position, command) in parts.filter({ queries[kind]?.contains($0.name) != true }).enumerated() {
+            commands[position] = command
+        }
+        if commands.isEmpty { read = Substring(([kind] + parts.map(\.id)).joined(separator: "\n")) }
+    }
+
+    var isRead: Bool { read != nil }
     var isBatch: Bool { items != nil }
 
     /// The batch without the commands that must not reach the node; nil if the request stays as it is.
@@ -72,7 +97,7 @@ struct ProxiedRequest {
     /// The results of what was forwarded. If a batch has failed as a whole, each has its status.
     func results(in answer: HTTPMessage, under faults: [Int: AnswerFault]) -> [Int: Result] {
         let whole = Result(status: answer.status, isReplayed: answer["idempotent-replayed"] != nil)
-        guard isBatch else { return [0: whole] }
+        guard isBatch else { return commands.mapValues { _ in whole } }
         let positions = positions(under: faults)
         let results = Self.elements("results", in: answer.body)?.map { text in
             let result = try? JSON.read(text) { item in

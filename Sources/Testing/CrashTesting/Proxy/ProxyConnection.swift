@@ -53,12 +53,16 @@ final class ProxyConnection {
         let unchanged = answers.takeMessage()
         let results = request.results(in: answer, under: planned)
         var faults = planned.filter { !$0.value.followsCommit || results[$0.key]?.isCommitted == true }
+        for (position, fault) in planned where fault.followsCommit {
+            guard let status = results[position]?.status, (400..<500).contains(status) else { continue }
+            proxy.changeFaults { $0.noteRefusal(of: request, at: position) }
+        }
         if proxy.noteReceipts(in: answer) { faults = [0: .brokenAfterCommit] }
         if let fault = faults.values.first, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: results, faults: faults))
             return fail(request, with: fault)
         }
-        record(HTTPProxy.Ending(results: results, faults: faults, status: answer.status))
+        record(HTTPProxy.Ending(results: results, faults: faults, status: answer.status, body: answer.body))
         if !faults.isEmpty { usleep(Self.errorDelayMicroseconds) }
         return writeAll(request.batchAnswer(answer, results, under: faults) ?? unchanged, to: caller)
     }

@@ -14,6 +14,7 @@ struct UnansweredCommands: Sendable {
         var sentAt: String
         var outcome: Outcome
         var attempts = 1
+        var isAtomic: Bool
     }
 
     /// Of commands with keys, and of those without.
@@ -41,7 +42,7 @@ struct UnansweredCommands: Sendable {
         guard (command.key == nil ? unkeyed.count : keyed.count) < Self.entriesMax else { return isComplete = false }
         let entry = Entry(
             kind: command.kind, id: command.id, command: command.name, key: command.key, sentAt: sentAt,
-            outcome: outcome)
+            outcome: outcome, isAtomic: command.isAtomic)
         if command.key == nil { unkeyed.append(entry) } else { keyed[command] = entry }
     }
 }

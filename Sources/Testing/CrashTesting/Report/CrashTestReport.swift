@@ -25,6 +25,7 @@ package struct CrashTestReport: Encodable, Sendable {
     var workload: WorkloadReport?
     /// With a workload, what has failed: `test` or `workload`, `server`, `journals`, `check`, `tool` or `coverage`.
     package private(set) var failed: [String]?
+    private(set) var likelyCause: LikelyCause?
     var missed: MissedFaults?
     /// If the test has met `withhold`: the commands of entities that have not got each of its answers.
     var partlyWithheld: [String] = []
@@ -73,7 +74,7 @@ package struct CrashTestReport: Encodable, Sendable {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
         case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, readsSpared
-        case toolFailure
+        case toolFailure, likelyCause
         case isInterrupted
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
@@ -85,6 +86,7 @@ package struct CrashTestReport: Encodable, Sendable {
         longestGapMilliseconds = timeline.longestGap.map { ($0.upperBound - $0.lowerBound) / 1_000_000 }
         if workload != nil { failed = workloadFailures.map(\.part) }
         passed = findingsCount == 0 && workloadFailures.isEmpty && !isInterrupted && workload?.run.passed != false
+        likelyCause = LikelyCause(of: self)
     }
 
     package var verdict: String {
@@ -96,25 +98,14 @@ package struct CrashTestReport: Encodable, Sendable {
         return verdict(of: workload)
     }
 
+    var heading: String { "seed \(seed), \(counted(nodes, "node")), \(rounded(seconds)) s from \(clock.timestamp(0))" }
+
     /// The report as text.
     package var lines: [String] {
-        var lines = ["seed \(seed), \(counted(nodes, "node")), \(rounded(seconds)) s from \(clock.timestamp(0))"]
-        lines.append(
-            "faults:          \(faults.isEmpty ? "none" : text(faults))"
-                + (killedAgain > 0 ? "; \(killedAgain) killed again while starting" : "")
-                + ((answersDropped ?? 0) > 0 ? "; \(counted(answersDropped ?? 0, "answer")) dropped" : ""))
-        if let gap = longestGapMilliseconds {
-            let place = timeline.isLongestGapAtEnd ? "from the last answer to the end" : "between two answers"
-            lines.append("longest gap:     \(gap) ms \(place)")
-        }
-        lines += workload.map(self.lines(of:)) ?? counterLines
-        if flips.made > 0 {
-            lines.append(
-                "flipped bits:    \(flips.made): \(flips.refused) refused at start, \(flips.verified) found by verification, "
-                    + "\(flips.harmless) without effect")
-        }
-        if !pointsReached.isEmpty { lines.append("ended at points: " + text(pointsReached)) }
-        for note in notes { lines.append("note:            \(note)") }
+        var rows = likelyCause.map { [ReportRow("likely cause", [$0.observation, $0.advice])] } ?? []
+        rows += detailRows
+        if let workload { rows += resultRows(of: workload) + suspectRows(of: workload) }
+        var lines = [heading] + rows.flatMap(\.lines)
         for finding in findings { lines.append("FOUND: \(finding)") }
         if findingsCount > findings.count { lines.append("… and \(findingsCount - findings.count) more") }
         lines.append(verdict)
@@ -124,24 +115,45 @@ package struct CrashTestReport: Encodable, Sendable {
         return lines.map { Printable.text($0, keepsLines: true) }
     }
 
-    private var counterLines: [String] {
-        var lines = [
-            "operations:      \(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
-                + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome after all retries"
-        ]
-        if resent > 0 { lines.append("repeat check:    \(counted(resent, "answered increment")) repeated on purpose") }
+    /// What has happened in the run.
+    var detailRows: [ReportRow] {
+        var caused = faults.isEmpty ? "none" : text(faults)
+        if killedAgain > 0 { caused += "; \(killedAgain) killed again while starting" }
+        if let answersDropped, answersDropped > 0 { caused += "; \(counted(answersDropped, "answer")) dropped" }
+        var rows = [ReportRow("faults", caused)]
+        if let gap = longestGapMilliseconds {
+            let place = timeline.isLongestGapAtEnd ? "from the last response to the end" : "between two responses"
+            rows.append(ReportRow("longest gap", "\(gap) ms \(place)"))
+        }
+        rows += workload.map(trafficRows(of:)) ?? counterRows
+        if flips.made > 0 {
+            let found = "\(flips.refused) refused at start, \(flips.verified) found by verification"
+            rows.append(ReportRow("flipped bits", "\(flips.made): \(found), \(flips.harmless) without effect"))
+        }
+        if !pointsReached.isEmpty { rows.append(ReportRow("ended at points", text(pointsReached))) }
+        return rows + notes.map { ReportRow("note", $0) }
+    }
+
+    private var counterRows: [ReportRow] {
+        var rows: [ReportRow] = []
+        func add(_ label: String, _ text: String) { rows.append(ReportRow(label, text)) }
+        add(
+            "operations",
+            "\(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
+                + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome after all retries")
+        if resent > 0 { add("repeat check", "\(counted(resent, "answered increment")) repeated on purpose") }
         for (fault, gap) in writeGapMilliseconds.sorted(by: { $0.key < $1.key }) {
             let byShard = writeGapByShardMilliseconds[fault].map { "; by shard \(text($0))" } ?? ""
-            lines.append("write gap:       \(fault): \(text(gap))\(byShard)")
+            add("write gap", "\(fault): \(text(gap))\(byShard)")
         }
         for (fault, spread) in httpAnswerMilliseconds.sorted(by: { $0.key < $1.key }) {
-            lines.append("HTTP answers:    \(fault), by nodes not struck, the slowest of each: \(text(spread))")
+            add("HTTP answers", "\(fault), by nodes not struck, the slowest of each: \(text(spread))")
         }
-        if let startMilliseconds { lines.append("start to ready:  \(text(startMilliseconds))") }
-        if !attemptsUnanswered.isEmpty { lines.append("failed attempts: " + text(attemptsUnanswered, separator: "; ")) }
-        lines.append("linearizable:    \(counted(entitiesJudged, "entity", "entities")) judged")
-        lines.append("replicas:        \(replicasCompared) compared, \(entriesCompared) entries equal")
-        return lines
+        if let startMilliseconds { add("start to ready", text(startMilliseconds)) }
+        if !attemptsUnanswered.isEmpty { add("failed attempts", text(attemptsUnanswered, separator: "; ")) }
+        add("linearizable", "\(counted(entitiesJudged, "entity", "entities")) judged")
+        add("replicas", "\(replicasCompared) compared, \(entriesCompared) entries equal")
+        return rows
     }
 
     func text(_ counts: [String: Int], separator: String = ", ") -> String {

@@ -29,28 +29,43 @@ struct UnansweredReport: Encodable, Sendable {
         try Data(bytes).write(to: URL(fileURLWithPath: "\(folder)/\(Self.fileName)"))
     }
 
-    var lines: [String] {
-        let groups = groups
-        var lines: [String] = []
-        for group in groups.prefix(Self.groupsShown) {
-            let story = Self.story(of: group[0], isPlural: group.count > 1)
-            lines.append("\(counted(group.count, "command")) on \(group[0].kind) `\(group[0].id)` \(story)")
-            for entry in group.prefix(Self.commandsShown) {
+    /// The first groups, each with its first commands.
+    var examples: [(summary: String, commands: [String])] {
+        groups.prefix(Self.groupsShown).map { group in
+            let commands = group.prefix(Self.commandsShown).map { entry in
+                let name = entry.command + (entry.isAtomic ? " in an atomic request" : "")
                 let key = entry.key.map { ", key \($0)" } ?? ""
                 let attempts = entry.attempts > 1 ? ", \(entry.attempts) attempts" : ""
-                lines.append("  \(RunClock.timeOfDay(in: entry.sentAt)) \(entry.command)\(key)\(attempts)")
+                return "\(RunClock.timeOfDay(in: entry.sentAt)) \(name)\(key)\(attempts)"
             }
+            return (Self.summary(of: group), commands)
         }
-        if groups.count > Self.groupsShown || groups.contains(where: { $0.count > Self.commandsShown }) {
-            lines.append("\(Self.fileName) in the run's folder lists all \(commands.count)")
+    }
+
+    /// What `examples` leaves out.
+    var omissions: [String] {
+        var notes: [String] = []
+        if examples.map(\.commands.count).reduce(0, +) < commands.count {
+            notes.append("\(Self.fileName) in the run's directory lists all \(commands.count)")
         }
-        if !isComplete { lines.append("there may be more: only \(UnansweredCommands.entriesMax) are followed at once") }
+        if !isComplete { notes.append("there may be more: only \(UnansweredCommands.entriesMax) are followed at once") }
+        return notes
+    }
+
+    var lines: [String] {
+        var lines = examples.flatMap { [$0.summary] + $0.commands.map { "  " + $0 } }
+        lines += omissions
         if let query { lines += ["to see what followed the first one:", "  " + query] }
         return lines.map { Printable.text($0) }
     }
 
+    static func summary(of group: [Entry]) -> String {
+        let story = story(of: group[0], isPlural: group.count > 1)
+        return "\(counted(group.count, "command")) on \(group[0].kind) `\(group[0].id)` \(story)"
+    }
+
     /// Commands of one entity with the same story; the committed ones first.
-    private var groups: [[Entry]] {
+    var groups: [[Entry]] {
         let groups = Dictionary(grouping: commands) { [$0.kind, $0.id, Self.story(of: $0, isPlural: true)] }
             .values.sorted { ($0[0].sentAt, $0[0].id) < ($1[0].sentAt, $1[0].id) }
         return UnansweredCommands.Outcome.allCases.flatMap { outcome in groups.filter { $0[0].outcome == outcome } }
@@ -59,8 +74,8 @@ struct UnansweredReport: Encodable, Sendable {
     private static func story(of entry: Entry, isPlural: Bool) -> String {
         let outcome =
             switch entry.outcome {
-            case .committed: "\(isPlural ? "were" : "was") committed without an answer"
-            case .unknown: "may have been committed without an answer"
+            case .committed: "\(isPlural ? "were" : "was") committed without a response"
+            case .unknown: "may have been committed without a response"
             case .notCommitted: "\(isPlural ? "were" : "was") turned away without a commit"
             }
         if entry.key == nil { return "\(outcome), and had no key" }

@@ -20,6 +20,7 @@ struct WorkloadReport: Encodable, Sendable {
     /// How many attempts of commands the proxy has failed, by `AnswerFault`.
     var failedOnPurpose: [String: Int] = [:]
     var unanswered: UnansweredReport?
+    var rejected: [Rejections.Group] = []
 
     var name: String { isTest ? "test" : "workload" }
 }
@@ -58,9 +59,11 @@ extension CrashTestReport {
     func verdict(of workload: WorkloadReport) -> String {
         if isInterrupted { return "NO VERDICT: the run was interrupted" }
         if let toolFailure { return "NO VERDICT: the crash test itself could not go on: \(toolFailure)" }
+        let codes = workload.rejected.map(\.summary).joined(separator: ", ")
+        let rejected = codes.isEmpty ? "" : "; rejected: \(codes)"
         guard passed else {
             return "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
-                + "; run again with --seed \(seed)"
+                + "\(rejected); run again with --seed \(seed)"
         }
         var parts = workload.run.isJudged ? [workload.name] : []
         if workload.server != nil { parts.append("server") }
@@ -68,7 +71,7 @@ extension CrashTestReport {
         if workload.check != nil { parts.append("check") }
         let last = parts.removeLast()
         let start = "passed: " + (parts.isEmpty ? last : "\(parts.joined(separator: ", ")) and \(last)")
-        return ([start] + reservations).joined(separator: "; ")
+        return ([start] + reservations).joined(separator: "; ") + rejected
     }
 
     /// What a reader must know before relying on a run that has passed.
@@ -94,50 +97,56 @@ extension CrashTestReport {
         return texts
     }
 
-    func lines(of workload: WorkloadReport) -> [String] {
-        func labelled(_ label: String, _ lines: [String]) -> [String] {
-            lines.enumerated().map { position, line in
-                let start = position == 0 ? label + ":" : ""
-                return start + String(repeating: " ", count: 17 - start.count) + line
-            }
-        }
-        func describe(_ label: String, _ result: CommandResult, showsOutput: Bool) -> [String] {
-            let verdict = !result.isJudged ? "not judged" : result.passed ? "passed" : "FAILED"
-            return labelled(label, ["\(verdict): \(result.ending)"])
-                + (showsOutput ? result.output.map { "               | \($0)" } : [])
-        }
-        var lines = labelled(
-            "HTTP requests",
-            ["\(operations) answered, \(workload.requestsFailed) failed, not counting refused connections"])
-        if !workload.failedOnPurpose.isEmpty { lines += labelled("injected", [text(workload.failedOnPurpose)]) }
+    func trafficRows(of workload: WorkloadReport) -> [ReportRow] {
+        let requests = "\(operations) answered, \(workload.requestsFailed) failed, not counting refused connections"
+        var rows = [ReportRow("HTTP requests", requests)]
+        if !workload.failedOnPurpose.isEmpty { rows.append(ReportRow("injected", text(workload.failedOnPurpose))) }
         if passed, faults[Fault.withhold.rawValue] != nil || faults[Fault.reads.rawValue] != nil {
             let seconds = AnswerFaults.withholdTime.components.seconds
             let limits = [
-                "requests failed for at most \(seconds) s. A client with a longer time-out has not shown what follows its",
-                "error, and a test that repeats a call sooner may have repaired it",
+                "requests failed for at most \(seconds) s, so a client with a longer timeout has never given up.",
+                "A test that repeats a call sooner may have repaired an error.",
             ]
-            lines += labelled("limits", limits)
+            rows.append(ReportRow("limits", limits))
         }
-        lines += labelled("journals", [journalsText(of: workload)])
+        return rows
+    }
+
+    /// The verdict of each part, and what was not tested.
+    func resultRows(of workload: WorkloadReport) -> [ReportRow] {
+        func row(_ label: String, _ result: CommandResult, showsOutput: Bool) -> ReportRow {
+            let verdict = !result.isJudged ? "not judged" : result.passed ? "passed" : "FAILED"
+            return ReportRow(label, "\(verdict): \(result.ending)", output: showsOutput ? result.output : [])
+        }
+        var rows = [ReportRow("journals", journalsText(of: workload))]
         let run = workload.run
-        lines += describe(workload.name, run, showsOutput: workload.isTest || !run.passed || !run.isJudged)
-        if let server = workload.server { lines += describe("server", server, showsOutput: !server.passed) }
+        rows.append(row(workload.name, run, showsOutput: workload.isTest || !run.passed || !run.isJudged))
+        if let server = workload.server { rows.append(row("server", server, showsOutput: !server.passed)) }
         if let check = workload.check {
-            lines += describe("check", check, showsOutput: true)
+            rows.append(row("check", check, showsOutput: true))
         } else if workload.isTest {
-            lines += labelled("check", ["none. Only the test itself can notice a command that is lost or doubled"])
+            rows.append(ReportRow("check", "none. Only the test itself can notice a command that is lost or doubled"))
         } else {
-            lines += labelled(
-                "check", ["none. Without --check, a command that the workload has doubled goes unnoticed"])
+            rows.append(
+                ReportRow("check", "none. Without --check, a command that the workload has doubled goes unnoticed"))
         }
-        if !passed { lines += labelled("unanswered", workload.unanswered?.lines ?? []) }
-        if let missed { lines += labelled("not tested", [run.passed ? missed.reason : missed.names]) }
+        if let missed { rows.append(ReportRow("not tested", run.passed ? missed.reason : missed.names)) }
         if !partlyWithheld.isEmpty {
             let more = partlyWithheld.count > 8 ? ["and \(partlyWithheld.count - 8) more"] : []
-            let advice = "these lack some answers of withhold. Give each more callers at once, or run three rounds:"
-            lines += labelled("in part", [advice] + (partlyWithheld.prefix(8) + more).map { "  " + $0 })
+            let advice = "these lack some responses of withhold. Give each more callers at once, or run three rounds:"
+            rows.append(ReportRow("in part", [advice] + (partlyWithheld.prefix(8) + more).map { "  " + $0 }))
         }
-        return lines
+        return rows
+    }
+
+    /// The requests that may explain a failure. The page has a table for each of these rows.
+    func suspectRows(of workload: WorkloadReport) -> [ReportRow] {
+        let rejected = workload.rejected.flatMap { group in
+            ["\(group.summary), for example \(group.example.text)", "  \(group.example.message)"]
+        }
+        return [
+            ReportRow("rejected", rejected), ReportRow("unanswered", passed ? [] : workload.unanswered?.lines ?? []),
+        ]
     }
 
     private func journalsText(of workload: WorkloadReport) -> String {

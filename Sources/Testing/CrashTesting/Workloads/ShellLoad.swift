@@ -55,7 +55,9 @@ package struct ShellLoad: CrashLoad {
         }
         part.server = await workload.stopServer()
         // The server may have repeated some since the test's end.
-        part.unanswered = UnansweredReport((test.fleet.proxy?.record ?? record).unanswered, folders: folders)
+        let latest = test.fleet.proxy?.record ?? record
+        part.unanswered = UnansweredReport(latest.unanswered, folders: folders)
+        part.rejected = latest.rejections.groups
         do { try part.unanswered?.write(in: test.settings.folder) } catch {
             report.notes.append("the list of unanswered commands could not be written: \(error)")
         }

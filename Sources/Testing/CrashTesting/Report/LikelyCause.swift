@@ -1,0 +1,44 @@
+/// The best explanation that the crash test has for a failed run of the user's commands.
+struct LikelyCause: Encodable, Sendable {
+    var observation: String
+    var advice: String
+
+    /// Nil if the run has passed or has no verdict.
+    init?(of report: CrashTestReport) {
+        guard let workload = report.workload, !report.isInterrupted, report.toolFailure == nil,
+            let failure = report.workloadFailures.first
+        else { return nil }
+        if let finding = report.findings.first {
+            observation = "Holdfast itself has failed: \(finding)."
+            advice = "Please report this, with the journals and logs of the run."
+        } else if let server = workload.server, server.isJudged, !server.passed {
+            observation = "The server did not last: \(server.ending)."
+            advice = "Its output is in server.log."
+        } else if let rejected = workload.rejected.first(where: { !$0.isRoutine }) {
+            observation = "Requests were rejected with \(rejected.summary). The first was \(rejected.example.text)."
+            advice =
+                rejected.code == "request-id-conflict"
+                ? "A retry must send the same command and payload as the first attempt. Compute values such as "
+                    + "expiresIn only once, and give different commands different keys."
+                : "Check that every attempt sends a complete, valid request. The node said: \(rejected.example.message)"
+        } else if failure.part == "coverage" {
+            observation = "The run has tested too little: \(failure.reason)."
+            advice = "No bug was found in your service."
+        } else if let group = workload.unanswered?.groups.first {
+            observation = UnansweredReport.summary(of: group) + "."
+            advice = Self.advice(about: group[0])
+        } else {
+            observation = "Unknown. The crash test saw no HTTP command that was left without a final response."
+            advice =
+                "Compare the time of the failure with the faults. Look for stale or failed reads, missing timeouts, "
+                + "and commands that were never sent after a restart."
+        }
+    }
+
+    private static func advice(about entry: UnansweredCommands.Entry) -> String {
+        if entry.key == nil { return "Send an idempotency key with each command, or a retry is applied a second time." }
+        if entry.outcome == .notCommitted { return "Retry such a command, or report the failure to your own caller." }
+        return "Such a command counts twice if it is sent again with a new key, and is overlooked if it is treated as "
+            + "failed. Derive the key from the call, and retry with it until you get a final response."
+    }
+}
