@@ -35,7 +35,8 @@ def test_the_asynchronous_client_has_the_same_calls(name: str) -> None:
 
 
 def test_the_package_exports_the_types_of_the_built_in_kinds() -> None:
-    assert {name for name in vars(holdfast._printed) if name.startswith(("Counter", "Ledger"))} <= set(holdfast.__all__)
+    names = vars(holdfast._printed) | vars(holdfast._schemas)
+    assert {name for name in names if name.startswith(("Counter", "Ledger"))} <= set(holdfast.__all__)
 
 
 async def arrival(script: mocks.Script) -> None:

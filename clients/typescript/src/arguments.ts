@@ -1,6 +1,6 @@
 // Checks the caller's arguments.
 
-import type { _Command } from "./transport.js";
+import type { _Command } from "./results.js";
 
 export function within(name: string, value: number, least: number, most: number): number {
   if (!(value >= least && value <= most)) {

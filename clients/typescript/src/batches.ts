@@ -3,9 +3,10 @@
 import { search, within } from "./arguments.js";
 import { type ErrorDetails, HoldfastError } from "./errors.js";
 import type { _CallOptions } from "./options.js";
-import type { _Replied, Prepared } from "./results.js";
+import type { _Command, _Replied, Prepared } from "./results.js";
 import { _Attempts, type _Caller } from "./retries.js";
-import { type _Command, _Failure, now } from "./transport.js";
+import { now } from "./timing.js";
+import { _Failure } from "./transport.js";
 
 /** A request of a batch, and its latest result. */
 interface _Item {

@@ -13,9 +13,9 @@ import {
   NO_KEY,
   type SendOptions,
 } from "./options.js";
-import type { _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
+import type { _Command, _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
 import { _Caller } from "./retries.js";
-import { type _Command, isBrowser } from "./transport.js";
+import { isBrowser } from "./transport.js";
 
 /** A cluster's nodes, which share the calls: each can answer for any entity. `fetch` keeps the connections open. */
 export class Cluster {

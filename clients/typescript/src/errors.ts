@@ -4,7 +4,7 @@
 // It ends in one of four ways: with a receipt, or with Refused (the entity refused), NotCommitted (nothing happened),
 // or OutcomeUnknown (it may have happened: send it again under the error's key).
 
-import type { _Refusals } from "./printed.js";
+import type { _Refusals } from "./schemas.js";
 
 /** The `error` of an answer. */
 export interface ErrorDetails {

@@ -5,7 +5,8 @@ import { NotCommitted } from "./errors.js";
 import { decoded, encoded } from "./json.js";
 import type { FeedOptions } from "./options.js";
 import type { _Caller } from "./retries.js";
-import { type _Request, pause } from "./transport.js";
+import { pause } from "./timing.js";
+import type { _Request } from "./transport.js";
 
 interface _FeedPage<Event> {
   events: Event[];

@@ -15,3 +15,4 @@ export type {
   Recorded,
   Snapshot,
 } from "./results.js";
+export * from "./schemas.js";

@@ -1,289 +1,33 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
-// biome-ignore-all lint/suspicious/noExplicitAny: programs rely on it as the type of a value without a schema.
 
 import { Cluster, Entity } from "./entities.js";
 import type { HoldfastError } from "./errors.js";
 import { kindOf } from "./kinds.js";
 import type { _BatchOptions, _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
 import { type _Estimates, LedgerReservation, type LedgerReservationOptions } from "./reservations.js";
-import type { Change, Erased, Prepared, Receipt, Recorded } from "./results.js";
-
-export interface CounterState {
-  balance: number;
-}
-
-export interface CounterIncremented {
-  by: number;
-}
-
-export type CounterEvent = Change<"incremented", CounterIncremented>;
-
-export interface CounterIncrement {
-  by: number;
-}
-
-export interface CounterRefusal {
-  balance: number;
-  by: number;
-}
-
-export interface CounterAdd {
-  by: number;
-  min?: number | null;
-  max?: number | null;
-  expiresIn?: number | null;
-}
-
-export interface CounterAddRefusal {
-  balance: number;
-  by: number;
-  min?: number | null;
-  max?: number | null;
-  expiresAt?: number | null;
-}
-
-export interface CounterSet {
-  to: number;
-}
-
-export interface LedgerStateHold {
-  by: number;
-  until: number;
-}
-
-export interface LedgerExpired {
-  by: number;
-  until: number;
-}
-
-export interface LedgerChange {
-  kind?: "ledger" | "counter" | null;
-  id: string;
-  by: number;
-  hold?: string | null;
-}
-
-export interface LedgerStateUndelivered {
-  revision: number;
-  change: LedgerChange;
-  reason: string;
-}
-
-export interface LedgerState {
-  balance: number;
-  held: number;
-  available: number;
-  holds: Record<string, LedgerStateHold>;
-  expired: Record<string, LedgerExpired>;
-  undelivered: Array<LedgerStateUndelivered>;
-  unlistedThrough?: number | null;
-}
-
-export interface LedgerAlso {
-  kind?: "ledger" | "counter" | null;
-  id: string;
-  by: number;
-  hold?: string | null;
-}
-
-export interface LedgerAdded {
-  by: number;
-  balance: number;
-  note?: string | null;
-  from?: string | null;
-  also?: Array<LedgerAlso> | null;
-}
-
-export interface LedgerReserved {
-  by: number;
-  balance: number;
-  hold: string;
-  estimate: number;
-  until: number;
-  note?: string | null;
-}
-
-export interface LedgerExtended {
-  by: number;
-  balance: number;
-  hold: string;
-  estimate: number;
-  until: number;
-  note?: string | null;
-}
-
-export interface LedgerSettled {
-  by: number;
-  balance: number;
-  hold: string;
-  estimate: number;
-  late?: boolean | null;
-  note?: string | null;
-  from?: string | null;
-  also?: Array<LedgerAlso> | null;
-}
-
-export interface LedgerReleased {
-  by: number;
-  balance: number;
-  hold: string;
-  estimate: number;
-}
-
-export interface LedgerEventExpired {
-  by: number;
-  balance: number;
-  hold: string;
-  estimate: number;
-}
-
-export interface LedgerForgotten {
-  by: number;
-  balance: number;
-  through: number;
-}
-
-export interface LedgerEventUndelivered {
-  by: number;
-  balance: number;
-  revision: number;
-  change: LedgerChange;
-  reason: string;
-}
-
-export type LedgerEvent =
-  | Change<"added", LedgerAdded>
-  | Change<"reserved", LedgerReserved>
-  | Change<"extended", LedgerExtended>
-  | Change<"settled", LedgerSettled>
-  | Change<"released", LedgerReleased>
-  | Change<"expired", LedgerEventExpired>
-  | Change<"forgotten", LedgerForgotten>
-  | Change<"undelivered", LedgerEventUndelivered>;
-
-export interface LedgerAdd {
-  by: number;
-  min?: number | null;
-  max?: number | null;
-  note?: string | null;
-  also?: Array<LedgerAlso> | null;
-}
-
-export interface LedgerAddReply {
-  balance: number;
-  held: number;
-  available: number;
-}
-
-export interface LedgerRefusal {
-  reason: "limit" | "unknown-hold" | "hold-differs" | "wrong-sign" | "too-many-holds" | "overflow";
-  balance: number;
-  held: number;
-  available: number;
-  by?: number | null;
-  min?: number | null;
-  max?: number | null;
-  hold?: string | null;
-  estimate?: number | null;
-}
-
-export interface LedgerReserve {
-  hold: string;
-  by: number;
-  min?: number | null;
-  max?: number | null;
-  releaseIn?: number | null;
-  note?: string | null;
-}
-
-export interface LedgerReserveReply {
-  balance: number;
-  held: number;
-  available: number;
-  until: number;
-}
-
-export interface LedgerSettle {
-  hold: string;
-  by: number;
-  note?: string | null;
-  also?: Array<LedgerAlso> | null;
-  strict?: boolean | null;
-}
-
-export interface LedgerSettleReply {
-  balance: number;
-  held: number;
-  available: number;
-  overrun: number;
-  late: boolean;
-}
-
-export interface LedgerRelease {
-  hold: string;
-}
-
-export interface LedgerReleaseReply {
-  balance: number;
-  held: number;
-  available: number;
-}
-
-export interface LedgerBalanceReply {
-  balance: number;
-  held: number;
-  available: number;
-}
-
-export interface LedgerHolds {
-  after?: string | null;
-}
-
-export interface LedgerHoldsReplyHold {
-  hold: string;
-  by: number;
-  until: number;
-}
-
-export interface LedgerHoldsReply {
-  balance: number;
-  held: number;
-  available: number;
-  holds: Array<LedgerHoldsReplyHold>;
-  next?: string | null;
-}
-
-export interface LedgerUndelivered {
-  of?: number | null;
-}
-
-export interface LedgerUndeliveredReplyUndelivered {
-  revision: number;
-  change: LedgerChange;
-  reason: string;
-}
-
-export interface LedgerUndeliveredReply {
-  balance: number;
-  held: number;
-  available: number;
-  undelivered: Array<LedgerUndeliveredReplyUndelivered>;
-  complete: boolean;
-}
-
-export interface _Refusals {
-  "counter": {
-    "increment": CounterRefusal;
-    "add": CounterAddRefusal;
-    "set": any;
-  };
-  "ledger": {
-    "add": LedgerRefusal;
-    "reserve": LedgerRefusal;
-    "settle": LedgerRefusal;
-    "release": LedgerRefusal;
-  };
-}
+import type { Erased, Prepared, Receipt, Recorded } from "./results.js";
+import type {
+  CounterAdd,
+  CounterEvent,
+  CounterIncrement,
+  CounterSet,
+  CounterState,
+  LedgerAdd,
+  LedgerAddReply,
+  LedgerBalanceReply,
+  LedgerEvent,
+  LedgerHolds,
+  LedgerHoldsReply,
+  LedgerRelease,
+  LedgerReleaseReply,
+  LedgerReserve,
+  LedgerReserveReply,
+  LedgerSettle,
+  LedgerSettleReply,
+  LedgerState,
+  LedgerUndelivered,
+  LedgerUndeliveredReply,
+} from "./schemas.js";
 
 export class Counter extends Entity<CounterState> {
   /** The refusal is CounterRefusal. */

@@ -1,7 +1,7 @@
 // Bounds the requests that are under way to one node, and so its connections.
 
 import type { _CallOptions } from "./options.js";
-import { now, onAbort } from "./transport.js";
+import { now, onAbort } from "./timing.js";
 
 // A timer with a longer delay would fire at once.
 const delayMillisecondsMax = 2 ** 31 - 1;

@@ -6,10 +6,10 @@ import { type Cluster, Entity } from "./entities.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { encoded } from "./json.js";
 import type { _CallOptions, SendOptions } from "./options.js";
-import type { LedgerAlso, LedgerSettleReply } from "./printed.js";
 import type { Prepared, Receipt } from "./results.js";
 import { forgetOldest } from "./retries.js";
-import { now, onAbort } from "./transport.js";
+import type { LedgerAlso, LedgerSettleReply } from "./schemas.js";
+import { now, onAbort } from "./timing.js";
 
 /** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
 export interface LedgerEstimate {

@@ -1,6 +1,12 @@
 // What calls return.
 
-import type { _Command } from "./transport.js";
+export interface _Command {
+  readonly kind: string;
+  readonly id: string;
+  readonly name: string;
+  readonly key: string | undefined;
+  mayHaveHappened: boolean;
+}
 
 /** Proof that a command took effect: it is on the disks of a majority. */
 export interface Receipt<Reply> {

@@ -4,17 +4,16 @@ import { tokenField, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
 import { _Place, _Progress, _Queue } from "./queue.js";
+import type { _Command } from "./results.js";
+import { now, pause } from "./timing.js";
 import {
   _Attempt,
-  type _Command,
   _Failure,
   _Node,
   type _Request,
   answerMilliseconds,
   documentOf,
-  now,
   patienceMilliseconds,
-  pause,
 } from "./transport.js";
 
 // When a check of readiness is given up, so that the next can begin.
@@ -148,7 +147,8 @@ export class _Attempts {
       this.isSlow = true;
       return true;
     }
-    // A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
+    // A node that is down is used again once it passes a readiness check. Any other node is tried last for a
+    // period that grows with the duration of the failed attempt, because a slow failure costs callers more.
     if (!node.isDown(patience)) node.avoidedUntil = now() + 1_000 + 10 * Math.min(now() - began, answerMilliseconds);
     if (isUntrusted) this.untrusted.add(node);
     this.untried = this.untried.filter((other) => other !== node);

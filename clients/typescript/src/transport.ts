@@ -3,8 +3,8 @@
 import type { ErrorDetails } from "./errors.js";
 import { decoded } from "./json.js";
 import type { _CallOptions } from "./options.js";
-import type { _Place, _Queue } from "./queue.js";
-import type { _Caller } from "./retries.js";
+import type { _Place, _Progress, _Queue } from "./queue.js";
+import { now, onAbort } from "./timing.js";
 
 // A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
 export const answerMilliseconds = 12_000;
@@ -17,38 +17,6 @@ const slowTicks = 10;
 
 // When a connection breaks, a browser sends the request again by itself. So any answer may be that of a second attempt.
 export const isBrowser = "document" in globalThis || "importScripts" in globalThis;
-
-export const now = () => performance.now();
-
-/** Ends early if a signal is aborted. */
-export function pause(milliseconds: number, signal?: _CallOptions["signal"]): Promise<void> {
-  return new Promise((resume) => {
-    const end = () => {
-      clearTimeout(timer);
-      stopListening();
-      resume();
-    };
-    const timer = setTimeout(end, signal?.aborted ? 0 : milliseconds);
-    const stopListening = onAbort(signal, end);
-  });
-}
-
-// Node.js warns of more than ten listeners, so the calls that share a signal share one.
-const abortActions = new globalThis.WeakMap<object, globalThis.Set<() => void>>();
-
-/** Returns a function that stops listening. */
-export function onAbort(signal: _CallOptions["signal"], action: () => void): () => void {
-  if (!signal) return () => {};
-  const actions = abortActions.get(signal) ?? new globalThis.Set();
-  if (!abortActions.has(signal)) {
-    abortActions.set(signal, actions);
-    signal.addEventListener("abort", () => {
-      for (const each of actions) each();
-    });
-  }
-  actions.add(action);
-  return () => actions.delete(action);
-}
 
 /** What Node.js adds to an error of `fetch`. */
 interface _Cause {
@@ -80,14 +48,6 @@ interface _Answer {
   text: string;
   /** The lines of an event stream that is still open. */
   lines?: AsyncIterableIterator<string>;
-}
-
-export interface _Command {
-  readonly kind: string;
-  readonly id: string;
-  readonly name: string;
-  readonly key: string | undefined;
-  mayHaveHappened: boolean;
 }
 
 /** How one attempt failed. An error without a code does not say what happened. */
@@ -144,6 +104,15 @@ export class _Node {
   }
 }
 
+/** What an attempt needs from its client. */
+interface _AttemptContext {
+  readonly nodes: _Node[];
+  readonly fields: Record<string, string>;
+  readonly patience: number;
+  readonly progress: _Progress;
+  checkSoon(node: _Node, interval: number): void;
+}
+
 /** One request to one node. */
 export class _Attempt {
   readonly began = now();
@@ -161,7 +130,7 @@ export class _Attempt {
   private wasLost = false;
 
   constructor(
-    private readonly caller: _Caller,
+    private readonly caller: _AttemptContext,
     readonly node: _Node,
     milliseconds: number,
     private patience: number,

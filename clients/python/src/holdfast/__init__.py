@@ -4,9 +4,11 @@ from ._async import AsyncClient, AsyncCounter, AsyncKind, AsyncLedger, key_of
 from ._async_reservations import AsyncLedgerReservation
 from ._entities import Kind
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
-from ._printed import (
-    Client,
-    Counter,
+from ._printed import Client, Counter, Ledger
+from ._requests import NO_KEY
+from ._reservations import BlockingLedgerReservation, LedgerEstimate, LedgerReservation
+from ._results import Aggregated, AggregatedGroup, Change, Erased, Listed, Prepared, Receipt, Recorded, Snapshot
+from ._schemas import (
     CounterAdd,
     CounterAddRefusal,
     CounterEvent,
@@ -15,7 +17,6 @@ from ._printed import (
     CounterRefusal,
     CounterSet,
     CounterState,
-    Ledger,
     LedgerAdd,
     LedgerAdded,
     LedgerAddReply,
@@ -48,9 +49,6 @@ from ._printed import (
     LedgerUndeliveredReply,
     LedgerUndeliveredReplyUndelivered,
 )
-from ._requests import NO_KEY
-from ._reservations import BlockingLedgerReservation, LedgerEstimate, LedgerReservation
-from ._results import Aggregated, AggregatedGroup, Change, Erased, Listed, Prepared, Receipt, Recorded, Snapshot
 
 __all__ = [
     "NO_KEY",

@@ -18,7 +18,11 @@ from ._entities import _Entity, _Event
 from ._errors import HoldfastError
 from ._feeds import _Feed
 from ._filters import _Filters
-from ._printed import (
+from ._printed import _CounterPreparer, _LedgerPreparer
+from ._requests import _EntityRequests, _list_page, _Page
+from ._reservations import LedgerEstimate
+from ._results import Aggregated, Erased, Listed, Prepared, Receipt, Recorded, Snapshot, _Result, _State
+from ._schemas import (
     CounterAdd,
     CounterEvent,
     CounterIncrement,
@@ -48,12 +52,7 @@ from ._printed import (
     LedgerState,
     LedgerUndelivered,
     LedgerUndeliveredReply,
-    _CounterPreparer,
-    _LedgerPreparer,
 )
-from ._requests import _EntityRequests, _list_page, _Page
-from ._reservations import LedgerEstimate
-from ._results import Aggregated, Erased, Listed, Prepared, Receipt, Recorded, Snapshot, _Result, _State
 
 _LedgerRecorded = (
     Recorded[Literal["added"], LedgerAdded]

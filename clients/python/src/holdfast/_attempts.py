@@ -8,15 +8,12 @@ import json
 import math
 import ssl
 import time
+import typing
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from ._queue import _Place
-
-if TYPE_CHECKING:
-    from ._retries import _Caller
-
+from ._queue import _Place, _Progress
 
 # A node answers within ten seconds. A stream without events sends a heartbeat every fifteen.
 _ANSWER_SECONDS = 12.0
@@ -118,10 +115,23 @@ class _Node:
         self.asked_since = now if self.checked_at > now else math.inf
 
 
+class _AttemptContext(typing.Protocol):
+    """What an attempt needs from its client."""
+
+    _nodes: list[_Node]
+    _fields: dict[str, str]
+    _patience: float
+    _progress: _Progress
+
+    def _check_soon(self, node: _Node, interval: float) -> None: ...
+
+
 class _Attempt:
     """One request to one node. While the transport waits for it, it calls `watch` every `tick` seconds."""
 
-    def __init__(self, caller: _Caller, node: _Node, request: _Request, seconds: float, patience: float) -> None:
+    def __init__(
+        self, caller: _AttemptContext, node: _Node, request: _Request, seconds: float, patience: float
+    ) -> None:
         self.node = node
         self.request = request
         self.fields = caller._fields | request.fields

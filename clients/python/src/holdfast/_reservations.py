@@ -12,7 +12,7 @@ import os
 import re
 import time
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Literal, NotRequired, TypedDict
+from typing import Any, Literal, NotRequired, TypedDict
 
 from ._arguments import _encoded, _id_text, _log, _require, _whole_number
 from ._batches import _perform_batch
@@ -21,11 +21,8 @@ from ._frozen import _TOO_LATE, _FreezableList, _frozen
 from ._requests import _EntityRequests, _Preparer
 from ._results import Prepared, Receipt
 from ._retries import _Caller
+from ._schemas import LedgerAlso, LedgerSettleReply
 from ._transport import Cluster, _result_of
-
-if TYPE_CHECKING:
-    from ._printed import LedgerAlso, LedgerSettleReply
-
 
 # As many as one batch and one `also` take.
 _LEDGERS_MAX = 1_000

@@ -160,7 +160,8 @@ class _Attempts:
         if self._last.has_given_way:
             self._is_slow = True
             return True
-        # A node that is down returns when it passes a check. Others are tried last, the longer the slower they failed.
+        # A node that is down is used again once it passes a readiness check. Any other node is tried last for a
+        # period that grows with the duration of the failed attempt, because a slow failure costs callers more.
         if not node.is_down(caller._patience):
             node.avoided_until = now + 1 + 10 * min(now - self._last.began, _ANSWER_SECONDS)
         if self._last.is_untrusted:

@@ -1,0 +1,281 @@
+"""Written by clients/print from the output of `holdfast client`: do not edit it."""
+
+from __future__ import annotations
+
+from typing import Literal, NotRequired, TypedDict
+
+from ._results import Change
+
+
+class CounterState(TypedDict):
+    balance: int
+
+
+class CounterIncremented(TypedDict):
+    by: int
+
+
+CounterEvent = Change[Literal["incremented"], CounterIncremented]
+
+
+class CounterIncrement(TypedDict):
+    by: int
+
+
+class CounterRefusal(TypedDict):
+    balance: int
+    by: int
+
+
+class CounterAdd(TypedDict):
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    expiresIn: NotRequired[int | None]
+
+
+class CounterAddRefusal(TypedDict):
+    balance: int
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    expiresAt: NotRequired[int | None]
+
+
+class CounterSet(TypedDict):
+    to: int
+
+
+class LedgerStateHold(TypedDict):
+    by: int
+    until: int
+
+
+class LedgerExpired(TypedDict):
+    by: int
+    until: int
+
+
+class LedgerChange(TypedDict):
+    kind: NotRequired[Literal["ledger", "counter"] | None]
+    id: str
+    by: int
+    hold: NotRequired[str | None]
+
+
+class LedgerStateUndelivered(TypedDict):
+    revision: int
+    change: LedgerChange
+    reason: str
+
+
+class LedgerState(TypedDict):
+    balance: int
+    held: int
+    available: int
+    holds: dict[str, LedgerStateHold]
+    expired: dict[str, LedgerExpired]
+    undelivered: list[LedgerStateUndelivered]
+    unlistedThrough: NotRequired[int | None]
+
+
+class LedgerAlso(TypedDict):
+    kind: NotRequired[Literal["ledger", "counter"] | None]
+    id: str
+    by: int
+    hold: NotRequired[str | None]
+
+
+LedgerAdded = TypedDict(
+    "LedgerAdded",
+    {
+        "by": int,
+        "balance": int,
+        "note": NotRequired[str | None],
+        "from": NotRequired[str | None],
+        "also": NotRequired[list[LedgerAlso] | None],
+    },
+)
+
+
+class LedgerReserved(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+    until: int
+    note: NotRequired[str | None]
+
+
+class LedgerExtended(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+    until: int
+    note: NotRequired[str | None]
+
+
+LedgerSettled = TypedDict(
+    "LedgerSettled",
+    {
+        "by": int,
+        "balance": int,
+        "hold": str,
+        "estimate": int,
+        "late": NotRequired[bool | None],
+        "note": NotRequired[str | None],
+        "from": NotRequired[str | None],
+        "also": NotRequired[list[LedgerAlso] | None],
+    },
+)
+
+
+class LedgerReleased(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+
+
+class LedgerEventExpired(TypedDict):
+    by: int
+    balance: int
+    hold: str
+    estimate: int
+
+
+class LedgerForgotten(TypedDict):
+    by: int
+    balance: int
+    through: int
+
+
+class LedgerEventUndelivered(TypedDict):
+    by: int
+    balance: int
+    revision: int
+    change: LedgerChange
+    reason: str
+
+
+LedgerEvent = (
+    Change[Literal["added"], LedgerAdded]
+    | Change[Literal["reserved"], LedgerReserved]
+    | Change[Literal["extended"], LedgerExtended]
+    | Change[Literal["settled"], LedgerSettled]
+    | Change[Literal["released"], LedgerReleased]
+    | Change[Literal["expired"], LedgerEventExpired]
+    | Change[Literal["forgotten"], LedgerForgotten]
+    | Change[Literal["undelivered"], LedgerEventUndelivered]
+)
+
+
+class LedgerAdd(TypedDict):
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    note: NotRequired[str | None]
+    also: NotRequired[list[LedgerAlso] | None]
+
+
+class LedgerAddReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+
+
+class LedgerRefusal(TypedDict):
+    reason: Literal["limit", "unknown-hold", "hold-differs", "wrong-sign", "too-many-holds", "overflow"]
+    balance: int
+    held: int
+    available: int
+    by: NotRequired[int | None]
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    hold: NotRequired[str | None]
+    estimate: NotRequired[int | None]
+
+
+class LedgerReserve(TypedDict):
+    hold: str
+    by: int
+    min: NotRequired[int | None]
+    max: NotRequired[int | None]
+    releaseIn: NotRequired[int | None]
+    note: NotRequired[str | None]
+
+
+class LedgerReserveReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    until: int
+
+
+class LedgerSettle(TypedDict):
+    hold: str
+    by: int
+    note: NotRequired[str | None]
+    also: NotRequired[list[LedgerAlso] | None]
+    strict: NotRequired[bool | None]
+
+
+class LedgerSettleReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    overrun: int
+    late: bool
+
+
+class LedgerRelease(TypedDict):
+    hold: str
+
+
+class LedgerReleaseReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+
+
+class LedgerBalanceReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+
+
+class LedgerHolds(TypedDict):
+    after: NotRequired[str | None]
+
+
+class LedgerHoldsReplyHold(TypedDict):
+    hold: str
+    by: int
+    until: int
+
+
+class LedgerHoldsReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    holds: list[LedgerHoldsReplyHold]
+    next: NotRequired[str | None]
+
+
+class LedgerUndelivered(TypedDict):
+    of: NotRequired[int | None]
+
+
+class LedgerUndeliveredReplyUndelivered(TypedDict):
+    revision: int
+    change: LedgerChange
+    reason: str
+
+
+class LedgerUndeliveredReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    undelivered: list[LedgerUndeliveredReplyUndelivered]
+    complete: bool
