@@ -1,6 +1,8 @@
 """Performs the calls of `drivers.py` with `Client` or `AsyncClient`."""
 
 import asyncio
+import contextlib
+import functools
 import inspect
 import json
 import math
@@ -90,6 +92,22 @@ class Driver:
                 return await asyncio.gather(*map(self.outcome, call["commands"]))
             case "reserve":
                 self.hold = await run(lambda: self.client.open_reservation(call["estimates"], **options))
+            case "block":
+                async with contextlib.AsyncExitStack() as stack:
+                    block = self.client.reserve(call["estimates"], **options)
+                    if IS_ASYNC:
+                        self.hold = await stack.enter_async_context(block)
+                    else:
+                        self.hold = await asyncio.to_thread(block.__enter__)
+                        stack.push_async_exit(functools.partial(asyncio.to_thread, block.__exit__))
+                    for each in call["commands"]:
+                        await self.perform(each)
+                return self.hold.state
+            case "fail":
+                raise ValueError("the work has failed")
+            case "receipt":
+                receipt = self.hold.receipt
+                return receipt and [receipt.reply["balance"], "unfinished" if receipt.unfinished else "finished"]
             case "settle" | "release":
                 await run(getattr(self.hold, call["call"]))
             case "assign":

@@ -58,7 +58,11 @@ function describeError(thrown: HoldfastError): string {
     throw new Error("it is another error");
   }
   if (error instanceof OutcomeUnknown) errorKey = error.key;
-  if (!isRefused(error, "counter", "add") && !isRefused(error, "ledger", "settle"))
+  if (
+    !isRefused(error, "counter", "add") &&
+    !isRefused(error, "ledger", "settle") &&
+    !isRefused(error, "ledger", "reserve")
+  )
     return `${error.name} ${error.status} ${error.code}`;
   // @ts-expect-error: the refusal has a type.
   error.refusal.balanse;
@@ -121,6 +125,18 @@ async function perform(call: Call): Promise<unknown> {
     case "reserve":
       hold = await client.openReservation(call.estimates, options);
       return null;
+    case "block": {
+      const work = async (opened: LedgerReservation) => {
+        hold = opened;
+        for (const each of call.commands) await perform(each);
+      };
+      await client.reserve(call.estimates, work, options);
+      return hold.state;
+    }
+    case "fail":
+      throw new RangeError("the work has failed");
+    case "receipt":
+      return hold.receipt ? [hold.receipt.reply.balance, hold.receipt.unfinished ? "unfinished" : "finished"] : null;
     case "settle":
     case "release":
       await hold[call.call]();

@@ -126,10 +126,16 @@ def reserve(*ids: str, **options: Any) -> Call:
     return {"call": "reserve", "estimates": {id: {"by": -100, "min": 0} for id in ids}, "options": options}
 
 
+def block(estimates: dict[str, Any], *work: Call, **options: Any) -> Call:
+    """Makes the calls of `work` in a `reserve` block, and gives the reservation's final state."""
+    return {"call": "block", "estimates": estimates, "commands": work, "options": {"wait": 60, **options}}
+
+
 def hold(call: str, **members: Any) -> Call:
     """For the last reservation: `settle`, `release`, `assign` the members, `append` to `also`, or get its `status`.
 
-    `count` adds 1 to the cost of the ledger "a", in place.
+    `count` adds 1 to the cost of the ledger "a", in place. `fail` raises an exception. `receipt` gives the balance
+    in the receipt, and whether the other ledgers have finished.
     """
     return {"call": call, "options": members}
 

@@ -62,8 +62,8 @@ def test_a_wrong_cost_raises_and_releases(url: str, cost: int) -> None:
 
 def test_a_settlement_that_cannot_be_read_releases(url: str) -> None:
     with Client(url) as client:
-        with pytest.raises(HoldfastError, match="257 bytes"), client.reserve(estimates("long"), key="call") as hold:
-            hold.note = "x" * 257
+        with pytest.raises(HoldfastError, match="no holds"), client.reserve(estimates("long"), key="call") as hold:
+            hold.also.append({"kind": "counter", "id": "a", "by": 1, "hold": "h"})
         assert figures(client, "long") == [0, 0, 0, 0]
         with client.reserve(estimates("long"), key="call") as hold:
             pass
@@ -143,7 +143,7 @@ def test_typescript_does_the_same(url: str) -> None:
         const reserveAll = async (all) => (await client.reserve(all, (hold) => hold)).receipt.reply.balance;
         console.log(await reserveAll(Object.fromEntries(numbered)).catch(describe));
         console.log(await reserveAll(new Map(numbered)));
-        console.log(await end((hold) => {{ hold.note = "x".repeat(257); }}));
+        console.log(await end((hold) => {{ hold.also.push({{ kind: "counter", id: "a", by: 1, hold: "h" }}); }}));
         const reused = {{ by: -100 }};
         const changed = await client.reserve({{ "ts:reused": reused }}, (hold) => ((reused.by = -7), hold));
         console.log(changed.receipt.reply.balance);

@@ -1,6 +1,7 @@
 """One table of a reservation's states and events, for which all clients must do the same."""
 
 import pickle
+import re
 import uuid
 from collections import Counter
 from collections.abc import Generator, Sequence
@@ -278,17 +279,91 @@ def test_refusals(clients: Clients, name: str) -> None:
     clients.each(test)
 
 
-@pytest.mark.parametrize(("release_in", "result"), [(1, "NotCommitted 0 timed-out"), (3_600, None)])
-def test_no_work_begins_on_a_hold_that_may_have_run_out(clients: Clients, release_in: int, result: str | None) -> None:
-    """A retry gets the first attempt's answer, although other calls may have spent that credit since."""
+# The pauses after these responses take more than a second on the client's clock.
+DELAY = [error(504, "outcome-unknown", {"Retry-After": "1"})] * 2
+UNUSED = outcomes("unused")
+# The options, the node's responses, the result, and the number of distinct `reserve` commands.
+LATE: dict[str, tuple[dict[str, Any], list[Answer], str | None, int]] = {
+    "a long hold is not renewed": ({"release_in": 3_600}, [*DELAY, ok], None, 1),
+    "a late response": ({}, [*DELAY, ok], None, 2),
+    "a late lookup": ({"key": "call"}, [ok, *DELAY, UNUSED, ok, UNUSED], None, 2),
+    "the credit was spent meanwhile": ({}, [*DELAY, ok, results("refused"), ok], REFUSED, 2),
+    "the renewal fails": ({}, [*DELAY, ok, DOWN, ok], "NotCommitted 503 no-majority", 2),
+    "every response is late": ({}, [*DELAY, ok] * 4, "NotCommitted 0 timed-out", 4),
+}
 
-    def replayed(exchange: mocks.Exchange) -> None:
-        exchange.send(200, {"results": [{"status": 200, "body": mocks.RECEIPT, "replayed": True}]})
+
+@pytest.mark.parametrize("name", LATE)
+def test_a_hold_that_may_have_expired_is_renewed_before_the_work(clients: Clients, name: str) -> None:
+    options, answers, result, count = LATE[name]
 
     def test(driver: Driver) -> None:
-        lost = error(504, "outcome-unknown", {"Retry-After": "1"})
-        found, seen = perform(driver, [lost, lost, replayed], [reserve("a", release_in=release_in)])
+        found, seen = perform(driver, answers, [reserve("a", **{"release_in": 1, **options})])
+        sent = [each.body["requests"][0] for each in seen if each.summary == "reserve a"]
         assert found == [result]
-        assert (b"release:" in seen[-1].text) == bool(result)
+        assert len({each["key"] for each in sent}) == count
+        assert len({each["payload"]["hold"] for each in sent}) == 1
+        assert (seen[-1].summary == "release a") == bool(result)
 
     clients.each(test)
+
+
+@pytest.mark.parametrize(("oldest", "result"), [(701, None), (702, "HoldfastError 409 request-id-conflict")])
+def test_a_settlement_is_found_up_to_the_edge_of_trimmed_history(
+    clients: Clients, oldest: int, result: str | None
+) -> None:
+    settled = {"type": "settled", "requestID": "settle:call", "data": {"hold": "h", "estimate": -1}}
+
+    def reserved(exchange: mocks.Exchange) -> None:
+        exchange.send(200, {"results": [{"status": 200, "body": mocks.RECEIPT | {"reply": {"held": 100}}}] * 2})
+
+    def history(exchange: mocks.Exchange) -> None:
+        if exchange.command == "POST":
+            return ok(exchange)
+        if "/events" not in exchange.path:
+            return exchange.send(200, {"revision": 1_000})
+        after, limit = map(int, re.findall(r"=(\d+)", exchange.path))
+        if after + 1 < oldest:
+            return error(410, "history-trimmed")(exchange)
+        revisions = range(after + 1, after + 1 + min(limit, 100))
+        events = [{"revision": each, "type": "added", **(settled if each == 701 else {})} for each in revisions]
+        return exchange.send(200, {"events": events})
+
+    def test(driver: Driver) -> None:
+        found, seen = perform(
+            driver, [reserved, outcomes("unused", "accepted"), history], [reserve("a", "b", key="call")]
+        )
+        assert (found, seen[-1].summary) == ([result], "release a b" if result else "events b")
+
+    clients.each(test)
+
+
+def test_javascript_does_not_charge_the_estimate_for_an_unread_stream() -> None:
+    program = """
+        const { Readable } = await import("node:stream");
+        const call = (work) => client.reserve({ a: { by: -100 } }, work);
+        const unread = [async function* () {}, function* () {}, () => new ReadableStream(), () => Readable.from("a")];
+        for (const work of unread) await assert.rejects(call(work), /unread stream/);
+        const read = Readable.from("a");
+        await read.toArray();
+        for (const result of [read, [1], [1].values(), new Response("a"), null]) await call(() => result);
+        await call((hold) => ((hold.cost = 5), new ReadableStream()));"""
+    script = mocks.Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        assert javascript(program, url).count("nothing was charged") == 4
+    assert [each.summary for each in script.seen[:8]] == ["reserve a", "release a"] * 4
+    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [*[-100] * 5, -5]
+
+
+def test_a_shortened_note_and_a_late_cost_are_logged(caplog: pytest.LogCaptureFixture) -> None:
+    program = """
+        const hold = await client.reserve({ a: { by: -1 } }, (hold) => Object.assign(hold, { note: "x".repeat(257) }));
+        assert.throws(() => { hold.cost = 1; }, /has ended/);"""
+    with mocks.running(["mock"], mocks.Script([ok])) as [url]:
+        logged = javascript(program, url)
+        with Client(url).reserve({"a": {"by": -1}}) as held:
+            held.note = "x" * 257
+    with pytest.raises(RuntimeError, match="has ended"):
+        held.cost = 1
+    for text in (logged, caplog.text):
+        assert "257 bytes was shortened" in text and "would not be charged" in text

@@ -4,11 +4,12 @@ import { checkOptions, newKey, warnOnce, within } from "./arguments.js";
 import { performBatch } from "./batches.js";
 import { type Cluster, Entity } from "./entities.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
-import { encoded } from "./json.js";
+import { storableNote } from "./notes.js";
 import type { _CallOptions, SendOptions } from "./options.js";
+import { _Payment, type _ReserveReplies } from "./payments.js";
 import type { Prepared, Receipt } from "./results.js";
 import { forgetOldest } from "./retries.js";
-import type { LedgerAlso, LedgerSettleReply } from "./schemas.js";
+import type { LedgerAlso, LedgerReserveReply, LedgerSettleReply } from "./schemas.js";
 import { now, onAbort } from "./timing.js";
 
 /** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
@@ -53,13 +54,21 @@ const releaseInDefault = 300;
 const releaseInMax = 366 * 86_400;
 // The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
 const deliverySeconds = 60;
-const halfCharacters = /[\ud800-\udfff]/gu;
 const tooLate =
   "the reservation has ended, so this change would not be charged. For work that outlives a function, as a stream " +
   "does, use openReservation() and settle()";
 // How many refusing ledgers a client remembers.
 const refusingMax = 10_000;
-const ranOut = "the hold may have run out before its answer came, so nothing is reserved: reserve again";
+// How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
+const renewalsMax = 3;
+const reorderingsMax = 8;
+const ranOut =
+  "reserving repeatedly took longer than releaseIn, so the work was not started: retry, or raise releaseIn";
+const differentOrders =
+  "other attempts under its key have different first ledgers, so the changes in `also` may count twice";
+const unreadStream =
+  "the work returned an unread stream without setting a cost, so nothing was charged. To charge as it is read, use " +
+  "openReservation() and settle(). To charge in advance, set hold.cost";
 const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
 // Has a warning for each open reservation. Some runtimes lack it.
 const openReservations =
@@ -100,13 +109,15 @@ function plainCopy(change: object): object {
   return change?.constructor === Object ? { ...change } : change;
 }
 
-/** FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256. */
-function digest(text: string): string {
-  const big = globalThis.BigInt;
-  const prime = big("0x1000000000000000000013b");
-  let value = big("0x6c62272e07bb014262b821756295c58d");
-  for (const byte of new TextEncoder().encode(text)) value = big.asUintN(128, (value ^ big(byte)) * prime);
-  return value.toString(16).padStart(32, "0");
+/** A generator or an asynchronous iterable does its work only when it is read. */
+function isUnreadStream(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  if (Object.prototype.toString.call(value) === "[object Generator]") return true;
+  // Web streams and those of Node.js say whether they have a reader.
+  const stream = value as { locked?: boolean; readableDidRead?: boolean; readableFlowing?: boolean };
+  return (
+    globalThis.Symbol.asyncIterator in value && !(stream.locked || stream.readableDidRead || stream.readableFlowing)
+  );
 }
 
 /** A view, as the caller may use its own object again. It may also empty a list for that. */
@@ -140,13 +151,13 @@ class _HeldLedger extends Entity<unknown> {
 /** The holds of one paid call. */
 export class LedgerReservation {
   /** New for each reservation, so that an attempt that fails does not end the holds of another. */
-  readonly name: string;
+  readonly name: string = "";
   /** Further changes that follow the charge, as { kind: "counter", id: "usage", by: 37 }. */
   also: LedgerAlso[] = [];
   note?: string;
   /** Once it is settled: the first ledger's receipt. */
   receipt?: Receipt<LedgerSettleReply> = undefined;
-  private readonly _id = newKey().slice(0, 20);
+  private _id = "";
   private readonly _firstAlso = this.also;
   private readonly _firstKey: string | undefined;
   /** Whether changes are refused. */
@@ -161,14 +172,12 @@ export class LedgerReservation {
   /** @internal */
   constructor(
     private readonly _cluster: Cluster,
-    private readonly _estimates: globalThis.Map<string, LedgerEstimate>,
+    private _estimates: globalThis.Map<string, LedgerEstimate>,
     private readonly _options: LedgerReservationOptions,
   ) {
     this.note = _options.note;
     this._firstKey = _options.key;
-    // By this name, a ledger knows the attempts of one call.
-    const call = _options.key && digest([_options.key, ...[..._estimates.keys()].map(digest).sort()].join(" "));
-    this.name = call ? `attempt~${call}~${this._id}` : this._id;
+    this._beginAttempt(this._firstLedger(), this._payment());
   }
 
   /** @internal */
@@ -208,7 +217,11 @@ export class LedgerReservation {
   private _assign(name: string | symbol, value: unknown): boolean {
     const isEmpty = Array.isArray(value) && value.length === 0;
     const isChange = name === "cost" || name === "note" || (name === "also" && !isEmpty);
-    if (isChange && this._hasEnded) throw new TypeError(tooLate);
+    if (isChange && this._hasEnded) {
+      // A stream's error handler may swallow the exception.
+      this._warn(tooLate);
+      throw new TypeError(tooLate);
+    }
     // An exception has ended the work. Another one, from the caller's `finally`, would hide it.
     if (isChange && (this._state === "releasing" || this._state === "released")) this._warn(tooLate);
     if (typeof name === "string" && !(name in this)) {
@@ -274,6 +287,11 @@ export class LedgerReservation {
   async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
     this._isInBlock = true;
     const result = await this._releaseIfFails(() => work(this));
+    if (this._state === "open" && this._cost === undefined && isUnreadStream(result)) {
+      await Promise.allSettled([this._beginReleasing()]);
+      this._warn(unreadStream);
+      throw new TypeError(unreadStream);
+    }
     if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
     return result;
   }
@@ -334,64 +352,101 @@ export class LedgerReservation {
     return new _HeldLedger(this._cluster, "ledger", id);
   }
 
-  /** Looks at the key last: a settlement that comes after that finds these holds, and ends them. */
+  private _payment(): _Payment | undefined {
+    const key = this._key();
+    return key === undefined ? undefined : new _Payment(this._cluster._caller, key, this._estimates);
+  }
+
+  private _firstLedger(): string {
+    return this._estimates.keys().next().value as string;
+  }
+
+  private _beginAttempt(first: string, payment: _Payment | undefined): void {
+    const entries = [...this._estimates];
+    this._estimates = new globalThis.Map([...entries.filter(([id]) => id === first), ...entries]);
+    this._id = newKey().slice(0, 20);
+    // The name is read-only for callers, who see only that of the last attempt.
+    Object.assign(this, { name: payment?.holdName(this._id, first) ?? this._id });
+  }
+
   private async _reserve(): Promise<void> {
-    try {
-      await this._reserveOnAll();
-      if (!(await this._isPaid())) return;
-    } catch (error) {
-      if (!(error instanceof Refused && (await this._isPaid()))) throw error;
-    }
+    if (await this._holdUnlessPaid()) return;
     this._state = "duplicate";
     await Promise.allSettled([this._release()]);
   }
 
-  /** Asks all ledgers, as an earlier attempt may have had another one first. */
+  /** Returns true once all holds are known to be live, and false if the call is paid already. */
+  private async _holdUnlessPaid(): Promise<boolean> {
+    const payment = this._payment();
+    let renewals = 0;
+    let reorderings = 0;
+    for (;;) {
+      const first = this._firstLedger();
+      // A hold starts after its request is sent, so this needs no comparison with a node's clock.
+      const liveUntil = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
+      let replies: _ReserveReplies;
+      try {
+        replies = await this._reserveOnAll(renewals > 0 ? `${this._id}:${renewals}` : this._id);
+      } catch (error) {
+        if (error instanceof Refused && (await payment?.isMade(first))) return false;
+        throw error;
+      }
+      if (payment) {
+        const ordersDiffer = (await payment.firstLedgersInUse(replies)).some((id) => id !== first);
+        // The key is looked up last: a settlement that comes after that finds these holds, and ends them.
+        if (await payment.isMade(first)) return false;
+        if (ordersDiffer && reorderings < reorderingsMax) {
+          reorderings += 1;
+          await this._followOtherAttempts(payment, replies);
+          continue;
+        }
+        if (ordersDiffer) this._warn(differentOrders);
+      }
+      if (now() < liveUntil) return true;
+      if (renewals === renewalsMax) throw new NotCommitted(0, { code: "timed-out", message: ranOut, id: first });
+      // Reserving again extends a live hold, and checks the limits for one that has expired.
+      renewals += 1;
+    }
+  }
+
+  /** Overlapping attempts must settle on the same ledger, whose key then admits only one of them. */
+  private async _followOtherAttempts(payment: _Payment, replies: _ReserveReplies): Promise<void> {
+    await this._release();
+    // The others may have withdrawn too. Then all of them choose the same ledger.
+    const [first] = [...(await payment.firstLedgersInUse(replies)), ...payment.ledgers];
+    this._beginAttempt(first as string, payment);
+  }
+
   private async _isPaid(ifUnknown = false): Promise<boolean> {
-    const key = this._key();
-    if (key === undefined) return ifUnknown;
-    const requests = [...this._estimates.keys()].map((id) => ({
-      _text: encoded({ kind: "ledger", id, outcomeOf: `settle:${key}` }),
-      _result: (answer: object) => (answer as { outcome: string }).outcome,
-    }));
-    const results = await performBatch(this._cluster._caller, requests, undefined, true);
-    const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
-    if (outcomes.some((each) => ["accepted", "request-id-conflict", "erased"].includes(each))) return true;
-    if (outcomes[0] === "refused") {
-      const message = `a refused settlement has used up the key “${key}”, so the call is not paid: use a new key`;
-      throw new HoldfastError(409, { code: "request-id-conflict", message });
-    }
-    if (outcomes.includes("malformed")) {
-      warnOnce("a node of release 0.5", "cannot tell before the work whether a call is paid: upgrade it");
-    }
-    const error = results.find((each) => each instanceof HoldfastError && each.code !== "malformed");
-    if (error) throw error;
-    return ifUnknown && outcomes.includes("malformed");
+    return this._payment()?.isMade(this._firstLedger(), ifUnknown) ?? ifUnknown;
   }
 
   private _releaseIn(id: string): number | undefined {
     const { releaseIn, strict } = this._options;
-    const [first] = this._estimates.keys();
-    if (!strict || id === first) return releaseIn;
+    if (!strict || id === this._firstLedger()) return releaseIn;
     return Math.min(Number(releaseIn ?? releaseInDefault) + deliverySeconds, releaseInMax);
   }
 
   /** First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused. */
-  private async _reserveOnAll(): Promise<void> {
+  private async _reserveOnAll(key: string): Promise<_ReserveReplies> {
     const since = (id: string) => this._cluster._caller.refusingSince.get(id) ?? Infinity;
     const ids = [...this._estimates.keys()];
     const refusing = ids.filter((id) => since(id) < Infinity).sort((one, other) => since(one) - since(other));
-    for (const id of refusing) await this._reserveOn([id]);
-    await this._reserveOn(ids.filter((id) => !refusing.includes(id)));
+    const note = storableNote(this.note);
+    const replies: _ReserveReplies = new globalThis.Map();
+    for (const part of [...refusing.map((id) => [id]), ids.filter((id) => !refusing.includes(id))]) {
+      for (const [id, reply] of await this._reserveOn(part, key, note)) replies.set(id, reply);
+    }
+    return replies;
   }
 
-  private async _reserveOn(ids: string[]): Promise<void> {
+  private async _reserveOn(ids: string[], key: string, note: string | undefined): Promise<_ReserveReplies> {
     const { refusingSince } = this._cluster._caller;
     const requests = ids.map((id) => {
-      const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note: this.note };
-      return this._ledger(id).prepare("reserve", body, this._id);
+      const body = { ...this._estimates.get(id), hold: this.name, releaseIn: this._releaseIn(id), note };
+      return this._ledger(id).prepare("reserve", body, key);
     });
-    const endsEarliest = now() + 1000 * Number(this._options.releaseIn ?? releaseInDefault);
+    const replies: _ReserveReplies = new globalThis.Map();
     const results = await performBatch(this._cluster._caller, requests, undefined, this._mayBeHeld.size > 0);
     let firstError: HoldfastError | undefined;
     for (const [place, id] of ids.entries()) {
@@ -399,10 +454,7 @@ export class LedgerReservation {
       const hasFailed = result instanceof HoldfastError;
       if (!hasFailed || result instanceof OutcomeUnknown) this._mayBeHeld.add(id);
       if (!hasFailed) refusingSince.delete(id);
-      // It is the answer to an earlier attempt, so other calls may have spent that credit since.
-      if (!hasFailed && result?.replayed && now() >= endsEarliest) {
-        firstError ??= new NotCommitted(0, { code: "timed-out", message: ranOut, id });
-      }
+      if (!hasFailed) replies.set(id, result?.reply as LedgerReserveReply);
       if (result instanceof Refused && !refusingSince.has(id)) refusingSince.set(id, now());
       if (refusingSince.size > refusingMax) forgetOldest(refusingSince);
       if (hasFailed && !firstError) {
@@ -411,6 +463,7 @@ export class LedgerReservation {
       }
     }
     if (firstError) throw firstError;
+    return replies;
   }
 
   private async _settle(): Promise<void> {
@@ -476,8 +529,7 @@ export class LedgerReservation {
     const body = {
       hold: this.name,
       by: first.by,
-      // `slice` can cut a character in half. The node would refuse that, and leave the work uncharged.
-      note: typeof this.note === "string" ? this.note.replace(halfCharacters, "\ufffd") : this.note,
+      note: storableNote(this.note),
       also,
       strict: this._options.strict ? true : undefined,
     };

@@ -7,7 +7,6 @@ import collections.abc
 import contextlib
 import json
 import math
-import operator
 import os
 import re
 import time
@@ -18,6 +17,8 @@ from ._arguments import _encoded, _id_text, _log, _require, _whole_number
 from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._frozen import _TOO_LATE, _FreezableList, _frozen
+from ._notes import _storable_note
+from ._payments import _Payment
 from ._requests import _EntityRequests, _Preparer
 from ._results import Prepared, Receipt
 from ._retries import _Caller
@@ -32,7 +33,11 @@ _RELEASE_IN_MAX = 366 * 86_400
 _DELIVERY_SECONDS = 60
 # How many refusing ledgers a client remembers.
 _REFUSING_MAX = 10_000
-_RAN_OUT = "the hold may have run out before its answer came, so nothing is reserved: reserve again"
+# How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
+_RENEWALS_MAX = 3
+_REORDERINGS_MAX = 8
+_RAN_OUT = "reserving repeatedly took longer than release_in, so the work was not started: retry, or raise release_in"
+_ORDERS_DIFFER = "other attempts under its key have different first ledgers, so the changes in `also` may count twice"
 _OTHER_ATTEMPT_FAILED = "another attempt was settling under this key, but has not paid: call settle() again"
 
 _ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
@@ -44,14 +49,6 @@ class LedgerEstimate(TypedDict):
     by: int
     min: NotRequired[int | None]
     max: NotRequired[int | None]
-
-
-def _digest(text: str) -> str:
-    """FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256."""
-    value = 0x6C62272E07BB014262B821756295C58D
-    for byte in text.encode():
-        value = (value ^ byte) * (2**88 + 0x13B) % 2**128
-    return f"{value:032x}"
 
 
 class LedgerReservation:
@@ -99,18 +96,12 @@ class LedgerReservation:
             raise ValueError(f"wait is a whole number of seconds from 0 to 60, not {wait!r}")
         if key is not None and not re.fullmatch(r"[!-~]{1,248}", key):
             raise ValueError(f"the key {key!r} is not 1 to 248 visible ASCII characters, without spaces")
-        # New for each reservation, so that an attempt that fails does not end the holds of another.
-        self._id = os.urandom(10).hex()
-        self.name = self._id
         # Once it is settled: the first ledger's receipt.
         self.receipt: Receipt[LedgerSettleReply] | None = None
         self._caller = caller
         self._estimates = {_id_text(id): estimate.copy() for id, estimate in estimates.items()}
-        if key:
-            # By this name, a ledger knows the attempts of one call.
-            call = _digest(" ".join([key, *sorted(map(_digest, self._estimates))]))
-            self.name = f"attempt~{call}~{self._id}"
         self._key = key
+        self._begin_attempt(self._first_ledger(), self._payment())
         self._is_strict = strict
         # Whether changes are refused.
         self._has_ended = False
@@ -153,7 +144,7 @@ class LedgerReservation:
 
     @property
     def note(self) -> str | None:
-        """Why; recorded in the events."""
+        """The reason for the charge. The events record its first 256 bytes."""
         return self._note
 
     @note.setter
@@ -174,6 +165,8 @@ class LedgerReservation:
 
     def _require_unsettled(self) -> None:
         if self._has_ended:
+            # A stream's error handler may swallow the exception.
+            self._warn(_TOO_LATE)
             raise builtins.RuntimeError(_TOO_LATE)
         # An exception has ended the block. Another one, from the caller's `finally`, would hide it.
         if self._state in ("releasing", "released"):
@@ -212,8 +205,9 @@ class LedgerReservation:
             (_, by), *others = self._amounts({} if self._cost is None else self._cost).items()
             also = [{"id": id, "by": amount, "hold": self.name} for id, amount in others]
             also += [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
+            note = _storable_note(self._note)
             # A copy, as each repetition must send the same bytes.
-            self._settlement = json.loads(_encoded({"hold": self.name, "by": by, "note": self._note, "also": also}))
+            self._settlement = json.loads(_encoded({"hold": self.name, "by": by, "note": note, "also": also}))
             if self._is_strict:
                 self._settlement["strict"] = True
         except (TypeError, ValueError) as error:
@@ -245,78 +239,107 @@ class LedgerReservation:
         ledgers = ", ".join(self._estimates)
         _log.warning("the reservation %s on %s is left in the state %s: %s", self.name, ledgers, self._state, error)
 
-    # Requests. They return their errors, as they may run without a caller.
+    # Requests. `_reserve`, `_settle` and `_release` return their errors, as they may run without a caller.
 
     def _prepared(self, id: str, command: str, body: dict[str, Any], key: str) -> Prepared[Receipt[Any]]:
         return _Preparer(_EntityRequests(self._caller, "ledger", id))._send(command, body, key, None)
 
+    def _payment(self) -> _Payment | None:
+        amounts = {id: estimate.get("by", 0) for id, estimate in self._estimates.items()}
+        return _Payment(self._caller, self._key, amounts) if self._key else None
+
+    def _first_ledger(self) -> str:
+        return next(iter(self._estimates))
+
+    def _begin_attempt(self, first: str, payment: _Payment | None) -> None:
+        self._estimates = {first: self._estimates[first], **self._estimates}
+        # New for each attempt, so that one that fails does not end the holds of another.
+        self._id = os.urandom(10).hex()
+        self.name = payment.hold_name(self._id, first) if payment else self._id
+
     async def _reserve(self) -> HoldfastError | None:
-        """Looks at the key last: a settlement that comes after that finds these holds, and ends them."""
-        error = await self._reserve_on_all()
-        if error and not isinstance(error, Refused):
-            return error
         try:
-            if not await self._is_paid():
-                return error
-        except HoldfastError as failure:
-            return failure
-        self._state = "duplicate"
-        await self._release()
+            if not await self._hold_unless_paid():
+                self._state = "duplicate"
+                await self._release()
+        except HoldfastError as error:
+            return error
         return None
 
-    async def _is_paid(self, if_unknown: bool = False) -> bool:
-        """Asks all ledgers, as an earlier attempt may have had another one first."""
-        if not self._key:
-            return if_unknown
-        lookups = [{"kind": "ledger", "id": id, "outcomeOf": f"settle:{self._key}"} for id in self._estimates]
-        requests: list[Prepared[str]] = [
-            Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups
-        ]
-        results = await _perform_batch(self._caller, requests, is_urgent=True)
-        outcomes = [each.code if isinstance(each, HoldfastError) else each for each in results]
-        if {"accepted", "request-id-conflict", "erased"}.intersection(outcomes):
-            return True
-        if outcomes[0] == "refused":
-            message = f"a refused settlement has used up the key {self._key!r}, so the call is not paid: use a new key"
-            raise HoldfastError(409, {"code": "request-id-conflict", "message": message})
-        if "malformed" in outcomes:
-            _log.warning("a node of release 0.5 cannot tell before the work whether a call is paid: upgrade it")
-        for each in results:
-            if isinstance(each, HoldfastError) and each.code != "malformed":
-                raise each
-        return if_unknown and "malformed" in outcomes
+    async def _hold_unless_paid(self) -> bool:
+        """Returns True once all holds are known to be live, and False if the call is paid already."""
+        payment = self._payment()
+        renewals = reorderings = 0
+        while True:
+            first = self._first_ledger()
+            # A hold starts after its request is sent, so this needs no comparison with a node's clock.
+            live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
+            try:
+                replies = await self._reserve_on_all(f"{self._id}:{renewals}" if renewals else self._id)
+            except Refused:
+                if payment and await payment.is_made(first):
+                    return False
+                raise
+            if payment:
+                orders_differ = any(id != first for id in await payment.first_ledgers_in_use(replies))
+                # The key is looked up last: a settlement that comes after that finds these holds, and ends them.
+                if await payment.is_made(first):
+                    return False
+                if orders_differ and reorderings < _REORDERINGS_MAX:
+                    reorderings += 1
+                    await self._follow_other_attempts(payment, replies)
+                    continue
+                if orders_differ:
+                    self._warn(_ORDERS_DIFFER)
+            if time.monotonic() < live_until:
+                return True
+            if renewals == _RENEWALS_MAX:
+                raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT, "id": first})
+            # Reserving again extends a live hold, and checks the limits for one that has expired.
+            renewals += 1
 
-    async def _reserve_on_all(self) -> HoldfastError | None:
+    async def _follow_other_attempts(self, payment: _Payment, replies: dict[str, Any]) -> None:
+        """Overlapping attempts must settle on the same ledger, whose key then admits only one of them."""
+        if error := await self._release():
+            raise error
+        # The others may have withdrawn too. Then all of them choose the same ledger.
+        candidates = await payment.first_ledgers_in_use(replies) or payment.ledgers
+        self._begin_attempt(candidates[0], payment)
+
+    async def _is_paid(self, if_unknown: bool = False) -> bool:
+        payment = self._payment()
+        return await payment.is_made(self._first_ledger(), if_unknown) if payment else if_unknown
+
+    async def _reserve_on_all(self, key: str) -> dict[str, Any]:
         """First asks the ledgers that are refusing, one by one: holds on the others could get other calls refused."""
         requests: dict[str, Prepared[Receipt[Any]]] = {}
+        note = _storable_note(self._note)
         for id, estimate in self._estimates.items():
             seconds = self._release_in
             if self._is_strict and requests:
                 seconds = min((seconds or _RELEASE_IN_DEFAULT) + _DELIVERY_SECONDS, _RELEASE_IN_MAX)
-            body = {**estimate, "hold": self.name, "releaseIn": seconds, "note": self._note}
-            requests[id] = self._prepared(id, "reserve", body, self._id)
+            body = {**estimate, "hold": self.name, "releaseIn": seconds, "note": note}
+            requests[id] = self._prepared(id, "reserve", body, key)
         since = {id: self._caller._refusing_since.get(id, math.inf) for id in requests}
         refusing = sorted((id for id in requests if since[id] < math.inf), key=since.__getitem__)
+        replies: dict[str, Any] = {}
         for id in refusing:
-            if error := await self._reserve_on({id: requests.pop(id)}):
-                return error
-        return await self._reserve_on(requests)
+            replies |= await self._reserve_on({id: requests.pop(id)})
+        return replies | await self._reserve_on(requests)
 
-    async def _reserve_on(self, requests: dict[str, Prepared[Receipt[Any]]]) -> HoldfastError | None:
+    async def _reserve_on(self, requests: dict[str, Prepared[Receipt[Any]]]) -> dict[str, Any]:
         refusing_since = self._caller._refusing_since
-        is_holding = bool(self._may_be_held)
-        self._may_be_held += requests
+        held_before = set(self._may_be_held)
+        self._may_be_held += [id for id in requests if id not in held_before]
         first_error: HoldfastError | None = None
-        ends_earliest = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
-        results = await _perform_batch(self._caller, requests.values(), is_urgent=is_holding)
+        replies: dict[str, Any] = {}
+        results = await _perform_batch(self._caller, requests.values(), is_urgent=bool(held_before))
         for id, result in zip(requests, results, strict=True):
             if isinstance(result, Receipt):
                 refusing_since.pop(id, None)
-                # It is the answer to an earlier attempt, so other calls may have spent that credit since.
-                if result.replayed and time.monotonic() >= ends_earliest:
-                    first_error = first_error or NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT, "id": id})
+                replies[id] = result.reply
                 continue
-            if not isinstance(result, OutcomeUnknown):
+            if not isinstance(result, OutcomeUnknown) and id not in held_before:
                 self._may_be_held.remove(id)
             if isinstance(result, Refused):
                 refusing_since.setdefault(id, time.monotonic())
@@ -325,7 +348,9 @@ class LedgerReservation:
             if not first_error:
                 result.details["id"] = id
                 first_error = result
-        return first_error
+        if first_error:
+            raise first_error
+        return replies
 
     async def _settle(self) -> Exception | None:
         if self._state == "settling" and (unanswered := await self._send_settlement()):
@@ -335,7 +360,7 @@ class LedgerReservation:
         return self._failure
 
     async def _send_settlement(self) -> HoldfastError | None:
-        first = _EntityRequests(self._caller, "ledger", next(iter(self._estimates)))
+        first = _EntityRequests(self._caller, "ledger", self._first_ledger())
         wait = self._wait if self._settlement["also"] and self._wait else None
         command = first.command(f"settle:{self._key or self._id}")
         try:

@@ -1,0 +1,206 @@
+"""One table of what the guides promise about charges. Every client runs each case against a real node."""
+
+import json
+import threading
+import uuid
+from typing import Any
+
+import pytest
+from conftest import Clients
+from drivers import Call, Driver, block, client, hold, reserve
+from holdfast import Client
+
+# Each run replaces the @ with a prefix of its own. A and B begin with 1,000 credits, and C with none.
+A, B, C = IDS = "@a/ü", "@b", "@c"
+CREDIT = {"by": -100, "min": 0}
+ALL_CREDIT = {"by": -1_000, "min": 0}
+QUOTA = {"by": 100, "max": 150}
+AB = {A: CREDIT, B: CREDIT}
+BA = {B: CREDIT, A: CREDIT}
+RECEIPT = hold("receipt")
+
+
+def cost(amount: Any) -> Call:
+    return hold("assign", cost=amount)
+
+
+def also(**change: Any) -> Call:
+    return hold("assign", also=[{"id": C, "by": 1, **change}])
+
+
+def keyed(estimates: dict[str, Any], *work: Call) -> Call:
+    return block(estimates, *work, key="call")
+
+
+# The calls, their results, and the final balances. No case may leave a hold open.
+CASES: dict[str, tuple[list[Call], list[Any], list[int]]] = {
+    "the cost gets the sign of each estimate": ([block({A: CREDIT, C: QUOTA}, cost(37))], ["settled"], [963, 1000, 37]),
+    "a ledger without a cost pays its estimate": ([block(AB, cost({B: 1}))], ["settled"], [900, 999, 0]),
+    "a cost may be zero": ([block(AB, cost(0))], ["settled"], [1000, 1000, 0]),
+    "a cost may exceed the limit": ([block({C: QUOTA}, cost(200))], ["settled"], [1000, 1000, 200]),
+    "a strict cost may not exceed an estimate": (
+        [block(AB, cost({B: 101}), strict=True)],
+        ["invalid"],
+        [1000, 1000, 0],
+    ),
+    "the receipt is the first ledger's": (
+        [keyed(BA, cost({B: 1})), RECEIPT],
+        ["settled", [999, "finished"]],
+        [900, 999, 0],
+    ),
+    "an exception releases": ([block(AB, cost(37), also(), hold("fail"))], ["invalid"], [1000, 1000, 0]),
+    "a refusal releases the other holds": ([block({A: CREDIT, C: CREDIT})], ["Refused 422 0"], [1000, 1000, 0]),
+    "an invalid settlement releases, and leaves the key unused": (
+        [keyed(AB, also(kind="counter", hold="h")), keyed(AB)],
+        ["HoldfastError 400 malformed", "settled"],
+        [900, 900, 0],
+    ),
+    "a refused change is reported": (
+        [block(AB, also(hold="unknown")), RECEIPT],
+        ["settled", [900, "unfinished"]],
+        [900, 900, 0],
+    ),
+    "a block may settle early": ([block(AB, hold("settle"), hold("fail"))], ["invalid"], [900, 900, 0]),
+    "a block may release early": ([block(AB, hold("release"))], ["released"], [1000, 1000, 0]),
+    "a late cost is an error": ([block(AB), cost(1)], ["settled", "invalid"], [900, 900, 0]),
+    "without a key, each call pays": ([block(AB), block(AB)], ["settled"] * 2, [800, 800, 0]),
+    "a paid call needs no credit": (
+        [keyed({A: ALL_CREDIT}), keyed({A: ALL_CREDIT}), RECEIPT],
+        ["settled", "duplicate", None],
+        [0, 1000, 0],
+    ),
+    "a failed attempt leaves the key unused": (
+        [keyed(AB, hold("fail")), keyed(AB)],
+        ["invalid", "settled"],
+        [900, 900, 0],
+    ),
+    "an abandoned attempt does not block the next": (
+        [reserve(A, key="call"), keyed({A: ALL_CREDIT})],
+        [None, "settled"],
+        [0, 1000, 0],
+    ),
+    "an overlapping attempt adopts the first ledger": (
+        [reserve(A, B, key="call"), keyed(BA, cost({A: 1})), RECEIPT],
+        [None, "settled", [999, "finished"]],
+        [999, 900, 0],
+    ),
+    "the same ledgers in another order are the same call": (
+        [keyed(AB, also()), keyed(BA, also())],
+        ["settled", "duplicate"],
+        [900, 900, 1],
+    ),
+    "the same first ledger means the same call": (
+        [keyed(AB), keyed({A: {"by": 5}, C: QUOTA})],
+        ["settled", "duplicate"],
+        [900, 900, 0],
+    ),
+    "a second step with more ledgers pays once": (
+        [keyed({A: CREDIT}, cost(30)), *[keyed(BA, cost(150))] * 2],
+        ["settled", "settled", "duplicate"],
+        [820, 850, 0],
+    ),
+    "a second step with fewer ledgers pays": ([keyed(AB | {C: QUOTA}), keyed(BA)], ["settled"] * 2, [800, 800, 100]),
+    "a second step needs credit": ([keyed({A: ALL_CREDIT}), keyed(BA)], ["settled", "Refused 422 0"], [0, 1000, 0]),
+    "a refund with the other ledger first pays once": (
+        [keyed({A: CREDIT, B: {"by": 100}}), *[keyed({B: CREDIT, A: {"by": 100}})] * 2],
+        ["settled", "settled", "duplicate"],
+        [1000, 1000, 0],
+    ),
+}
+
+
+class Ledgers:
+    def __init__(self, url: str) -> None:
+        self.prefix = uuid.uuid4().hex
+        self.client = Client(url)
+        self.each = [self.client.ledger(id.replace("@", self.prefix)) for id in IDS]
+        self.client.batch(ledger.prepare.add({"by": 1_000}) for ledger in self.each[:2])
+
+    def run(self, driver: Driver, *calls: Call) -> list[Any]:
+        return [driver.call(json.loads(json.dumps(call).replace("@", self.prefix))) for call in calls]
+
+    def balances(self) -> list[int]:
+        with self.client:
+            replies = [ledger.balance() for ledger in self.each]
+        assert [reply["held"] for reply in replies] == [0, 0, 0]
+        return [reply["balance"] for reply in replies]
+
+
+@pytest.fixture(autouse=True)
+def connected(clients: Clients, url: str) -> None:
+    clients.each(lambda driver: driver.call(client(url)))
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_charge(clients: Clients, url: str, name: str) -> None:
+    calls, results, balances = CASES[name]
+
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url)
+        assert (ledgers.run(driver, *calls), ledgers.balances()) == (results, balances)
+
+    clients.each(test)
+
+
+NOTES = {
+    "at the limit": ("x" * 256, "x" * 256),
+    "Japanese": ("請" * 100, "請" * 85),
+    "emoji": ("x" + "😀" * 64, "x" + "😀" * 63),
+    "half a character": ("a\ud83d", "a\ufffd"),
+    "invisible characters": ("\ufeff\0\n", "\ufeff\0\n"),
+    "a number": (42, "42"),
+}
+
+
+@pytest.mark.parametrize("name", NOTES)
+def test_a_note_never_prevents_a_charge(clients: Clients, url: str, name: str) -> None:
+    note, stored = NOTES[name]
+
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url)
+        assert ledgers.run(driver, block(AB, hold("assign", note=note)), block(AB, note=note)) == ["settled"] * 2
+        assert [each["data"]["note"] for each in ledgers.each[0].events() if each["type"] == "settled"] == [stored] * 2
+        assert ledgers.balances() == [800, 800, 0]
+
+    clients.each(test)
+
+
+def test_a_payment_by_an_older_client_is_found_in_a_long_history(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url)
+        a, b, _ = ledgers.each
+        ledgers.client.batch(each.prepare.reserve({"hold": "h", "by": -1}) for each in (a, b))
+        other = B.replace("@", ledgers.prefix)
+        a.settle({"hold": "h", "by": -1, "also": [{"id": other, "by": -1, "hold": "h"}]}, key="settle:call", wait=60)
+        ledgers.client.batch(a.prepare.add({"by": 1}) for _ in range(300))
+        assert (ledgers.run(driver, keyed(BA)), ledgers.balances()) == (["duplicate"], [1299, 999, 0])
+
+    clients.each(test)
+
+
+def test_an_erased_payment_does_not_make_another_call_free(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url)
+        ledgers.run(driver, keyed({C: QUOTA}))
+        ledgers.each[2].erase()
+        assert ledgers.run(driver, keyed({A: CREDIT, C: QUOTA})) == ["HoldfastError 409 request-id-conflict"]
+        assert ledgers.balances() == [1000, 1000, 0]
+
+    clients.each(test)
+
+
+@pytest.mark.parametrize("reverser", ["python", "asyncio", "typescript"] * 3)
+def test_simultaneous_attempts_in_different_orders_count_once(clients: Clients, url: str, reverser: str) -> None:
+    ledgers = Ledgers(url)
+    together = threading.Barrier(len(clients.drivers), timeout=120)
+
+    def attempt(driver: Driver) -> Any:
+        ledgers.run(driver, reserve(*(BA if driver.name == reverser else AB), key="call", wait=60), also())
+        together.wait()
+        # The loser may learn of the winner before that has committed, and must then repeat its settlement.
+        ledgers.run(driver, hold("settle"))
+        together.wait()
+        return ledgers.run(driver, hold("settle"), hold("status"))[-1]
+
+    assert sorted(clients.each(attempt).values()) == ["duplicate", "duplicate", "settled"]
+    assert ledgers.balances() == [900, 900, 1]
