@@ -7,6 +7,7 @@ import re
 import socket
 import subprocess
 import sys
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -18,7 +19,7 @@ from shell import Shell
 
 HOSTS = Path(__file__).with_name("hosts")
 PAGE = (Path(__file__).parents[1] / "paid-streams.md").read_text()
-[STREAM] = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+STREAM, FLASK_STREAM, DJANGO_STREAM = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 # Shows connections and sessions that nobody has closed.
 PYTHON = [sys.executable, "-W", "always::ResourceWarning"]
 WORDS = 5
@@ -59,14 +60,29 @@ def read(port: int, path: str, count: int) -> tuple[int, bytes]:
             return response.status, b"".join(response.readline() for _ in range(count))
 
 
+def leave_at_once(port: int, path: str, seconds: float) -> None:
+    """Hangs up without waiting for the response's headers."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=120)) as connection:
+        connection.request("POST", path)
+        time.sleep(seconds)
+
+
 def figures(url: str, id: str) -> tuple[int, int]:
     with Client(url) as client:
         reply = client.ledger(id).balance()
     return reply["balance"], reply["held"]
 
 
+UVICORN = [*PYTHON, "-m", "uvicorn", "--fd={fd}", "--log-level=warning"]
+# gunicorn itself leaves a copy of its listening socket unclosed.
+GUNICORN = [*PYTHON, "-W", "ignore::ResourceWarning:gunicorn.arbiter", "-m", "gunicorn"]
+GUNICORN += ["--bind=fd://{fd}", "--preload", "--threads=4", "--timeout=0", "--log-level=warning"]
 SERVERS = {
-    "fastapi": [*PYTHON, "-m", "uvicorn", "stream:app", "--fd={fd}", "--log-level=warning"],
+    "fastapi": [*UVICORN, "stream:app"],
+    "flask-wsgi": [*GUNICORN, "streams:flask_wsgi"],
+    "flask-asgi": [*UVICORN, "streams:flask_asgi"],
+    "django-wsgi": [*GUNICORN, "streams:django_wsgi()"],
+    "django-asgi": [*UVICORN, "--factory", "streams:django_asgi"],
     "node": ["node", str(HOSTS / "server.cjs"), "{fd}"],
 }
 
@@ -74,6 +90,8 @@ SERVERS = {
 @pytest.mark.parametrize("host", SERVERS)
 def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: str) -> None:
     Path("stream.py").write_text(STREAM)
+    Path("flask_stream.py").write_text(FLASK_STREAM)
+    Path("django_stream.py").write_text(DJANGO_STREAM)
     # From before the first word to after the response's end.
     counts = list(range(WORDS + 3)) * 5
 
@@ -85,7 +103,16 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
         ledger.add({"by": 10_000})
         with serving(*SERVERS[host]) as port, ThreadPoolExecutor(8) as threads:
             assert call(0, "penniless")[0] == 402
+            impatient = client.ledger(f"credit:{host}-impatient")
+            impatient.add({"by": 10_000})
+            for number in range(10):
+                leave_at_once(port, f"/chat/{host}-impatient?call={number}&prompt=a+a", number / 500)
             answers = list(threads.map(call, range(len(counts))))
+            # This wait ends by itself, because a forgotten hold expires.
+            while ledger.balance()["held"] or impatient.balance()["held"]:
+                time.sleep(0.05)
+        types = [event["type"] for event in impatient.events()]
+        assert types.count("reserved") == types.count("settled") + types.count("released")
         charges = [event["data"] for event in ledger.events() if event["type"] == "settled"]
     costs = {charge["note"]: -charge["by"] for charge in charges}
     assert len(costs) == len(charges) == len(counts)
@@ -125,14 +152,10 @@ def test_a_stream_that_uvicorn_cuts_off_at_its_end_is_charged(url: str) -> None:
 
 
 def test_django_under_gunicorn(url: str) -> None:
-    options = "--bind=fd://{fd} --preload --workers=2 --threads=4 --timeout=0 --log-level=warning"
-    # gunicorn itself leaves a copy of its listening socket unclosed.
-    gunicorn = [*PYTHON, "-W", "ignore::ResourceWarning:gunicorn.arbiter", "-m", "gunicorn"]
-    with serving(*gunicorn, *options.split(), "views") as port, ThreadPoolExecutor(8) as threads:
+    with serving(*GUNICORN, "--workers=2", "views") as port, ThreadPoolExecutor(8) as threads:
         answers = list(threads.map(lambda path: read(port, path, 1), ["/blocking", "/asynchronous"] * 20))
-        assert read(port, "/streamed", 1) == (200, b"word\n")
     assert answers == [(200, b"settled")] * 40
-    assert figures(url, "django") == (-41, 0)
+    assert figures(url, "django") == (-40, 0)
 
 
 def test_celery(url: str) -> None:
