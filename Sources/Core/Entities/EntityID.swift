@@ -16,6 +16,8 @@ public struct EntityID: Hashable, Sendable, CustomStringConvertible {
         self.bytes = bytes
     }
 
+    fileprivate init(unchecked bytes: [UInt8]) { self.bytes = bytes }
+
     /// Throws what `init(utf8:)` would.
     public static func validate(_ bytes: [UInt8]) throws(Failure) {
         guard !bytes.isEmpty else {
@@ -80,6 +82,12 @@ public struct ShardEnvelope<Message: Sendable>: Sendable {
     public init(_ entityID: EntityID, _ message: Message) {
         self.entityID = entityID
         self.message = message
+    }
+
+    /// A message for the entity with this id. If the id does not have 1 to 512 bytes, sending the envelope fails with
+    /// `.malformed`.
+    public init(_ entityID: some StringProtocol, _ message: Message) {
+        self.init(EntityID(unchecked: Array(entityID.utf8)), message)
     }
 }
 
