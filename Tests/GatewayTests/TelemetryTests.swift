@@ -1,4 +1,5 @@
 import CoreMetrics
+import HoldfastNode
 import TestSupport
 import Testing
 

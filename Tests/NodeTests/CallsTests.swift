@@ -12,8 +12,13 @@ import Testing
 /// A client's calls on an event loop.
 @Suite(.queued) struct CallsTests {
     private final class Carrier: CallCarrier {
+        var sent: [UInt64] = []
+
         func group(of request: Request) -> GroupID? { nil }
-        func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool { true }
+        func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
+            sent.append(correlation)
+            return true
+        }
         func attemptFailed(_ correlation: UInt64) {}
     }
 
@@ -26,13 +31,13 @@ import Testing
             calls.carrier = carrier
             var answered: [String] = []
             for number in 0..<4 {
-                calls.begin(.cluster(.status), timeout: .seconds(5)) { _ in
+                calls.begin(.cluster(.status), timeout: .zero) { _ in
                     answered.append("first \(number)")
                     calls.begin(.cluster(.status), timeout: .seconds(5)) { _ in answered.append("second \(number)") }
                 }
             }
-            // Closing ends all calls at once, and then those that began meanwhile.
-            calls.close()
+            // The first calls have no time for a retry, and so all end in this one step.
+            calls.lost(carrier.sent)
             calls.close()
             return answered.sorted()
         }.get()

@@ -123,6 +123,17 @@ import Testing
         #expect(program.table.count == 0)
     }
 
+    @Test func `a cancelled command is reported as not committed only if no attempt can take effect`() {
+        var program = Program()
+        let calls = (0..<3).map { _ in program.begin(.increment()) }
+        program.lose(calls[1])
+        program.answer(calls[2], .failed(RequestFailure(.notCommitted, .overloaded, "busy")))
+        for call in calls + calls { program.table.cancel(call, now: program.now) }
+        program.resume()
+        #expect(calls.map { program.failure($0)?.outcome } == [.unknown, .unknown, .notCommitted])
+        #expect(program.sent.count == 3 && program.table.count == 0)
+    }
+
     @Test func `a node may ask for any pause`() throws {
         var program = Program()
         let call = program.begin(.increment(), timeout: .seconds(60))

@@ -86,8 +86,10 @@ extension Failure.Code {
     public static let backlogFull = Self("backlog-full")
     /// The command took effect, but its messages and effects have not ended yet.
     public static let unfinished = Self("unfinished")
-    /// No node that could answer was reached.
+    /// No node that could respond was reached, or the calling task was cancelled first.
     public static let unavailable = Self("unavailable")
+    /// The node in this process has stopped, or the client was closed. Retrying through it cannot succeed.
+    public static let closed = Self("closed")
     /// The deadline passed.
     public static let timedOut = Self("timed-out")
     /// The reply or refusal cannot be read as the type that the caller expects.

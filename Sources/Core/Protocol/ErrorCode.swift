@@ -47,6 +47,7 @@ package struct ErrorCode: Sendable {
             "`simulate`, `crash-test`, `demo` or `bench` could not run, or found a fault of Holdfast: report it."),
         ErrorCode("blocked", nil, [69, 74], "Another process has locked the journal: try again."),
         ErrorCode("cannot-write", nil, [74], "A file or folder cannot be created or written."),
+        ErrorCode("closed", 503, [69], "The node has stopped, or the Swift client was closed: use another one."),
         ErrorCode("configuration", nil, [64], "A node's address or setting is invalid."),
         ErrorCode(
             "consumer-taken", 503, [65],
@@ -154,6 +155,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("shard-count-fixed", 400, [64], "The kind has another number of shards."),
         ErrorCode("shard-count-out-of-range", 400, [64], "A kind cannot have so many shards."),
         ErrorCode("shards-missing", nil, [65], "The backup or export lacks shards, or entries that its messages need."),
+        ErrorCode(
+            "shard-time-ahead", 409, [65],
+            "The state at that time is not known, because a clock was ahead. Ask for the timestamp of an event."),
         ErrorCode(
             "similar-load", nil, [65],
             "The file resembles one that was loaded, and may count twice: see `--grown` and `--label`."),

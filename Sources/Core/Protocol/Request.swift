@@ -40,6 +40,8 @@ public struct EntityCommand: Hashable, Sendable {
     @usableFromInline package var hasUncheckedTargets = false
     /// Whether `payload` holds the commands of an `AtomicRequest`; from wire version 7 on.
     @usableFromInline package var isAtomic = false
+    /// Whether cancelling the caller's task ends the call. It is not sent to other processes.
+    @usableFromInline package var isCancellable = false
 
     @inlinable public init(
         kind: String, entity: [UInt8], name: String, payload: [UInt8], request: RequestID?, attempt: Attempt = .first,
@@ -280,6 +282,20 @@ extension Request {
         case .query, .history, .cluster: false
         case .shard(let question):
             if case .operation(let operation) = question.content { operation.isChange } else { false }
+        }
+    }
+
+    /// Whether cancelling the caller's task ends the call. By default only reads end, because clean-up code sends
+    /// commands and lifts fences in cancelled tasks.
+    package var isCancellable: Bool {
+        switch self {
+        case .command(let command): command.isCancellable
+        case .cluster(.replica(let inquiry)):
+            switch inquiry.request {
+            case .status, .entries, .digest, .checkpoint, .stateDigests: true
+            case .fence, .liftFence, .rebuild, .pauseTrimming: false
+            }
+        default: !mayChange
         }
     }
 

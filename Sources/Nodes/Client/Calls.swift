@@ -1,3 +1,4 @@
+internal import HoldfastEntities
 package import HoldfastPrimitives
 package import HoldfastProtocol
 package import NIOCore
@@ -14,10 +15,15 @@ package protocol CallCarrier: AnyObject {
 }
 
 /// Runs a `CallTable`: sends its attempts, calls its timer, and completes calls. Confined to its event loop.
+///
+/// Every request of a node or a client passes through here, and ends exactly once: with a response, at its deadline,
+/// when its caller is cancelled, or by `close`.
 package final class Calls {
     /// One for each `CallID.slot`. A struct, as an array allocates a wrapper for each bare closure.
     private struct Completion {
         var body: ((Response) -> Void)?
+        var caller: CancellableCaller?
+        var call: CallID?
     }
 
     private let loop: any EventLoop
@@ -33,6 +39,8 @@ package final class Calls {
     private var completions: [Completion] = []
     private var ticker: RepeatedTask?
     private var isPerforming = false
+    /// The calls whose callers were found cancelled at the last tick.
+    private var cancelled: [CallID] = []
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to
     /// retain and release.
     package var carrier: (any CallCarrier)?
@@ -45,12 +53,21 @@ package final class Calls {
         table.flowWaitMax = flowWaitMax
     }
 
-    package func begin(_ request: Request, timeout: Span, completion: @escaping (Response) -> Void) {
-        let call = table.begin(request, to: carrier?.group(of: request), timeout: timeout, now: clock.now)
+    /// - Parameter caller: the task that is suspended until `completion` runs, if its cancellation ends the call.
+    package func begin(
+        _ request: Request, timeout: Span, caller: CancellableCaller? = nil, completion: @escaping (Response) -> Void
+    ) {
+        guard let carrier else { return reject(completion) }
+        let call = table.begin(request, to: carrier.group(of: request), timeout: timeout, now: clock.now)
         if call.slot == completions.count { completions.append(Completion()) }
-        completions[call.slot].body = completion
+        completions[call.slot] = Completion(body: completion, caller: caller, call: call)
         startTicking()
         perform()
+    }
+
+    /// The completion is deferred, so that a caller that retries at once neither recurses nor blocks the loop.
+    private func reject(_ completion: @escaping (Response) -> Void) {
+        loop.assumeIsolated().execute { completion(.failed(RequestFailure(.notCommitted, .closed))) }
     }
 
     package func answered(_ correlation: UInt64, _ response: Response) {
@@ -64,13 +81,13 @@ package final class Calls {
         perform()
     }
 
-    /// Ends every call.
+    /// Ends every pending call, and rejects all later ones.
     package func close() {
+        carrier = nil
         table.close(now: clock.now)
         perform()
         ticker?.cancel()
         ticker = nil
-        carrier = nil
     }
 
     // MARK: Outputs
@@ -108,9 +125,17 @@ package final class Calls {
         ticker = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in bound.value.tick() }
     }
 
+    /// A call gets one more interval after its cancellation is noticed. A healthy cluster responds within that time, so
+    /// clean-up code can still read, and a cancelled command rarely ends with an unknown outcome.
+    private func endCancelledCalls() {
+        for call in cancelled { table.cancel(call, now: clock.now) }
+        cancelled = completions.compactMap { $0.caller?.isCancelled == true ? $0.call : nil }
+    }
+
     /// Runs for one interval longer than necessary, so that a caller with one request after another needs no new timer
     /// for each.
     private func tick() {
+        endCancelledCalls()
         table.tick(now: clock.now)
         perform()
         guard table.count == 0 else { return }

@@ -6,6 +6,7 @@ package import HoldfastTransport
 public import Logging
 internal import NIOCore
 internal import NIOPosix
+public import ServiceLifecycle
 internal import Tracing
 
 /// A client's connection to a cluster. It sends requests to the shards' owners, follows moves, and retries under one
@@ -17,11 +18,12 @@ internal import Tracing
 /// try await counters["alice"].send(Counter.Increment(by: 10))
 /// await cluster.close()
 /// ```
-public final class Cluster: ClusterAccess {
+public final class Cluster: ClusterAccess, Service {
     private let loop: any EventLoop
     let core: NIOLoopBound<ClusterLoop>
     /// The tracer that was bootstrapped when the connection was made.
     private let tracer = bootstrappedTracer()
+    private let closed = Latch()
 
     /// The thread of the connections. Tasks with this executor preference (`withTaskExecutorPreference`) call the
     /// cluster without switching threads, which saves much of a call's time. While such a task computes, nothing is
@@ -122,13 +124,16 @@ public final class Cluster: ClusterAccess {
     private func untraced(_ request: Request, timeout: Duration) async -> Response {
         if let problem = request.sizeProblem { return .failed(problem) }
         let span = timeout.span
+        let caller = CancellableCaller(of: request)
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
         return await withUnsafeContinuation { continuation in
             guard !loop.inEventLoop else {
-                return core.value.calls.begin(request, timeout: span) { continuation.resume(returning: $0) }
+                return core.value.calls.begin(request, timeout: span, caller: caller) {
+                    continuation.resume(returning: $0)
+                }
             }
             loop.execute { [core] in
-                core.value.calls.begin(request, timeout: span) { continuation.resume(returning: $0) }
+                core.value.calls.begin(request, timeout: span, caller: caller) { continuation.resume(returning: $0) }
             }
         }
     }
@@ -155,8 +160,31 @@ public final class Cluster: ClusterAccess {
         }
     }
 
-    /// Closes every connection. Calls under way end as *not committed* or *outcome unknown*.
+    /// Keeps the client open until its service group shuts down, its task is cancelled, or ``close()`` is called. The
+    /// client is closed when this returns. List it before the services that use it, so that it shuts down after them.
+    public func run() async {
+        try? await cancelWhenGracefulShutdown { [closed] in try await closed.wait() }
+        await close()
+    }
+
+    /// Closes every connection. Calls in flight end as *not committed* or *outcome unknown*, and later calls fail at
+    /// once with the code `.closed`.
     public func close() async {
         try? await loop.submit { [core] in core.value.close() }.get()
+        closed.open()
     }
+}
+
+/// Connects to a cluster, runs `body`, and closes the client, even if `body` throws or the task is cancelled.
+///
+/// The parameters are those of ``Cluster/connect(to:timeout:tls:logger:)``.
+public nonisolated(nonsending) func withCluster<Value>(
+    at addresses: [String], timeout: Duration = .seconds(10), tls: TLSFiles? = nil,
+    logger: Logger = Logger(label: "holdfast.client"), _ body: nonisolated(nonsending) (Cluster) async throws -> Value
+) async throws -> Value {
+    let cluster = try await Cluster.connect(to: addresses, timeout: timeout, tls: tls, logger: logger)
+    let result: Result<Value, any Error>
+    do { result = .success(try await body(cluster)) } catch { result = .failure(error) }
+    await cluster.close()
+    return try result.get()
 }

@@ -8,6 +8,8 @@ public import HoldfastProtocol
 public protocol ClusterAccess: Sendable {
     /// Sends one request, and retries it under one request id until the timeout. The typed calls, the gateway and the
     /// command line use it.
+    ///
+    /// Cancelling the task ends a read, but not a request that changes something.
     func perform(_ request: Request, timeout: Duration) async -> Response
     /// The entities of a kind. A node runs the kind from now on; the first call in the cluster fixes its number of
     /// shards.
@@ -17,9 +19,12 @@ public protocol ClusterAccess: Sendable {
 extension ClusterAccess {
     /// - Throws: `.unknownKind` if no node has registered the kind.
     package func requireKind(_ kind: String, timeout: Duration) async throws(Failure) {
+        let cluster = ignoringCancellation
         // Only the coordinator can know for sure that a kind does not exist.
-        var isKnown = try await clusterMap(timeout: timeout).kinds.contains { $0.name == kind }
-        if !isKnown { isKnown = try await status(timeout: timeout).shards.contains { $0.shard.hasPrefix(kind + "/") } }
+        var isKnown = try await cluster.clusterMap(timeout: timeout).kinds.contains { $0.name == kind }
+        if !isKnown {
+            isKnown = try await cluster.status(timeout: timeout).shards.contains { $0.shard.hasPrefix(kind + "/") }
+        }
         guard isKnown else {
             throw Failure(
                 .unknownKind, "the cluster has no entity kind named “\(kind)”; a node that runs it registers it")
@@ -28,18 +33,18 @@ extension ClusterAccess {
 
     /// Waits until at least `count` members are up.
     /// - Returns: how many are up. Another node may still know fewer.
-    /// - Throws: `.timedOut`, with the number of members that are up.
+    /// - Throws: `.timedOut`, with the number of members that are up; `.unavailable` if the task is cancelled.
     @discardableResult
     public func waitFor(members count: Int, timeout: Duration = .seconds(60)) async throws(Failure) -> Int {
         let clock = ContinuousClock()
         let end = clock.now + timeout
         var up = 0
         while clock.now < end {
-            if let map = try? await clusterMap(timeout: .seconds(2)) {
+            if let map: ClusterMap = try await poll(.shardMap) {
                 up = map.members.count { $0.status == .up }
                 if up >= count { return up }
             }
-            try? await clock.sleep(for: .milliseconds(50))
+            try await pauseBetweenPolls()
         }
         throw Failure(.timedOut, "waited for \(counted(count, "member")); \(counted(up, "is", "are")) up")
     }
@@ -50,8 +55,8 @@ extension ClusterAccess {
         let clock = ContinuousClock()
         let end = clock.now + timeout
         while clock.now < end {
-            if let status = try? await status(timeout: .seconds(2)), status.isSettled { return }
-            try? await clock.sleep(for: .milliseconds(50))
+            if let status: ClusterStatus = try await poll(.status), status.isSettled { return }
+            try await pauseBetweenPolls()
         }
         throw Failure(.timedOut, "the shards have not settled; `holdfast cluster shards` shows which are behind")
     }
@@ -67,10 +72,22 @@ extension ClusterAccess {
         var watch = SettlingWatch(members: count)
         repeat {
             let asked = ContinuousClock.now - start
-            if let up = watch.judge(try? await status(timeout: .seconds(2)), askedAfter: asked) { return up }
-            try? await Task.sleep(for: .milliseconds(50))
+            if let up = watch.judge(try await poll(.status), askedAfter: asked) { return up }
+            try await pauseBetweenPolls()
         } while ContinuousClock.now - start < timeout
         throw Failure(.timedOut, "the cluster has not settled: \(watch.reason); `holdfast cluster status` shows more")
+    }
+
+    /// One attempt of a wait; nil after a failure that may pass.
+    private func poll<D: Decodable>(_ request: ClusterRequest) async throws(Failure) -> D? {
+        do { return try await document(request, .seconds(2)) as D } catch {
+            if error.code == .closed { throw error }
+            return nil
+        }
+    }
+
+    private func pauseBetweenPolls() async throws(Failure) {
+        do { try await Task.sleep(for: .milliseconds(50)) } catch { throw .cancelled }
     }
 
     /// Questions about all shards of a kind.

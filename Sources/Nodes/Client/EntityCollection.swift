@@ -57,11 +57,30 @@ public struct EntityReference<E: Entity>: Sendable {
     let timeout: Duration
     /// Set by `waiting(upTo:)`.
     var flowLimit: Duration?
+    /// Set by `withCancellation()`.
+    var isCancellable = false
+
+    /// A reference whose commands stop waiting when their task is cancelled.
+    ///
+    /// ```swift
+    /// try await counters["alice"].withCancellation().send(Counter.Increment(by: 1), requestID: "call-1")
+    /// ```
+    /// A cancelled command throws `.notCommitted` if it cannot take effect any more, and `.outcomeUnknown` if it may;
+    /// both have the code `.unavailable`. If the response arrives first, the command returns as usual. Nothing is sent
+    /// from a task that is already cancelled.
+    public func withCancellation() -> EntityReference {
+        var reference = self
+        reference.isCancellable = true
+        return reference
+    }
 
     /// Sends a command and waits for its answer.
     ///
     /// On return the command's events are durable on a majority of the shard's replicas. After lost connections,
     /// failovers and moves it is retried under one request id until the timeout, so it takes effect at most once.
+    ///
+    /// The command is carried out even if the task is cancelled, so clean-up code can send it. To stop waiting instead,
+    /// use ``withCancellation()``.
     /// - Parameters:
     ///   - requestID: any text of 1 to 255 bytes without control characters; the same id sent again (also by another
     ///     process, within the kind's key window: 10 minutes by default) gives the first answer. By default the client
@@ -79,10 +98,12 @@ public struct EntityReference<E: Entity>: Sendable {
         do throws(Failure) {
             try EntityID.validate(bytes)
             let message = try command.encodedMessage(as: .codable)
-            request = .command(
-                EntityCommand(
-                    kind: E.kind, entity: bytes, name: message.name, payload: message.payload,
-                    request: try requestID.map(RequestID.init(key:)), expectedRevision: revision))
+            var encoded = EntityCommand(
+                kind: E.kind, entity: bytes, name: message.name, payload: message.payload,
+                request: try requestID.map(RequestID.init(key:)), expectedRevision: revision)
+            if isCancellable, Task.isCancelled { throw Failure.cancelled }
+            encoded.isCancellable = isCancellable
+            request = .command(encoded)
         } catch {
             throw .notCommitted(error)
         }
@@ -133,7 +154,7 @@ public struct EntityReference<E: Entity>: Sendable {
     ///   `outcome-unknown` if it may have been erased.
     @discardableResult
     public func erase() async throws(Failure) -> UInt64 {
-        let questions = try await channel.questions(about: E.kind, timeout: timeout)
+        let questions = try await channel.ignoringCancellation.questions(about: E.kind, timeout: timeout)
         let id = String(decoding: bytes, as: UTF8.self)
         try await questions.awaitMessages(to: id)
         return try await questions.erase(id).receipt.revision

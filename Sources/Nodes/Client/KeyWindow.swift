@@ -16,7 +16,7 @@ extension ClusterAccess {
         let change = try KeyWindowChange(
             seconds: fraction > 0 && seconds < .max ? seconds + 1 : seconds, keepsLonger: true)
         let entities = try await entities(kind, shards: shards)
-        try await changeKeyWindow(of: E.kind, change, timeout: .seconds(10))
+        try await ignoringCancellation.changeKeyWindow(of: E.kind, change, timeout: .seconds(10))
         return entities
     }
 

@@ -1,4 +1,5 @@
 package import CoreMetrics
+package import HoldfastNode
 internal import Synchronization
 
 /// A swift-metrics backend that keeps its numbers for a scrape.
@@ -18,7 +19,7 @@ package final class TelemetryRegistry: MetricsFactory, Sendable {
     private let count = Atomic(0)
 
     private struct Family {
-        var kind: Exposition.Kind
+        var kind: MetricType
         /// By dimensions, as text.
         var instruments: [String: Instrument] = [:]
     }
@@ -52,7 +53,7 @@ package final class TelemetryRegistry: MetricsFactory, Sendable {
     package func destroyRecorder(_ handler: any RecorderHandler) {}
     package func destroyTimer(_ handler: any TimerHandler) {}
 
-    private func instrument(_ label: String, _ dimensions: [(String, String)], _ kind: Exposition.Kind) -> Instrument {
+    private func instrument(_ label: String, _ dimensions: [(String, String)], _ kind: MetricType) -> Instrument {
         let name = MetricName.name(label)
         let labels = MetricName.labels(dimensions)
         let key = labels.map { "\($0.name)\u{0}\($0.value)" }.joined(separator: "\u{0}")
@@ -158,7 +159,7 @@ private final class Instrument: CounterHandler, FloatingPointCounterHandler, Met
 
     func recordNanoseconds(_ duration: Int64) { record(Double(duration) / 1e9) }
 
-    func write(_ name: String, _ kind: Exposition.Kind, to exposition: inout Exposition) {
+    func write(_ name: String, _ kind: MetricType, to exposition: inout Exposition) {
         let state = state.withLock { $0 }
         switch kind {
         case .histogram: exposition.histogram(name, labels, bounds: Self.bounds, counts: state.counts, sum: state.sum)
@@ -173,7 +174,6 @@ private final class Instrument: CounterHandler, FloatingPointCounterHandler, Met
 package struct Exposition {
     package static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
-    package enum Kind: String, Sendable { case counter, gauge, histogram }
     package typealias Labels = [(name: String, value: String)]
 
     package private(set) var text = ""
@@ -183,7 +183,7 @@ package struct Exposition {
     package init() {}
 
     /// Begins a family of samples. Use each name once, as a scraper refuses duplicates.
-    package mutating func family(_ name: String, _ kind: Kind, _ help: String) {
+    package mutating func family(_ name: String, _ kind: MetricType, _ help: String) {
         names.insert(name)
         text += "# HELP \(name) \(Self.escaped(help, quotes: false))\n# TYPE \(name) \(kind.rawValue)\n"
     }

@@ -1,5 +1,5 @@
 internal import HoldfastDirectory
-public import HoldfastEngine
+internal import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastPrimitives
@@ -40,21 +40,23 @@ public final class Node: ClusterAccess, Service {
     /// Nil if the node's connections have no TLS.
     public let security: TransportSecurity?
     private let certificates: CertificateWatch?
-    private let consumerWatch = Mutex<Task<Void, Never>?>(nil)
-    private let archiveWatch = Mutex<Task<Void, Never>?>(nil)
+    /// For a kind that is registered without a number of shards.
+    private let defaultShards: Int
+    /// The background tasks, which run until the node closes.
+    private let tasks = Mutex<[Task<Void, Never>]>([])
+    /// Ends before the others, after its last round.
     private let archiving = Mutex<Task<Void, Never>?>(nil)
     let monitor = Monitor()
-    private let monitoring = Mutex<Task<Void, Never>?>(nil)
     private let ready: Latch
     private let ended: Latch
     private let watchdog: Watchdog
-    private let isStopped = Atomic(false)
+    private let stopping = Mutex<Task<Void, Never>?>(nil)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
     init(
         id: NodeID, address: String, advertisedAddress: String, group: MultiThreadedEventLoopGroup,
         core: NIOLoopBound<NodeLoop>, journal: Journal, watchdog: Watchdog, ready: Latch, ended: Latch,
-        security: TransportSecurity?, configuration: NodeConfiguration
+        security: TransportSecurity?, configuration: NodeConfiguration, defaultShards: Int
     ) {
         self.id = id
         self.address = address
@@ -68,15 +70,23 @@ public final class Node: ClusterAccess, Service {
         self.ended = ended
         self.security = security
         self.configuration = configuration
+        self.defaultShards = defaultShards
         certificates = security.map { CertificateWatch($0, logger: configuration.logger) }
         certificates?.start(on: loop)
         loop.execute { [self] in core.value.node = self }
-        monitoring.withLock { $0 = Task { await monitor.run(self) } }
-        if configuration.engine.retainedEntries != nil {
-            consumerWatch.withLock { $0 = Task { await watchConsumers() } }
-        }
-        archiveWatch.withLock { $0 = Task { await watchArchive() } }
+        runUntilClosed { await $0.monitor.run($0) }
+        runUntilClosed { await $0.watchArchive() }
+        if configuration.engine.retainedEntries != nil { runUntilClosed { await $0.watchConsumers() } }
+        if let reporter = MetricsReporter(node: id) { runUntilClosed { await reporter.run($0) } }
         if let archiver = configuration.archiver { archiving.withLock { $0 = Task { await archiver(self) } } }
+    }
+
+    /// The idle event loop outlives `stop`, because a loop that has shut down drops its work silently. This way every
+    /// late call reaches `Calls`, which rejects it, and requests need no lock.
+    deinit { group.shutdownGracefully { _ in } }
+
+    private func runUntilClosed(_ body: @escaping @Sendable (Node) async -> Void) {
+        tasks.withLock { $0.append(Task { await body(self) }) }
     }
 
     /// Reports to the engine how far the archive goes. It trims nothing beyond that.
@@ -121,14 +131,26 @@ public final class Node: ClusterAccess, Service {
 
     /// Opens the journal, recovers, listens, and finds the cluster: founds it, joins it, or returns to it.
     ///
-    /// Returns once the node listens and knows its cluster; `waitUntilReady` waits until it serves.
+    /// Returns once the node listens and knows its cluster; `waitUntilReady` waits until it serves. The node runs
+    /// until ``stop()`` or ``run()`` returns; ``withNode(_:kinds:_:)`` stops it for you. If swift-metrics has been
+    /// bootstrapped by now, the node reports its metrics there.
     /// - Throws: `NodeError`, with a message that says what is wrong and what to do. If the start fails, the node's
     ///   file is unchanged.
     public static func start(_ configuration: NodeConfiguration, kinds: [any Entity.Type] = []) async throws -> Node {
-        for flaw in kinds.compactMap({ $0.flawOfKind }) { throw NodeError(.configuration, flaw) }
+        try await start(configuration, kinds: kinds, defaultShards: shardsByDefault)
+    }
+
+    package static let shardsByDefault = 10
+
+    package static func start(_ configuration: NodeConfiguration, kinds: [any Entity.Type], defaultShards: Int)
+        async throws -> Node
+    {
+        for kind in kinds {
+            if let flaw = kind.flawOfKind ?? kind.nameConflict(with: kinds) { throw NodeError(.configuration, flaw) }
+        }
         var configuration = configuration
         configuration.engine.expectsArchive = configuration.archiver != nil
-        let starter = try await NodeStarter(configuration)
+        let starter = try await NodeStarter(configuration, defaultShards: defaultShards)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do { return try await starter.start(kinds, on: group) } catch {
             try? await group.shutdownGracefully()
@@ -143,8 +165,10 @@ public final class Node: ClusterAccess, Service {
     ///
     /// Does not wait for shards that have lost their majority: `obstacles()` names them. Does wait for a kind that the
     /// cluster does not have: register it first, with `entities(_:shards:)`.
+    /// - Throws: `NodeError` if the node stops first, or `CancellationError`.
     public func waitUntilServing() async throws {
         while !(try await onLoop { !$0.hasStopped && $0.engine.isServing }) {
+            if await hasStopped { throw failure ?? NodeError(.fault, "the node has been stopped") }
             try await Task.sleep(for: .milliseconds(10))
         }
     }
@@ -156,19 +180,36 @@ public final class Node: ClusterAccess, Service {
         BlockingThread.run("holdfast-certificates") { certificates.reload(isForced: true) }
     }
 
-    /// Runs until the node fails or its service group shuts down; then transfers its shards, flushes and closes.
+    // MARK: Stopping
+
+    /// Runs until the node fails, its service group shuts down, the task is cancelled, or ``stop()`` is called.
+    ///
+    /// In each case the node is closed and its data directory is free when this returns or throws.
+    /// - Throws: `NodeError` if the node has failed, or `CancellationError`.
     public func run() async throws {
-        try await withGracefulShutdownHandler {
-            try await ended.wait()
-        } onGracefulShutdown: { [self] in
-            Task { await stop() }  // The bridge from a signal to async code; `run` waits for its end.
+        do {
+            try await withGracefulShutdownHandler {
+                try await ended.wait()
+            } onGracefulShutdown: { [self] in
+                _ = beginStop(handingOver: true)
+            }
+        } catch {
+            await stop()
+            throw failure ?? error
         }
+    }
+
+    /// Why the node could not continue, or could not flush its journal when it stopped.
+    package var failure: (any Error)? { ended.failure }
+
+    private var hasStopped: Bool {
+        get async { (try? await onLoop { $0.hasStopped }) ?? true }
     }
 
     /// Begins to transfer this node's shards to others, and still forwards requests: for a program that closes its
     /// clients' connections before it calls `stop`, which does the same.
     public func handOver() {
-        if !isStopped.load(ordering: .acquiring) { beginHandOver() }
+        if stopping.withLock({ $0 == nil }) { beginHandOver() }
     }
 
     private func beginHandOver() {
@@ -176,12 +217,33 @@ public final class Node: ClusterAccess, Service {
         loop.execute { [core] in core.value.turn { $0.handOver() } }
     }
 
-    /// Transfers this node's shards, flushes, and closes. Idempotent.
+    /// Transfers this node's shards, flushes, and closes.
+    ///
+    /// On return the data directory is free, even in a cancelled task or if another task began the stop. Calls are served
+    /// until the shards are transferred. Those still in flight then end as *not committed* or *outcome unknown*, and
+    /// later ones fail at once with the code `.closed`.
     ///
     /// If the cluster has an archive, it waits up to `handOverTimeout` until that has all answered commands. It logs a
     /// warning if some may be missing there.
-    public func stop() async {
-        guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
+    public func stop() async { await beginStop(handingOver: true).value }
+
+    /// Closes without transferring shards, like a crash: for tests.
+    package func abandon() async { await beginStop(handingOver: false).value }
+
+    /// All callers share one task, which none of them can cancel.
+    private func beginStop(handingOver: Bool) -> Task<Void, Never> {
+        stopping.withLock { stopping in
+            if let stopping { return stopping }
+            let task = Task {
+                if handingOver, await !hasStopped { await completeHandOver() }
+                await close()
+            }
+            stopping = task
+            return task
+        }
+    }
+
+    private func completeHandOver() async {
         beginHandOver()
         let clock = ContinuousClock()
         var end = (handOverBegan.withLock { $0 } ?? clock.now) + configuration.handOverTimeout
@@ -195,7 +257,7 @@ public final class Node: ClusterAccess, Service {
         archiving.withLock { $0 }?.cancel()
         while clock.now < end {
             let isBusy = try? await onLoop {
-                $0.engine.isHandingOver || $0.engine.isWriting || $0.engine.isCheckpointing
+                !$0.hasStopped && ($0.engine.isHandingOver || $0.engine.isWriting || $0.engine.isCheckpointing)
             }
             guard isBusy ?? false else { break }
             try? await clock.sleep(for: .milliseconds(10))
@@ -207,55 +269,61 @@ public final class Node: ClusterAccess, Service {
         }
         // Announces an orderly shutdown, so that the peers do not suspect the last commands of a crash.
         try? await onLoop { $0.turn { $0.announceExit() } }
-        await close()
-        ready.open(.failure(NodeError(.fault, "the node was stopped before it was ready")))
-        ended.open()
-    }
-
-    /// Closes without transferring shards, like a crash: for tests.
-    package func abandon() async {
-        guard !isStopped.exchange(true, ordering: .acquiringAndReleasing) else { return }
-        await close()
-        ready.open(.failure(NodeError(.fault, "the node was abandoned before it was ready")))
-        ended.open()
     }
 
     private func close() async {
         let core = core
         certificates?.stop()
-        consumerWatch.withLock { $0 }?.cancel()
-        let tasks = [monitoring.withLock { $0 }, archiveWatch.withLock { $0 }, archiving.withLock { $0 }]
+        let tasks: [Task<Void, Never>?] = tasks.withLock { $0 } + [archiving.withLock { $0 }]
         for task in tasks { task?.cancel() }
         try? await loop.flatSubmit {
             core.value.stop()
             core.value.node = nil
             return core.value.transport.close()
         }.get()
-        // They use the loop, which ends below.
         for task in tasks { await task?.value }
         let error = await BlockingThread.value("holdfast-close") { [journal] in journal.close() }
+        ready.open(.failure(NodeError(.fault, "the node was stopped before it was ready")))
         // A requested stop fails if acknowledged data did not reach the disk.
-        if let error { ended.open(.failure(NodeError(error))) }
-        try? await group.shutdownGracefully()
+        ended.open(error.map { .failure(NodeError($0)) } ?? .success(()))
     }
 
     // MARK: Requests
 
-    /// The entities of an existing kind. Once a node serves, it knows every kind that it was started with and that a
-    /// program has registered.
+    /// The entities of a kind that the cluster has, or that this node was started with.
+    ///
+    /// If the node was started with the kind and the cluster does not have it yet, this registers it with 10 shards. To
+    /// choose another number, call ``entities(_:shards:)`` first.
     public func entities<E: Entity>(_ kind: E.Type, timeout: Duration = .seconds(10)) async throws(Failure)
         -> EntityCollection<E>
     {
-        try await requireKind(kind.kind, timeout: timeout)
+        do { try await requireKind(kind.kind, timeout: timeout) } catch {
+            guard error.code == .unknownKind, await runningKinds().contains(where: { $0.entity == kind }) else {
+                throw error
+            }
+            try await registerWithDefaultShards(kind.kind, timeout: timeout)
+        }
         return EntityCollection(channel: self, timeout: timeout)
+    }
+
+    private func registerWithDefaultShards(_ kind: String, timeout: Duration) async throws(Failure) {
+        do {
+            _ = try await change(.registerKind(name: kind, shards: defaultShards, replication: nil), timeout: timeout)
+        } catch {
+            // Another node may just have registered the kind with a different number.
+            guard error.code.rawValue == DirectoryRefusal.Code.shardCountFixed.rawValue else { throw error }
+        }
     }
 
     /// The entities of a kind, which this node runs from now on. Registers it with this number of shards if the cluster
     /// does not have it.
+    /// - Throws: `.malformed` if the node already runs another type with the same `kind`.
     public func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
         let runtime = KindRuntime.withForms([kind])[0]
-        try? await onLoop { $0.turn { $0.register(runtime) } }
+        // The engine keeps the first type of each name, so only one of two concurrent callers passes the check below.
+        try? await onLoop { if !$0.hasStopped { $0.turn { $0.register(runtime) } } }
+        if let flaw = E.nameConflict(with: await runningKinds().map { $0.entity }) { throw Failure(.malformed, flaw) }
         try await register(E.kind, shards: shards, isTagged: configuration.taggedKinds.contains(E.kind))
         return EntityCollection(channel: self, timeout: .seconds(10))
     }
@@ -282,12 +350,39 @@ public final class Node: ClusterAccess, Service {
     func untraced(_ request: Request, timeout: Duration) async -> Response {
         if let problem = request.lengthProblem { return .failed(problem) }
         let span = timeout.span
+        let caller = CancellableCaller(of: request)
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
         return await withUnsafeContinuation { continuation in
             loop.execute { [core] in
-                core.value.calls.begin(request, timeout: span) { continuation.resume(returning: $0) }
+                core.value.calls.begin(request, timeout: span, caller: caller) { continuation.resume(returning: $0) }
             }
         }
+    }
+}
+
+/// Starts a node, runs `body`, and stops the node, even if `body` throws or the task is cancelled.
+///
+/// Like ``Node/start(_:kinds:)``, it does not wait for the other nodes of the cluster.
+/// - Throws: `NodeError` if the node could not start or has failed; otherwise what `body` throws.
+public nonisolated(nonsending) func withNode<Value>(
+    _ configuration: NodeConfiguration, kinds: [any Entity.Type] = [],
+    _ body: nonisolated(nonsending) (Node) async throws -> Value
+) async throws -> Value {
+    let node = try await Node.start(configuration, kinds: kinds)
+    let result: Result<Value, any Error>
+    do { result = .success(try await body(node)) } catch { result = .failure(error) }
+    await node.stop()
+    if let failure = node.failure { throw failure }
+    return try result.get()
+}
+
+extension Entity {
+    /// Why a node cannot run this type beside the others; nil if it can.
+    fileprivate static func nameConflict(with others: [any Entity.Type]) -> String? {
+        guard let other = others.first(where: { $0.kind == kind && $0 != Self.self }) else { return nil }
+        return
+            "\(String(reflecting: Self.self)) and \(String(reflecting: other)) both have the kind “\(kind)”, so they "
+            + "would share their entities. Give one of them another `kind`"
     }
 }
 
@@ -316,15 +411,16 @@ extension Node {
         _ entity: WatchedEntity, _ body: @escaping @Sendable () -> Void
     ) async -> @Sendable () -> Void {
         guard let key = try? await onLoop({ $0.watch(entity, body) }) else { return {} }
-        return { [loop, core] in loop.execute { core.value.unwatch(entity, key) } }
+        return { [self] in loop.execute { [core] in core.value.unwatch(entity, key) } }
     }
 
     /// The node's current figures; nil if it has stopped.
     public func measurements() async -> NodeMeasurements? {
         let health = journal.health
         let readers = monitor.lags.withLock { $0 }
-        return try? await onLoop { core in
-            NodeMeasurements(
+        return try? await onLoop { core -> NodeMeasurements? in
+            guard !core.hasStopped else { return nil }
+            return NodeMeasurements(
                 node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,
                 clients: core.transport.clientsConnected, journalLatency: core.journalLatency,
                 walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes,
@@ -336,34 +432,4 @@ extension Node {
     func onLoop<Value: Sendable>(_ body: @escaping @Sendable (NodeLoop) -> Value) async throws -> Value {
         try await loop.submit { [core] in body(core.value) }.get()
     }
-}
-
-/// A node's counters, since its start, and measurements.
-public struct NodeMeasurements: Sendable {
-    /// The node's number.
-    public var node: NodeID
-    /// Groups, callers and peers.
-    public var engine: EngineHealth
-    /// Connections.
-    public var transport: TransportStatistics
-    /// Clients connected on the cluster's own protocol.
-    public var clients: Int
-    /// From passing a batch to the journal until it is durable, in nanoseconds.
-    public var journalLatency: Histogram
-    /// The size of SQLite's write-ahead log.
-    public var walBytes: Int
-    /// Whether a long read prevents the write-ahead log from being reused.
-    public var isWALHeld = false
-    /// Free space on the journal's disk; `.max` if unknown.
-    public var freeBytes: UInt64
-    /// Those of the whole cluster.
-    package var problems: [Problem] = []
-    /// The read models that this node writes and, on the coordinator, the consumers.
-    package var readers: [ReaderLag] = []
-    /// The part of the write-ahead log that is not in the database yet.
-    package var uncopiedWALBytes = 0
-    /// What each job of the journal's maintenance has yet to do.
-    package var debts: [(job: String, amount: Int)] = []
-    /// Whether commands are slowed so that maintenance keeps up.
-    package var isSlowed = false
 }

@@ -155,11 +155,19 @@ struct Call: Sendable {
                 RequestFailure(
                     .notCommitted, .timedOut, "nothing happened before the deadline. The last attempt: \(last)"))
         }
-        let doubt =
-            if case .command = request {
-                "the command may have taken effect. Send it again with the same request id to find out."
-            } else { "the change may have taken effect." }
         return .failed(RequestFailure(.unknown, .timedOut, "no answer came before the deadline; " + doubt))
+    }
+
+    /// The result when the call is ended before its deadline.
+    mutating func interrupted(by reason: Failure) -> Response {
+        if correlation != nil { noteUnknown() }
+        guard mayHaveHappened else { return .failed(RequestFailure(.notCommitted, reason)) }
+        return .failed(RequestFailure(.unknown, reason.code, "\(reason.message); \(doubt)"))
+    }
+
+    private var doubt: String {
+        guard case .command = request else { return "the change may have taken effect." }
+        return "the command may have taken effect. Send it again with the same request id to find out."
     }
 
     private mutating func noteUnknown() {

@@ -1,5 +1,5 @@
 internal import DequeModule
-internal import HoldfastEntities
+package import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
 
@@ -122,11 +122,17 @@ public struct CallTable: Sendable {
         }
     }
 
+    /// Ends a call whose caller no longer waits. Does nothing if the call has already ended.
+    package mutating func cancel(_ id: CallID, now: Instant) {
+        guard let position = position(of: id) else { return }
+        finish(position, slots[position].call.interrupted(by: .cancelled), now)
+    }
+
     /// Ends every call: the client is closing.
     public mutating func close(now: Instant) {
         for queue in queues.keys { queues[queue]?.waiting = [] }
         for position in slots.indices where !slots[position].hasEnded {
-            finish(position, slots[position].call.expired(), now)
+            finish(position, slots[position].call.interrupted(by: .closed), now)
         }
     }
 
@@ -237,6 +243,11 @@ public struct CallTable: Sendable {
         slots[position].hasEnded = true
         count -= 1
     }
+}
+
+extension Failure {
+    package static let cancelled = Failure(.unavailable, "the task was cancelled")
+    package static let closed = Failure(.closed, "this node or client has been shut down, and accepts no more calls")
 }
 
 extension RequestFailure {

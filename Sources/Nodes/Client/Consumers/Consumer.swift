@@ -73,7 +73,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
                 }
                 if changes == nil { changes = try await consumer.open() }
                 return try await changes?.next()
-            } catch is CancellationError { return nil } catch let error as FeedError {
+            } catch _ where Task.isCancelled { return nil } catch let error as FeedError {
                 throw consumer.claim.value?.explaining(error) ?? error
             }
         }

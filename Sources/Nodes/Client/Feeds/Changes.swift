@@ -79,7 +79,8 @@ package final class BatchPositions: Sendable {
 ///
 /// The cluster stores nothing for the reader, which can therefore be slow or pause for a day. Waits while the cluster
 /// is unreachable. Throws `FeedError` if the events at a position are trimmed or it belongs to another history, and
-/// `Failure` for an event that this program cannot read.
+/// `Failure` for an event that this program cannot read. Either has the code `.closed` once the node or client has
+/// been shut down.
 public struct Changes<E: Entity>: AsyncSequence, Sendable {
     /// The type of the changes.
     public typealias Element = Change<E>
@@ -156,6 +157,8 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
                 guard let read = try await batches?.next() else { return false }
                 (batch, failure) = Change<E>.read(read, wanted)
                 return read.hasMore || !read.events.isEmpty
+            } catch _ where Task.isCancelled {
+                return false
             } catch let error as FeedError where error.failure.retryAfterMilliseconds != nil {
                 return false
             } catch let error as HoldfastEntities.Failure where error.retryAfterMilliseconds != nil {

@@ -19,6 +19,7 @@ struct NodeStarter: Sendable {
     private let configuration: NodeConfiguration
     private let listen: NetworkAddress
     private let seeds: [NetworkAddress]
+    private let defaultShards: Int
     private var network = TransportSettings()
 
     /// How this node gets into its cluster.
@@ -41,7 +42,8 @@ struct NodeStarter: Sendable {
     }
 
     /// Checks the configuration, without touching the folder or a port.
-    init(_ configuration: NodeConfiguration) async throws(NodeError) {
+    init(_ configuration: NodeConfiguration, defaultShards: Int = Node.shardsByDefault) async throws(NodeError) {
+        self.defaultShards = defaultShards
         self.configuration = configuration
         listen = try Self.address(configuration.listenAddress, "the address to listen on")
         seeds = try configuration.seeds.map { (seed) throws(NodeError) in try Self.address(seed, "a seed") }
@@ -120,7 +122,7 @@ struct NodeStarter: Sendable {
         return Node(
             id: membership.ids.node, address: reserved.description, advertisedAddress: advertised, group: group,
             core: core, journal: journal, watchdog: watchdog, ready: ready, ended: ended, security: network.security,
-            configuration: configuration)
+            configuration: configuration, defaultShards: defaultShards)
     }
 
     // MARK: Steps

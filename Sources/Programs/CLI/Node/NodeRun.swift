@@ -24,7 +24,7 @@ struct NodeRun: Sendable {
 
     private var logger: Logger { configuration.logger }
 
-    static let shardsByDefault = 10
+    static let shardsByDefault = Node.shardsByDefault
     /// Ends the process if the node has not stopped this long after a signal.
     private static let stopMax = Duration.seconds(15)
     /// The same limit for a node whose event loop is blocked, so that it cannot hand over its shards.
@@ -69,7 +69,9 @@ struct NodeRun: Sendable {
 
     private func serve(_ stop: StopSignal, _ reload: ReloadSignal) async throws {
         // A signal must cancel both the start, which may still be looking for seeds, and the services.
-        let starting = Task { try await Node.start(configuration, kinds: kinds) }
+        let starting = Task {
+            try await Node.start(configuration, kinds: kinds, defaultShards: shards ?? Self.shardsByDefault)
+        }
         stop.onReceive { starting.cancel() }
         let node: Node
         do {
@@ -108,7 +110,8 @@ struct NodeRun: Sendable {
         stop.onReceive { application.handOverInTime() }
         let group = ServiceGroup(configuration: ServiceGroupConfiguration(services: services, logger: .silent))
         stop.onReceive { Task { await group.triggerGracefulShutdown() } }
-        try await group.run()
+        // When the node fails, the services that use it may throw before it has closed. Its error decides the exit code.
+        do { try await group.run() } catch { throw node.failure ?? error }
     }
 
     /// Nil if the application has set up a metrics system, as a second bootstrap in a process traps.

@@ -1,7 +1,7 @@
 internal import Synchronization
 
 /// An event that happens or fails once. Any number of tasks may wait for it.
-final class Latch: Sendable {
+package final class Latch: Sendable {
     private struct State {
         var result: Result<Void, any Error>?
         var waiters: [UInt64: CheckedContinuation<Void, any Error>] = [:]
@@ -10,8 +10,15 @@ final class Latch: Sendable {
     private let state = Mutex(State())
     private let lastKey = Atomic<UInt64>(0)
 
+    package init() {}
+
+    /// Nil unless the event has failed.
+    package var failure: (any Error)? {
+        if case .failure(let error)? = state.withLock({ $0.result }) { error } else { nil }
+    }
+
     /// Later calls are ignored.
-    func open(_ result: Result<Void, any Error> = .success(())) {
+    package func open(_ result: Result<Void, any Error> = .success(())) {
         let waiters = state.withLock { state in
             state.result = state.result ?? result
             return exchange(&state.waiters, with: [:])
@@ -20,7 +27,7 @@ final class Latch: Sendable {
     }
 
     /// - Throws: the failure, or `CancellationError` if the task is cancelled first.
-    func wait() async throws {
+    package func wait() async throws {
         let key = lastKey.add(1, ordering: .relaxed).newValue
         try await withTaskCancellationHandler {
             try await withCheckedThrowingContinuation { continuation in

@@ -1,0 +1,253 @@
+internal import HoldfastEngine
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastTransport
+
+/// The metrics of a node. The gateway adds those of HTTP and the process.
+extension MetricDefinition<NodeMeasurements> {
+    /// A histogram whose values are divided by `unit`: 1e9 turns nanoseconds into seconds.
+    private init(
+        _ name: String, _ meaning: String, concern: String = "", per unit: Double,
+        _ value: @escaping @Sendable (NodeMeasurements) -> Histogram
+    ) {
+        self.init(name, .histogram, [], meaning, concern: concern) { node in
+            let histogram = value(node)
+            let bounds = histogram.counts.indices.compactMap(histogram.bound).map { Double($0) / unit }
+            let sum = Double(histogram.sum) / unit
+            return [Sample([], .histogram(bounds: bounds, counts: histogram.counts, sum: sum))]
+        }
+    }
+
+    /// One sample for each kind and type of work.
+    private init(
+        _ name: String, work meaning: String, concern: String = "",
+        _ value: @escaping @Sendable (EngineHealth.Work) -> Sample.Value
+    ) {
+        self.init(name, .gauge, ["kind", "type"], meaning, concern: concern) { node in
+            node.engine.work.map { Sample([$0.kind, $0.type], value($0)) }
+        }
+    }
+
+    /// One sample for each consumer, or for each read model and kind.
+    private init(
+        _ name: String, ofConsumers: Bool, _ meaning: String, _ value: @escaping @Sendable (ReaderLag) -> Int
+    ) {
+        self.init(name, .gauge, ["name", "kind"], meaning) { node in
+            node.readers.filter { $0.isConsumer == ofConsumers }.map {
+                Sample($0.name, $0.kind, value: value($0))
+            }
+        }
+    }
+
+    package static let ofNode: [Self] = [
+        Self("holdfast_problems", .gauge, ["problem"], "Problems of the whole cluster, for each type.") { node in
+            ProblemType.allCases.map { type in Sample(type.rawValue, value: node.problems.count { $0.type == type }) }
+        },
+        Self(
+            "holdfast_problem_start_time_seconds", .gauge, ["problem", "nodes", "subject"],
+            "When each current problem began, in Unix time."
+        ) { node in
+            node.problems.map { problem in
+                let start = problem.since.flatMap { WallTime(iso8601: $0) } ?? .zero
+                let nodes = problem.nodes.map(\.description).joined(separator: ",")
+                return Sample(problem.name, nodes, problem.subject, value: start.milliseconds / 1_000)
+            }
+        },
+        Self(
+            "holdfast_consumer_lag_entries", ofConsumers: true,
+            "Log entries that a consumer has not acknowledged; only on the coordinator."
+        ) { Int(clamping: $0.entries) },
+        Self("holdfast_consumer_lag_seconds", ofConsumers: true, "Age of its oldest unacknowledged event.") {
+            Int(clamping: $0.seconds)
+        },
+        Self(
+            "holdfast_read_model_lag_entries", ofConsumers: false, "Log entries that a read model written here lacks."
+        ) { Int(clamping: $0.entries) },
+        Self("holdfast_read_model_lag_seconds", ofConsumers: false, "Age of the oldest event that it lacks.") {
+            Int(clamping: $0.seconds)
+        },
+        Self(
+            "holdfast_commands_total", .counter, ["kind", "outcome"],
+            "Commands decided here: committed, refused, unchanged, repeated or rejected."
+        ) { node in
+            node.kinds.flatMap { kind in
+                [
+                    Sample(kind.kind, "committed", value: kind.committed),
+                    Sample(kind.kind, "refused", value: kind.refused),
+                    Sample(kind.kind, "unchanged", value: kind.unchanged),
+                    Sample(kind.kind, "repeated", value: kind.repeated),
+                    Sample(kind.kind, "rejected", value: kind.rejected),
+                ]
+            }
+        },
+        Self("holdfast_reads_total", .counter, ["kind"], "Reads answered here.") { node in
+            node.kinds.map { Sample($0.kind, value: $0.reads) }
+        },
+        Self(
+            "holdfast_requests_failed_total", .counter, ["outcome"],
+            "Failed requests: not_committed, unknown or invalid.",
+            concern: "`unknown` grows"
+        ) { node in
+            [
+                Sample("not_committed", value: node.engine.tally.notCommitted),
+                Sample("unknown", value: node.engine.tally.unknown),
+                Sample("invalid", value: node.engine.tally.invalid),
+            ]
+        },
+        Self(
+            "holdfast_requests_refused_overload_total", .counter, "Requests refused under overload.",
+            concern: "growing: add nodes, or send less"
+        ) { $0.engine.tally.overloaded },
+        Self(
+            "holdfast_entities_quarantined", .gauge,
+            "Entities requested here that this program cannot read, or that differ between replicas."
+        ) { $0.engine.tally.quarantined },
+        Self(
+            "holdfast_states_compared_total", .counter,
+            "States that this owner compared between replicas."
+        ) { $0.engine.tally.statesCompared },
+        Self(
+            "holdfast_states_differing_total", .counter, "Compared states that differed.",
+            concern: "above 0: the node's log says which"
+        ) { $0.engine.tally.statesDiffering },
+        Self("holdfast_requests_forwarded_total", .counter, "Requests forwarded to another node.") {
+            $0.engine.tally.forwarded
+        },
+        Self(
+            "holdfast_leaderships_gained_total", .counter,
+            "Elections and transfers that made this node a shard's owner."
+        ) { $0.engine.tally.leadershipsGained },
+        Self(
+            "holdfast_leaderships_lost_total", .counter, "Shards that this node owned and lost.",
+            concern: "growing without restarts: a slow disk or network"
+        ) { $0.engine.tally.leadershipsLost },
+        Self(
+            "holdfast_commit_seconds", "From a command's arrival at its owner to its commit.",
+            concern: "rising: compare `holdfast_journal_write_seconds`", per: 1e9
+        ) { $0.engine.tally.commitLatency },
+        Self("holdfast_batch_operations", "Operations per batch for the journal.", per: 1) {
+            $0.engine.tally.batchOperations
+        },
+        Self("holdfast_replicas", .gauge, "Groups with a replica here, including the directory.") {
+            $0.engine.replicas
+        },
+        Self("holdfast_shards_owned", .gauge, "Groups that this node leads.") { $0.engine.led },
+        Self(
+            "holdfast_requests_waiting", .gauge, ["for"],
+            "Accepted requests that wait for anything, commit, disk, leader or other_node."
+        ) { node in
+            [
+                Sample("anything", value: node.engine.pending), Sample("commit", value: node.engine.uncommitted),
+                Sample("disk", value: node.engine.loading), Sample("leader", value: node.engine.ownerless),
+                Sample("other_node", value: node.engine.forwarding),
+            ]
+        },
+        Self(
+            "holdfast_work_waiting",
+            work: "Pending messages, timers and effects of shards owned here.",
+            concern: "growing: a receiver or handler is too slow"
+        ) { .whole($0.waiting) },
+        Self(
+            "holdfast_work_parked", work: "Messages and effects that wait for an operator."
+        ) { .whole($0.parked) },
+        Self(
+            "holdfast_work_oldest_seconds",
+            work: "Age of the oldest unparked item; for timers, time overdue.",
+            concern: "growing: a receiver or handler fails, or timers are suspended"
+        ) { .fraction(Double($0.longest.milliseconds) / 1_000) },
+        Self(
+            "holdfast_backlog_ratio", .gauge, ["kind", "type", "target"],
+            "Share of its bound that the fullest shard owned here uses, for each receiver, handler, and for timers."
+        ) { node in
+            node.engine.backlogs.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+                .map { Sample($0.key, .fraction($0.value)) }
+        },
+        Self(
+            "holdfast_keys", .gauge, ["kind"], "Idempotency keys that the replicas here remember."
+        ) { node in
+            node.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .whole($0.value.count)) }
+        },
+        Self(
+            "holdfast_keys_ratio", .gauge, ["kind"], "Share of `keys-max` that the fullest replica here uses."
+        ) { node in
+            node.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .fraction($0.value.ratio)) }
+        },
+        Self(
+            "holdfast_peers_connected", .gauge, "Other nodes connected."
+        ) { $0.engine.peersConnected },
+        Self("holdfast_coordinator", .gauge, "The coordinator's node number; 0 if this node reaches none.") {
+            $0.engine.coordinator?.rawValue ?? 0
+        },
+        Self("holdfast_starts_total", .counter, "Starts of a process on this node's journal.") {
+            $0.engine.starts
+        },
+        Self(
+            "holdfast_disk_impaired", .gauge, "1 while the disk is full or stalled."
+        ) { $0.engine.isDiskImpaired ? 1 : 0 },
+        Self(
+            "holdfast_replication_lag_entries", .gauge, ["peer"],
+            "Entries that a follower lacks in all shards owned here."
+        ) { node in node.engine.lag.map { Sample($0.node.description, value: $0.total) } },
+        Self(
+            "holdfast_replication_lag_largest_entries", .gauge, ["peer"], "The same in the shard where it lacks most."
+        ) { node in node.engine.lag.map { Sample($0.node.description, value: $0.largest) } },
+        Self(
+            "holdfast_archive_restorable_time_seconds", .gauge,
+            "A restore from the archive has every command answered before this Unix time. Only on the coordinator.",
+            concern: "over three minutes ago: the archive is behind or damaged"
+        ) { $0.engine.archiveRestorable.map { $0 / 1_000 } },
+        Self("holdfast_wal_bytes", .gauge, "Bytes of SQLite's write-ahead log.") { $0.walBytes },
+        Self(
+            "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over."
+        ) { $0.isWALHeld ? 1 : 0 },
+        Self("holdfast_wal_uncopied_bytes", .gauge, "Bytes of that log that are not in the database yet.") {
+            $0.uncopiedWALBytes
+        },
+        Self(
+            "holdfast_maintenance_debt", .gauge, ["task"],
+            "Background work that the journal owes: rows for checkpoint, trimming, keys and index; entities for erasure."
+        ) { node in node.debts.map { Sample($0.job, value: $0.amount) } },
+        Self(
+            "holdfast_maintenance_slows_commands", .gauge, "1 while commands are slowed so that this work keeps up.",
+            concern: "often 1: the disk is too slow for the load"
+        ) { $0.isSlowed ? 1 : 0 },
+        Self(
+            "holdfast_disk_free_bytes", .gauge, "Free space on the journal's disk."
+        ) { node in node.freeBytes == .max ? nil : node.freeBytes },
+        Self(
+            "holdfast_journal_write_seconds", "From a batch's hand-over to the journal to its flush.",
+            concern: "rising: the disk is slow", per: 1e9
+        ) { $0.journalLatency },
+        Self("holdfast_clients_connected", .gauge, "Native clients connected.") {
+            $0.clients
+        },
+        Self(
+            "holdfast_accepts_paused_total", .counter,
+            "Pauses in accepting nodes and clients, for lack of file descriptors or memory.",
+            concern: "growing: raise the limit of open files"
+        ) { $0.transport.acceptsPaused },
+        Self("holdfast_frames_received_total", .counter, "Frames from nodes and clients.") {
+            $0.transport.framesReceived
+        },
+        Self("holdfast_frames_sent_total", .counter, "Frames to nodes and clients.") {
+            $0.transport.framesSent
+        },
+        Self("holdfast_network_received_bytes_total", .counter, "Bytes of frames received.") {
+            $0.transport.bytesReceived
+        },
+        Self("holdfast_network_sent_bytes_total", .counter, "Bytes of frames sent.") { $0.transport.bytesSent },
+        Self(
+            "holdfast_frames_refused_total", .counter, "Frames refused by a full queue.",
+            concern: "growing: a node or the network is too slow"
+        ) { $0.transport.refusedFull },
+        Self(
+            "holdfast_protocol_violations_total", .counter, "Connections closed for invalid frames.",
+            concern: "growing: another program connects to this port"
+        ) { $0.transport.violations },
+    ]
+}
+
+extension NodeMeasurements {
+    /// Those of entities; the directory has no name.
+    fileprivate var kinds: [KindCounters.Counts] { engine.tally.kinds.filter { !$0.kind.isEmpty } }
+}
