@@ -11,6 +11,7 @@ import Testing
     private static let replacements = [
         #"program: builtProgram("Bank")"#: #"program: builtProgram("holdfast-examples")"#,
         #"NodeConfiguration(dataDirectory: "data")"#: "configuration",
+        #"let directory = "data""#: "",
     ]
 
     private static func text(_ path: String) throws -> String {
@@ -51,7 +52,8 @@ import Testing
 
     @Test func `every Swift block of every document is in code that tests run`() throws {
         // Tests/Releases is mostly compiled without being run.
-        let sources = try Self.files(".swift", in: "Tests", "Sources/Programs/Examples")
+        let neighbours = "tools/system/NeighbourPackage/Sources"
+        let sources = try Self.files(".swift", in: "Tests", "Sources/Programs/Examples", neighbours)
             .filter { !$0.hasPrefix("Tests/Releases") }.map { Self.code(try Self.text($0)) }
         var count = 0
         for page in try ["README.md"] + Self.files(".md", in: "docs", "Sources") {
