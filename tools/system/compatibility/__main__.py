@@ -1,7 +1,7 @@
 """Replays the calls that succeeded with earlier releases, and fails if a result has changed.
 
 Tests/Releases/Transcript/corrections.toml lists the accepted differences. After a change of it, HOLDFAST_REWRITE=1
-updates docs/operate/upgrade.md, and changed.jsonl, which has what the listed calls give now.
+updates docs/reference/compatibility.md, and changed.jsonl, which has what the listed calls give now.
 Exit codes: 0 passed, 1 failed, 69 a program is not installed.
 """
 

@@ -1,4 +1,4 @@
-"""The list of accepted differences, and its copy on the upgrade page."""
+"""The list of accepted differences, and its copy in the compatibility reference."""
 
 import re
 import tomllib
@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from .recordings import FOLDER, ROOT
 
 LIST = FOLDER / "corrections.toml"
-PAGE = ROOT / "docs/operate/upgrade.md"
+PAGE = ROOT / "docs/reference/compatibility.md"
 
 # The header by which each part's table is found on the page.
 TABLES = {
-    "correction": "| release | call | why its result was wrong | now |",
-    "known-break": "| release | call | its result, which was right | now |",
+    "correction": "| Release | Call | What was wrong | What happens now |",
+    "known-break": "| Release | Call | What used to happen | What happens now |",
 }
 
 
@@ -44,7 +44,7 @@ def matches(pattern: str, name: str) -> bool:
 
 
 def page(entries: list[Entry]) -> str:
-    """The upgrade page as it should be."""
+    """The compatibility reference as it should be."""
     text = PAGE.read_text(encoding="utf-8")
     for part, header in TABLES.items():
         table = re.search(re.escape(header) + r"\n\|.*\n((?:\|.*\n)*)", text)
