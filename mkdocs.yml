@@ -1,0 +1,133 @@
+# Build the site with tools/site, which first collects the pages into docs_dir under their paths in the repository.
+site_name: Holdfast
+site_description: A replicated, event-sourced database for counters, credit balances and quotas
+site_url: !ENV [HOLDFAST_SITE_URL, null]
+# These directories are in .build/site.
+docs_dir: pages
+site_dir: html
+
+theme:
+  # With the system's fonts, the site loads nothing from other hosts.
+  font: false
+  icon: {logo: material/anchor}
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default, primary: indigo}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate, primary: indigo}
+  features: [content.code.copy, navigation.footer, navigation.sections, navigation.tabs]
+extra_css: [docs/site.css]
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - pymdownx.tasklist: {custom_checkbox: true}
+  - toc:
+      permalink: true
+      # Headings get the same anchors as on GitHub.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+
+nav:
+  - Home:
+      - Overview: README.md
+      - All pages: docs/README.md
+  - Start:
+      - docs/start/first-cluster.md
+      - docs/start/python-service.md
+      - docs/start/node-service.md
+      - docs/start/go-and-java.md
+      - docs/start/when-not-to-use.md
+      - Swift tutorials:
+          - docs/start/two-node-cluster.md
+          - Sources/API/Holdfast/Holdfast.docc/YourFirstEntity.md
+          - Sources/API/Holdfast/Holdfast.docc/WithMacros.md
+          - Sources/API/Holdfast/Holdfast.docc/TicketShop.md
+  - Concepts:
+      - docs/concepts/model.md
+      - docs/concepts/answers.md
+      - docs/concepts/glossary.md
+  - Guides:
+      - In any language:
+          - docs/guides/counters.md
+          - docs/guides/ledgers.md
+          - docs/guides/paid-streams.md
+          - docs/guides/atomic-commands.md
+          - docs/guides/load-a-file.md
+          - docs/guides/lists-and-feeds.md
+          - docs/guides/inspect-with-sqlite3.md
+          - docs/guides/forget-an-entity.md
+          - docs/guides/typed-clients.md
+          - docs/guides/test-recovery.md
+      - In Swift:
+          - docs/guides/embed-in-hummingbird.md
+          - docs/guides/swift-life-cycle.md
+          - docs/guides/timers-and-messages.md
+          - docs/guides/webhooks.md
+          - Sources/API/Holdfast/Holdfast.docc/DaysAndClocks.md
+          - Sources/API/Holdfast/Holdfast.docc/ActingTogether.md
+          - docs/guides/change-an-entity.md
+          - Sources/API/Holdfast/Holdfast.docc/ChangingAnEntity.md
+          - docs/guides/stored-json.md
+          - docs/guides/read-models.md
+          - docs/guides/own-routes.md
+          - Test your entities: Sources/API/HoldfastTesting/HoldfastTesting.docc/HoldfastTesting.md
+  - Operate:
+      - Set up:
+          - docs/operate/deploy.md
+          - docs/operate/containers.md
+          - docs/operate/secure.md
+          - docs/operate/size-a-cluster.md
+          - docs/operate/placement.md
+      - Monitor:
+          - docs/operate/monitor.md
+          - docs/reference/alerts.md
+          - docs/operate/cluster-log.md
+      - Back up:
+          - docs/operate/back-up-and-restore.md
+          - docs/operate/archive.md
+          - docs/operate/s3.md
+          - docs/operate/archive-drill.md
+      - Change and repair:
+          - docs/operate/upgrade.md
+          - docs/operate/add-shards.md
+          - docs/operate/move-to-new-machines.md
+          - docs/operate/replace-a-node.md
+          - docs/operate/recover.md
+  - Reference:
+      - Interfaces:
+          - docs/reference/settings.md
+          - docs/reference/commands.md
+          - docs/reference/http.md
+          - docs/reference/errors.md
+          - docs/reference/metrics.md
+          - Swift package: Sources/API/Holdfast/Holdfast.docc/Holdfast.md
+          - Python package: clients/python/README.md
+          - TypeScript package: clients/typescript/README.md
+      - Limits:
+          - docs/reference/limits.md
+          - docs/reference/known-limits.md
+          - docs/reference/known-issues.md
+          - docs/reference/systems.md
+          - docs/internals/performance.md
+          - SECURITY.md
+      - Releases:
+          - CHANGELOG.md
+          - docs/reference/compatibility.md
+          - Sources/API/Holdfast/Holdfast.docc/WhatIsStable.md
+      - Formats:
+          - docs/reference/journal-format.md
+          - docs/reference/archive-format.md
+          - docs/reference/wire-protocol.md
+  - FAQ: docs/concepts/faq.md
+  - Contribute:
+      - CONTRIBUTING.md
+      - ARCHITECTURE.md
+      - docs/internals/testing.md
+      - docs/internals/releasing.md
+      - clients/README.md
+      - Tour of the code:
+          - docs/internals/tour/README.md
+          - docs/internals/tour/increment.md
+          - docs/internals/tour/failover.md
+          - docs/internals/tour/move.md
+          - docs/internals/tour/checkpoint.md
+          - docs/internals/tour/upgrade.md
+          - docs/internals/tour/other-paths.md
