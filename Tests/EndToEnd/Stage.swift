@@ -56,11 +56,7 @@ final class Stage {
     }
 
     /// The program, in the same folder as the test bundle.
-    static let executable: String = {
-        let bundle = Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }?.bundlePath
-        let place = bundle ?? ownExecutable()
-        return (place as NSString).deletingLastPathComponent + "/holdfast"
-    }()
+    static let executable = buildDirectory() + "/holdfast"
 
     // MARK: Nodes
 

@@ -22,7 +22,7 @@ import Testing
     }
 
     @Test func `a crash in the fork spares this process, and is reported with its position`() {
-        #expect(dryRun(5) { number in if number == 3 { abort() } } == .ended(after: 3, isProof: true))
+        #expect(dryRun(5) { number in if number == 3 { raise(SIGTRAP) } } == .ended(after: 3, isProof: true))
     }
 
     @Test func `changes in the fork do not affect this process`() {
@@ -81,7 +81,7 @@ import Testing
     @Test func `a crash is proven although the process ignores SIGCHLD`() async {
         await #expect(processExitsWith: .success) {
             signal(SIGCHLD, SIG_IGN)
-            let end = ForkedTrialTests().dryRun(2) { if $0 == 1 { abort() } }
+            let end = ForkedTrialTests().dryRun(2) { if $0 == 1 { raise(SIGTRAP) } }
             #expect(end == .ended(after: 1, isProof: true))
         }
     }
@@ -92,6 +92,8 @@ import Testing
     }
 
     #if os(Linux)
+        @Test func `an abort is proof`() { #expect(dryRun(1) { _ in abort() } == .ended(after: 0, isProof: true)) }
+
         @Test func `the kernel kills the fork first when memory runs out`() {
             let end = dryRun(1) { _ in
                 var text = [UInt8](repeating: 0, count: 4)

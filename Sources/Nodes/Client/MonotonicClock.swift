@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 package import HoldfastPrimitives
 import HoldfastTestSwitches
 
@@ -15,13 +16,7 @@ package struct MonotonicClock: Sendable {
 
     /// Keeps running while the machine sleeps, so that sleep is noticed as a pause.
     package var now: Instant {
-        var time = timespec()
-        #if os(Linux)
-            clock_gettime(CLOCK_BOOTTIME, &time)
-        #else
-            clock_gettime(CLOCK_MONOTONIC, &time)
-        #endif
-        return Instant(nanoseconds: Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec))
+        Instant(nanoseconds: holdfast_continuous_nanoseconds())
     }
 
     package var wall: WallTime {

@@ -48,6 +48,11 @@ static void report_traps(int pipe_end) {
   struct sigaction action = {.sa_handler = report_trap, .sa_flags = SA_ONSTACK};
   int traps[] = {SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT, SIGXCPU};
   for (size_t i = 0; i < sizeof traps / sizeof *traps; i++) sigaction(traps[i], &action, 0);
+#ifdef __APPLE__
+  // Apple's libraries abort when some of them are used after a fork, so an abort proves nothing about the application's code.
+  // Swift's own traps raise other signals.
+  signal(SIGABRT, SIG_DFL);
+#endif
 }
 
 /// When memory runs out, the kernel should kill the copy and not the node.
@@ -117,8 +122,8 @@ int holdfast_run_trial(
   if (copy == 0) {
 #ifdef __linux__
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    if (getppid() != parent) _exit(0);
 #endif
+    if (getppid() != parent) _exit(0);
     detach(ends[1]);
     lower(RLIMIT_CPU, cpu_seconds, cpu_seconds + 1);
     if (space > 0) lower(RLIMIT_AS, space + memory, space + memory);

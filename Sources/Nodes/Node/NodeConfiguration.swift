@@ -1,3 +1,4 @@
+internal import CHoldfastPlatform
 internal import Foundation
 internal import HoldfastClient
 public import HoldfastEngine
@@ -79,13 +80,7 @@ final class EntropyPool {
 
     private func refill() {
         used = 0
-        #if canImport(Darwin)
-            // Darwin's module lacks `getentropy`.
-            numbers.withUnsafeMutableBytes { arc4random_buf($0.baseAddress!, $0.count) }
-        #else
-            // `getentropy` returns at most 256 bytes. It fails only on systems without a random generator.
-            let result = numbers.withUnsafeMutableBytes { getentropy($0.baseAddress!, $0.count) }
-            if result != 0 { for position in numbers.indices { numbers[position] = .random(in: .min ... .max) } }
-        #endif
+        let isFilled = numbers.withUnsafeMutableBytes { holdfast_fill_random($0.baseAddress, Int32($0.count)) }
+        if !isFilled { for position in numbers.indices { numbers[position] = .random(in: .min ... .max) } }
     }
 }

@@ -1,5 +1,4 @@
-// SQLite's header declares `timespec` too, and the compiler may attribute it to either module.
-import CHoldfastSQLite
+import CHoldfastPlatform
 
 #if canImport(Darwin)
     import Darwin
@@ -35,14 +34,8 @@ final class WorkThread: @unchecked Sendable {
         self.name = name
         self.idle = idle
         pthread_mutex_init(mutex, nil)
-        var attributes = pthread_condattr_t()
-        pthread_condattr_init(&attributes)
-        #if !canImport(Darwin)
-            pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC)
-        #endif
-        pthread_cond_init(arrival, &attributes)
-        pthread_cond_init(departure, &attributes)
-        pthread_condattr_destroy(&attributes)
+        holdfast_init_condition(arrival)
+        holdfast_init_condition(departure)
         start()
     }
 
@@ -92,33 +85,20 @@ final class WorkThread: @unchecked Sendable {
         let context = Unmanaged.passRetained(self).toOpaque()
         #if canImport(Darwin)
             var created: pthread_t?
-            let result = pthread_create(&created, nil, { WorkThread.main($0) }, context)
         #else
             var created = pthread_t()
-            let result = pthread_create(&created, nil, { WorkThread.main($0!) }, context)
         #endif
+        let result = pthread_create(&created, nil, { WorkThread.main($0) }, context)
         precondition(result == 0, "no thread for \(name): \(String(cString: strerror(result)))")
         thread = created
     }
 
-    private static func main(_ context: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer? {
+    private static func main(_ context: UnsafeMutableRawPointer?) -> UnsafeMutableRawPointer? {
+        guard let context else { return nil }
         let this = Unmanaged<WorkThread>.fromOpaque(context).takeRetainedValue()
-        this.showName()
+        holdfast_name_thread(this.name)
         this.run()
         return nil
-    }
-
-    /// Sets the name that debuggers and `top` show.
-    private func showName() {
-        #if canImport(Darwin)
-            pthread_setname_np(name)
-        #else
-            // Swift's module maps for Linux lack pthread_setname_np, an extension.
-            let descriptor = open("/proc/thread-self/comm", O_WRONLY | O_CLOEXEC)
-            guard descriptor >= 0 else { return }
-            _ = write(descriptor, name, name.utf8.count)
-            close(descriptor)
-        #endif
     }
 
     private func run() {
@@ -147,16 +127,6 @@ final class WorkThread: @unchecked Sendable {
             pthread_cond_wait(arrival, mutex)
             return
         }
-        #if canImport(Darwin)
-            var span = timespec(tv_sec: Int(milliseconds / 1_000), tv_nsec: Int(milliseconds % 1_000) * 1_000_000)
-            pthread_cond_timedwait_relative_np(arrival, mutex, &span)
-        #else
-            var end = timespec()
-            clock_gettime(CLOCK_MONOTONIC, &end)
-            let nanoseconds = Int64(end.tv_nsec) + milliseconds % 1_000 * 1_000_000
-            end.tv_sec += Int(milliseconds / 1_000 + nanoseconds / 1_000_000_000)
-            end.tv_nsec = Int(nanoseconds % 1_000_000_000)
-            pthread_cond_timedwait(arrival, mutex, &end)
-        #endif
+        holdfast_wait_for_condition(arrival, mutex, milliseconds)
     }
 }

@@ -1,3 +1,4 @@
+internal import CHoldfastPlatform
 internal import Foundation
 
 /// A `holdfast node`, or a program with the same command, in a child process.
@@ -125,10 +126,23 @@ package final class ChildNode: Sendable {
 
 /// The path of the program that runs.
 package func ownExecutable() -> String {
-    #if os(Linux)
-        if let path = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") { return path }
-    #endif
+    if let path = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/exe") { return path }
     return Bundle.main.executablePath ?? CommandLine.arguments[0]
+}
+
+/// The directory that contains the running tests, and the executables that were built with them.
+///
+/// On macOS, a helper of the toolchain loads the tests as a bundle, and `Bundle.allBundles` may not list it.
+package func buildDirectory() -> String {
+    let image = holdfast_own_image().map { String(cString: $0) } ?? ""
+    let bundle = Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }?.bundlePath
+    return buildDirectory(image: image, fallback: bundle ?? ownExecutable())
+}
+
+/// The directory of the test bundle that contains `image`, or else that of `fallback`.
+func buildDirectory(image: String, fallback: String) -> String {
+    let bundle = image.range(of: ".xctest/", options: .backwards).map { String(image[..<$0.upperBound].dropLast()) }
+    return ((bundle ?? fallback) as NSString).deletingLastPathComponent
 }
 
 /// Ports of 127.0.0.1 that nothing listens on.
@@ -151,33 +165,21 @@ package enum FreePorts {
     /// Reserves the port for a node that is down for a moment, or about to start: holds the UDP port of the same number
     /// until this process ends.
     private static func reserve(_ port: Int) -> Bool {
-        guard let file = open(datagram) else { return false }
+        let file = holdfast_datagram_socket(AF_INET)
+        guard file >= 0 else { return false }
         if take(port, by: file) { return true }
         close(file)
         return false
     }
 
     package static func isFree(_ port: Int) -> Bool {
-        guard let file = open(stream) else { return false }
+        let file = holdfast_stream_socket(AF_INET)
+        guard file >= 0 else { return false }
         defer { close(file) }
         // Connections that have just ended must not prevent listening.
         var isReused: Int32 = 1
         setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<Int32>.size))
         return take(port, by: file)
-    }
-
-    #if canImport(Darwin)
-        private static let (stream, datagram) = (SOCK_STREAM, SOCK_DGRAM)
-    #else
-        private static let (stream, datagram) = (Int32(SOCK_STREAM.rawValue), Int32(SOCK_DGRAM.rawValue))
-    #endif
-
-    /// A socket that no child inherits.
-    private static func open(_ type: Int32) -> Int32? {
-        let file = socket(AF_INET, type, 0)
-        guard file >= 0 else { return nil }
-        _ = fcntl(file, F_SETFD, FD_CLOEXEC)
-        return file
     }
 
     private static func take(_ port: Int, by file: Int32) -> Bool {

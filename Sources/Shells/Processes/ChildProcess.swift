@@ -1,3 +1,4 @@
+internal import CHoldfastPlatform
 internal import Foundation
 internal import Synchronization
 
@@ -250,12 +251,10 @@ enum Spawn {
                 posix_spawn_file_actions_addopen(&actions, Int32(number), "/dev/null", mode, 0)
             }
         }
-        #if canImport(Darwin)
-            let closingFlag = POSIX_SPAWN_CLOEXEC_DEFAULT
-        #else
-            let closingFlag: Int32 = 0
-            closeOtherFiles(by: &actions)
-        #endif
+        let closingFlag = holdfast_spawn_closing_files
+        if closingFlag == 0 {
+            for file in closeOtherFiles(by: &actions) { posix_spawn_file_actions_addclose(&actions, file) }
+        }
         // Signals that this process ignores or blocks, such as SIGPIPE, must work normally in the child.
         var signals = sigset_t()
         sigemptyset(&signals)
@@ -289,30 +288,20 @@ enum Spawn {
 
     /// The system discards exit statuses while SIGCHLD is ignored, which a process inherits from its parent.
     private static func keepExitStatuses() {
-        var action = sigaction()
-        guard sigaction(SIGCHLD, nil, &action) == 0 else { return }
-        #if canImport(Darwin)
-            let handler = action.__sigaction_u.__sa_handler
-        #else
-            let handler = action.__sigaction_handler.sa_handler
-        #endif
-        if unsafeBitCast(handler, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self) { signal(SIGCHLD, SIG_DFL) }
+        if holdfast_is_signal_ignored(SIGCHLD) { signal(SIGCHLD, SIG_DFL) }
     }
 
-    #if !canImport(Darwin)
-        /// An inherited file keeps a port in use, a pipe from ending, or a new program from being run. The child closes
-        /// them itself, as other threads may open more until it starts.
-        private static func closeOtherFiles(by actions: inout posix_spawn_file_actions_t) {
-            typealias CloseFrom = @convention(c) (UnsafeMutableRawPointer, Int32) -> Int32
-            if let symbol = dlsym(nil, "posix_spawn_file_actions_addclosefrom_np") {
-                _ = unsafeBitCast(symbol, to: CloseFrom.self)(&actions, STDERR_FILENO + 1)
-                return
-            }
-            // Before glibc 2.34, only the files that are open now can be closed.
-            let open = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
-            for file in open.compactMap({ Int32($0) }) where file > STDERR_FILENO {
-                posix_spawn_file_actions_addclose(&actions, file)
-            }
+    /// An inherited file keeps a port in use, a pipe from ending, or a new program from being run. The child closes
+    /// them itself, as other threads may open more until it starts.
+    /// - Returns: the files that need an action of their own.
+    private static func closeOtherFiles(by actions: UnsafeMutableRawPointer) -> [Int32] {
+        typealias CloseFrom = @convention(c) (UnsafeMutableRawPointer, Int32) -> Int32
+        if let symbol = dlsym(nil, "posix_spawn_file_actions_addclosefrom_np") {
+            _ = unsafeBitCast(symbol, to: CloseFrom.self)(actions, STDERR_FILENO + 1)
+            return []
         }
-    #endif
+        // Before glibc 2.34, only the files that are open now can be closed.
+        let open = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd")) ?? []
+        return open.compactMap { Int32($0) }.filter { $0 > STDERR_FILENO }
+    }
 }

@@ -1,32 +1,32 @@
+internal import CHoldfastPlatform
 internal import Foundation
 
 /// A shell command, with everything that it starts. Nothing of it outlives this process; see `Lifeline`.
 ///
 /// Programs such as `timeout` and daemons leave the process group. On Linux they are found by a mark that they inherit
 /// even without their environment: a random limit on file locks, which the kernel no longer enforces. `su` resets
-/// that limit, so the descendants of marked processes count too.
+/// that limit, so the descendants of marked processes count too. macOS has no such limit, so the mark is an environment
+/// variable there.
 package struct ShellJob: Sendable {
     private let shell: ChildProcess
     private let mark = UInt64.random(in: 1 << 60..<1 << 62)
+    private static let markVariable = "_HOLDFAST_JOB"
 
     /// - Parameter logFile: its output and errors are appended there.
     package init(_ command: String, environment: [String: String], logFile: String) throws(ChildError) {
         Lifeline.shared.undoAtEnd(
-            "for f in $(grep -lsw \(mark) /proc/[0-9]*/limits); do f=${f#/proc/}; kill -9 ${f%/*}; done")
+            holdfast_is_macos()
+                ? "ps -AEww -o pid= -o command= | awk '/\(Self.markVariable)[=]\(mark)/ { print $1 }' | xargs kill -9"
+                : "for f in $(grep -lsw \(mark) /proc/[0-9]*/limits); do f=${f#/proc/}; kill -9 ${f%/*}; done")
         // Without the trap, the shell would die of SIGTERM before its command, whose exit code would be lost.
         let script = "trap 'exit $?' TERM; " + command
         var launch = ChildProcess.Launch(
             executable: "/bin/sh", arguments: ["-c", #"exec /bin/sh -c "$0" >&2"#, script], errorFile: logFile)
         launch.environment = environment
-        #if canImport(Glibc)
-            // Any child that starts meanwhile would get the mark too, so callers start one at a time.
-            let resource = __rlimit_resource_t(__RLIMIT_LOCKS.rawValue)
-            var own = rlimit()
-            getrlimit(resource, &own)
-            var marked = rlimit(rlim_cur: rlim_t(mark), rlim_max: own.rlim_max)
-            setrlimit(resource, &marked)
-            defer { setrlimit(resource, &own) }
-        #endif
+        launch.environment[Self.markVariable] = "\(mark)"
+        // Any child that starts meanwhile would get the mark too, so callers start one at a time.
+        let ownLimit = holdfast_exchange_lock_limit(mark)
+        defer { _ = holdfast_exchange_lock_limit(ownLimit) }
         shell = try ChildProcess.start(launch)
     }
 
@@ -58,30 +58,47 @@ package struct ShellJob: Sendable {
     }
 
     private func markedProcesses() -> [pid_t] {
-        func read(_ name: String, of pid: pid_t) -> Data {
-            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/\(name)") else { return Data() }
-            defer { try? file.close() }
-            return (try? file.read(upToCount: 1 << 12)) ?? Data()
-        }
+        let processes = holdfast_is_macos() ? processesFromKernel() : processesFromProc()
+        // macOS may hide the environment of its own executables, such as the shell.
+        let root = exit == nil ? shell.pid : nil
         var found: [pid_t] = []
         var unmarkedByParent: [pid_t: [pid_t]] = [:]
-        for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
-            guard let pid = pid_t(name) else { continue }
-            if read("limits", of: pid).range(of: Data(" \(mark) ".utf8)) != nil {
-                found.append(pid)
-                continue
+        for process in processes {
+            if process.has_mark || process.id == root {
+                found.append(process.id)
+            } else {
+                unmarkedByParent[process.parent, default: []].append(process.id)
             }
-            // As in `17 (a name) S 1 …`: the state and the parent follow the last bracket.
-            let rest = String(decoding: read("stat", of: pid), as: UTF8.self).split(separator: ")").last ?? ""
-            guard let parent = rest.split(separator: " ").dropFirst().first.flatMap({ pid_t($0) }) else { continue }
-            unmarkedByParent[parent, default: []].append(pid)
         }
         var next = 0
         while next < found.count {
             found += unmarkedByParent.removeValue(forKey: found[next]) ?? []
             next += 1
         }
+        guard !holdfast_is_macos() else { return found }
         // A process that has ended keeps its limits until it is reaped, but not its program.
         return found.filter { (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/\($0)/exe")) != nil }
+    }
+
+    private func processesFromKernel() -> [holdfast_process] {
+        var processes = [holdfast_process](repeating: holdfast_process(), count: 1 << 15)
+        let count = holdfast_list_processes("\(Self.markVariable)=\(mark)", &processes, Int32(processes.count))
+        return Array(processes.prefix(Int(count)))
+    }
+
+    private func processesFromProc() -> [holdfast_process] {
+        func read(_ name: String, of pid: pid_t) -> Data {
+            guard let file = FileHandle(forReadingAtPath: "/proc/\(pid)/\(name)") else { return Data() }
+            defer { try? file.close() }
+            return (try? file.read(upToCount: 1 << 12)) ?? Data()
+        }
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+        return names.compactMap { pid_t($0) }.map { pid in
+            let hasMark = read("limits", of: pid).range(of: Data(" \(mark) ".utf8)) != nil
+            // As in `17 (a name) S 1 …`: the state and the parent follow the last bracket.
+            let rest = String(decoding: read("stat", of: pid), as: UTF8.self).split(separator: ")").last ?? ""
+            let parent = rest.split(separator: " ").dropFirst().first.flatMap { pid_t($0) }
+            return holdfast_process(id: pid, parent: parent ?? 0, has_mark: hasMark)
+        }
     }
 }

@@ -188,9 +188,7 @@ public struct CrashFault: Hashable, Sendable, CaseIterable, CustomStringConverti
 /// The path of a program of the tested package: an executable product that the test target depends on.
 /// - Throws: if it was not built.
 public func builtProgram(_ name: String) throws -> String {
-    let bundle = Bundle.allBundles.first { $0.bundlePath.hasSuffix(".xctest") }?.bundlePath
-    let folder = ((bundle ?? ownExecutable()) as NSString).deletingLastPathComponent
-    let path = folder + "/" + name
+    let path = buildDirectory() + "/" + name
     guard FileManager.default.isExecutableFile(atPath: path) else {
         throw ProgramNotBuilt(
             description:

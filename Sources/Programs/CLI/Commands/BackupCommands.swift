@@ -1,4 +1,5 @@
 import ArgumentParser
+import CHoldfastPlatform
 import Foundation
 import HoldfastArchive
 import HoldfastEngine
@@ -327,14 +328,9 @@ enum ProcessPriority {
     /// On Linux each thread has its own priority. The idle class (SCHED_IDLE) would disturb less, but never end on a
     /// machine that is always busy. Do not call it while a node waits for this process.
     static func lower() {
-        #if os(Linux)
-            // Threads started from these inherit the priority.
-            for thread in Paths.entries(in: "/proc/self/task").compactMap(id_t.init) {
-                setpriority(__priority_which_t(PRIO_PROCESS.rawValue), thread, niceness)
-            }
-        #else
-            setpriority(PRIO_PROCESS, 0, niceness)
-        #endif
+        // Threads started from these inherit the priority.
+        let threads = holdfast_is_macos() ? [0] : Paths.entries(in: "/proc/self/task").compactMap { Int32($0) }
+        for thread in threads { holdfast_set_niceness(thread, niceness) }
     }
 
     private static let niceness: Int32 = 10

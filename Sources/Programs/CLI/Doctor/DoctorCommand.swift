@@ -1,4 +1,5 @@
 import ArgumentParser
+import CHoldfastPlatform
 import Foundation
 import HoldfastClient
 import HoldfastGateway
@@ -145,24 +146,15 @@ struct MachineChecks {
     var openFiles: UInt64
 
     static func read() -> MachineChecks {
-        var limit = rlimit()
-        #if canImport(Glibc)
-            let result = getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-        #else
-            let result = getrlimit(RLIMIT_NOFILE, &limit)
-        #endif
-        return MachineChecks(sqlite: JournalFile.sqliteVersion, openFiles: result == 0 ? UInt64(limit.rlim_cur) : .max)
+        MachineChecks(sqlite: JournalFile.sqliteVersion, openFiles: holdfast_open_files_limit())
     }
 
     var findings: [Finding] { [sqliteFinding, openFilesFinding] + systemFindings }
 
     private var systemFindings: [Finding] {
-        #if canImport(Darwin)
-            let message = "the SQLite of macOS may not flush the drive, so a power cut can lose answered commands"
-            return [.ok(.system, message, "Use macOS for development only.")]
-        #else
-            return []
-        #endif
+        guard holdfast_is_macos() else { return [] }
+        let message = "the SQLite of macOS may not flush the drive, so a power cut can lose answered commands"
+        return [.ok(.system, message, "Use macOS for development only.")]
     }
 
     // MARK: SQLite

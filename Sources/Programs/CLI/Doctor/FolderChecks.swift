@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import Foundation
 import HoldfastJournal
 import HoldfastNode
@@ -71,11 +72,7 @@ struct FolderChecks {
         let end = ContinuousClock.now + measureTime
         repeat {
             let start = ContinuousClock.now
-            #if canImport(Darwin)
-                guard writeAll(page, to: file), fcntl(file, F_FULLFSYNC) == 0 else { return nil }
-            #else
-                guard writeAll(page, to: file), fdatasync(file) == 0 else { return nil }
-            #endif
+            guard writeAll(page, to: file), holdfast_flush_data(file) else { return nil }
             times.append(.now - start)
         } while .now < end && times.count < pagesMax
         return (times.sorted()[times.count / 2] / .microseconds(1)).rounded() / 1_000
@@ -284,15 +281,13 @@ struct MountTable {
 
     /// The file system of a file or folder; nil if unknown.
     static func fileSystem(containing path: String) -> String? {
-        #if canImport(Darwin)
-            var status = statfs()
-            guard statfs(path, &status) == 0 else { return nil }
-            return withUnsafeBytes(of: status.f_fstypename) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-        #else
-            guard let real = realpath(path, nil) else { return nil }
-            defer { free(real) }
-            guard let bytes = try? WholeFile.read("/proc/self/mountinfo", bytesMax: 16 << 20) else { return nil }
-            return MountTable(String(decoding: bytes, as: UTF8.self)).fileSystem(of: String(cString: real))
-        #endif
+        var name = [CChar](repeating: 0, count: 64)
+        if holdfast_file_system_name(path, &name, Int32(name.count)) {
+            return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+        }
+        guard let real = realpath(path, nil) else { return nil }
+        defer { free(real) }
+        guard let bytes = try? WholeFile.read("/proc/self/mountinfo", bytesMax: 16 << 20) else { return nil }
+        return MountTable(String(decoding: bytes, as: UTF8.self)).fileSystem(of: String(cString: real))
     }
 }

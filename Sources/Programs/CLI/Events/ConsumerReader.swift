@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import Foundation
 import HoldfastNode
 import Synchronization
@@ -128,16 +129,10 @@ enum OutputReader {
 
     /// Whether the program has read everything that was written, even if it has ended since.
     private static var isDrained: Bool {
-        #if os(Linux)
-            var unread: Int32 = 0
-            let request = type == S_IFIFO ? FIONREAD : TIOCOUTQ
-            guard ioctl(STDOUT_FILENO, UInt(request), &unread) == 0 else { return !isGone }
-            // A pipe keeps unread bytes when its reader ends; a socket drops them.
-            return unread == 0 && (type == S_IFIFO || !isGone)
-        #else
-            // Only Linux reports unread bytes at the writing end.
-            return !isGone
-        #endif
+        let unread = holdfast_unread_bytes(STDOUT_FILENO, type == S_IFIFO)
+        guard unread >= 0 else { return !isGone }
+        // A pipe keeps unread bytes when its reader ends; a socket drops them.
+        return unread == 0 && (type == S_IFIFO || !isGone)
     }
 
     /// Waits until the program has read everything. False if it ends before that, or `isWanted` returns false.

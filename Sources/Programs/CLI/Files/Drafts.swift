@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import Dispatch
 import Foundation
 import HoldfastOperations
@@ -27,7 +28,8 @@ enum Drafts {
             guard state.owner != getpid() else { return }
             state.owner = getpid()
             atexit { Drafts.deleteAll() }
-            for number in signals where !isIgnored(number) { state.sources.append(watch(number)) }
+            // Ignored signals stay ignored, as with `nohup`.
+            for number in signals where !holdfast_is_signal_ignored(number) { state.sources.append(watch(number)) }
         }
     }
 
@@ -54,10 +56,8 @@ enum Drafts {
         }
         source.resume()
         isWatched.wait()
-        #if canImport(Darwin)
-            // On Linux, Dispatch also sees ignored signals; on macOS it has its own handler.
-            signal(number, SIG_IGN)
-        #endif
+        // On Linux, Dispatch installs a handler. On macOS it only observes the signal, which would still end the process.
+        if holdfast_is_macos() { signal(number, SIG_IGN) }
         return source
     }
 
@@ -96,18 +96,6 @@ enum Drafts {
     /// Blocks while a signal is ending the process, so that errors caused by deleted drafts are not reported.
     static func yieldToSignal() {
         while state.withLock({ $0.isEnding }) { usleep(10_000) }
-    }
-
-    /// Ignored signals stay ignored, as with `nohup`.
-    private static func isIgnored(_ number: Int32) -> Bool {
-        var action = sigaction()
-        guard sigaction(number, nil, &action) == 0 else { return false }
-        #if canImport(Darwin)
-            return action.__sigaction_u.__sa_handler == SIG_IGN
-        #else
-            return unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self)
-                == unsafeBitCast(SIG_IGN, to: Int.self)
-        #endif
     }
 }
 

@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import CHoldfastSQLite
 import HoldfastTestSwitches
 import Synchronization
@@ -177,16 +178,7 @@ struct LocalFileSystem: FileSystem {
             offset += bytes.count
         }
         guard ftruncate(descriptor, off_t(offset)) == 0 else { throw .failed(path, "ftruncate: \(Self.reason())") }
-        guard Self.flush(descriptor) else { throw .failed(path, "fsync: \(Self.reason())") }
-    }
-
-    private static func flush(_ descriptor: Int32) -> Bool {
-        #if canImport(Darwin)
-            // On macOS, fsync alone leaves data in the drive's cache.
-            return fcntl(descriptor, F_FULLFSYNC) == 0
-        #else
-            return fsync(descriptor) == 0
-        #endif
+        guard holdfast_flush_file(descriptor) else { throw .failed(path, "fsync: \(Self.reason())") }
     }
 
     func isWritable(_ path: String) -> Bool { faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) == 0 }
@@ -286,29 +278,25 @@ public enum KillPoint: String, CaseIterable, Sendable {
         if passes.add(1, ordering: .relaxed).newValue == armed.count { kill(getpid(), SIGKILL) }
     }
 
-    /// Intercepts SQLite's writes, if a point there is set.
+    /// Intercepts SQLite's writes, if a point there is set. Only Linux can tell which file they go to.
     static func watchWrites() {
-        #if os(Linux)
-            guard let armed, armed.point == .walWrite || armed.point == .databaseWrite, let vfs = sqlite3_vfs_find(nil)
-            else { return }
-            let written: @convention(c) (Int32, UnsafeRawPointer?, Int, Int) -> Int = { file, bytes, count, offset in
-                let result = pwrite(file, bytes, count, off_t(offset))
-                KillPoint.wrote(file)
-                return result
-            }
-            for name in ["pwrite", "pwrite64"] {
-                _ = vfs.pointee.xSetSystemCall(vfs, name, unsafeBitCast(written, to: sqlite3_syscall_ptr.self))
-            }
-        #endif
+        guard let armed, armed.point == .walWrite || armed.point == .databaseWrite, let vfs = sqlite3_vfs_find(nil)
+        else { return }
+        let written: @convention(c) (Int32, UnsafeRawPointer?, Int, Int) -> Int = { file, bytes, count, offset in
+            let result = pwrite(file, bytes, count, off_t(offset))
+            KillPoint.wrote(file)
+            return result
+        }
+        for name in ["pwrite", "pwrite64"] {
+            _ = vfs.pointee.xSetSystemCall(vfs, name, unsafeBitCast(written, to: sqlite3_syscall_ptr.self))
+        }
     }
 
-    #if os(Linux)
-        private static func wrote(_ file: Int32) {
-            var path = [CChar](repeating: 0, count: 1_024)
-            let length = readlink("/proc/self/fd/\(file)", &path, path.count - 1)
-            guard length > 0 else { return }
-            let name = String(decoding: path[..<length].map { UInt8(bitPattern: $0) }, as: UTF8.self)
-            if name.hasSuffix("-wal") { pass(.walWrite) } else if name.contains("journal.db") { pass(.databaseWrite) }
-        }
-    #endif
+    private static func wrote(_ file: Int32) {
+        var path = [CChar](repeating: 0, count: 1_024)
+        let length = readlink("/proc/self/fd/\(file)", &path, path.count - 1)
+        guard length > 0 else { return }
+        let name = String(decoding: path[..<length].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        if name.hasSuffix("-wal") { pass(.walWrite) } else if name.contains("journal.db") { pass(.databaseWrite) }
+    }
 }

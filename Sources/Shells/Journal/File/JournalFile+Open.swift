@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import CHoldfastSQLite
 import HoldfastEngine
 import HoldfastMigrations
@@ -190,11 +191,11 @@ extension JournalFile {
             ("temp_store", "MEMORY", "2"),
             ("trusted_schema", "OFF", "0"),
         ]
-        #if canImport(Darwin)
+        if holdfast_is_macos() {
             // On macOS, fsync alone leaves data in the drive's cache
             // (https://www.sqlite.org/pragma.html#pragma_fullfsync).
             wanted += [("fullfsync", "ON", "1"), ("checkpoint_fullfsync", "ON", "1")]
-        #endif
+        }
         for (name, value, readBack) in wanted {
             _ = try connection.text("PRAGMA \(name) = \(value)")
             let found = try connection.text("PRAGMA \(name)") ?? "nothing"

@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import HoldfastPrimitives
 package import NIOCore
 import NIOPosix
@@ -17,11 +18,7 @@ package enum Sockets {
         var options: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
             (.init(level: .tcp, name: .tcp_nodelay), 1), (.init(level: .socket, name: .so_keepalive), 1),
         ]
-        #if os(Linux)
-            options.append((.init(level: .tcp, name: .init(rawValue: CInt(TCP_KEEPIDLE))), 5))
-        #elseif canImport(Darwin)
-            options.append((.init(level: .tcp, name: .init(rawValue: CInt(TCP_KEEPALIVE))), 5))
-        #endif
+        options.append((.init(level: .tcp, name: .init(rawValue: holdfast_tcp_keep_idle)), 5))
         options.append((.init(level: .tcp, name: .init(rawValue: CInt(TCP_KEEPINTVL))), 2))
         options.append((.init(level: .tcp, name: .init(rawValue: CInt(TCP_KEEPCNT))), 3))
         return options
@@ -39,11 +36,12 @@ package enum Sockets {
     ) -> EventLoopFuture<Void> {
         var bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.nanoseconds))
         for (option, value) in options() { bootstrap = bootstrap.channelOption(option, value: value) }
-        #if os(Linux)
+        if holdfast_tcp_user_timeout != 0 {
             bootstrap = bootstrap.channelOption(
-                .init(level: .tcp, name: .init(rawValue: CInt(TCP_USER_TIMEOUT))) as ChannelOptions.Types.SocketOption,
+                .init(level: .tcp, name: .init(rawValue: holdfast_tcp_user_timeout))
+                    as ChannelOptions.Types.SocketOption,
                 value: unacknowledgedMilliseconds)
-        #endif
+        }
         // A numeric address skips the resolver and its thread.
         let numeric = try? SocketAddress(ipAddress: address.host, port: address.port)
         // A resolver that is never asked would leak its promises.
@@ -166,9 +164,7 @@ public struct PortReservation: Sendable {
                 throw Sockets.listenError(address, error)
             }
         }
-        #if canImport(Darwin)
-            for file in files { close(file) }
-        #endif
+        if holdfast_is_macos() { for file in files { close(file) } }
     }
 
     private static func reserve(_ address: NetworkAddress) throws -> (port: Int, files: [CInt]) {
@@ -178,7 +174,7 @@ public struct PortReservation: Sendable {
             for (position, local) in address.listenAddresses.enumerated() {
                 let resolved = try SocketAddress.makeAddressResolvingHost(local.host, port: port)
                 do {
-                    let file = try check(socket(resolved.protocol.rawValue, stream, 0), "socket")
+                    let file = try check(holdfast_stream_socket(resolved.protocol.rawValue), "socket")
                     files.append(file)
                     port = try bindReusable(file, to: resolved)
                 } catch let error as IOError
@@ -196,18 +192,8 @@ public struct PortReservation: Sendable {
 
     /// Releases the port. Call it once.
     public func end() {
-        #if !canImport(Darwin)
-            for file in files { close(file) }
-        #endif
+        if !holdfast_is_macos() { for file in files { close(file) } }
     }
-
-    #if canImport(Darwin)
-        private static let stream = SOCK_STREAM
-    #elseif canImport(Musl)
-        private static let stream = SOCK_STREAM | SOCK_CLOEXEC
-    #else
-        private static let stream = CInt(SOCK_STREAM.rawValue) | CInt(SOCK_CLOEXEC.rawValue)
-    #endif
 
     private static func bindReusable(_ file: CInt, to address: SocketAddress) throws -> Int {
         var isReused: CInt = 1
@@ -256,12 +242,7 @@ public enum OwnHost {
 
     /// The address of this machine that a packet to `target` would come from.
     private static func source(towards target: SocketAddress) -> SocketAddress? {
-        #if canImport(Darwin) || canImport(Musl)
-            let datagrams = SOCK_DGRAM
-        #else
-            let datagrams = CInt(SOCK_DGRAM.rawValue)
-        #endif
-        let file = socket(target.protocol.rawValue, datagrams, 0)
+        let file = holdfast_datagram_socket(target.protocol.rawValue)
         guard file >= 0 else { return nil }
         defer { close(file) }
         // A datagram socket that is connected has only looked up its route.

@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 package import Logging
 package import NIOCore
 import Synchronization
@@ -112,17 +113,12 @@ package final class AcceptGate: ChannelInboundHandler {
 
     /// - Parameter quarters: of the reserve.
     private static func hasDescriptors(beyond quarters: UInt64) -> Bool {
-        var limit = rlimit()
-        #if canImport(Glibc)
-            guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return true }
-        #else
-            guard getrlimit(RLIMIT_NOFILE, &limit) == 0 else { return true }
-        #endif
+        let limit = holdfast_open_files_limit()
         // The system returns the lowest free number.
         let next = dup(0)
         guard next >= 0 else { return errno != EMFILE }
         close(next)
-        return UInt64(next) + min(64, UInt64(limit.rlim_cur) / 4) * quarters / 4 < UInt64(limit.rlim_cur)
+        return UInt64(next) + min(64, limit / 4) * quarters / 4 < limit
     }
 }
 

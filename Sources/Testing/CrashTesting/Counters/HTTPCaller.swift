@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import Foundation
 import HoldfastEngine
 import HoldfastEntities
@@ -120,7 +121,7 @@ struct HTTPCaller: Sendable {
         var out = Array(request.utf8)[...]
         while !out.isEmpty {
             guard wait(file, for: POLLOUT, until: deadline) else { return nil }
-            let sent = out.withUnsafeBytes { send(file, $0.baseAddress, $0.count, noSignal) }
+            let sent = out.withUnsafeBytes { send(file, $0.baseAddress, $0.count, holdfast_send_without_signal) }
             guard sent > 0 else { return nil }
             out = out.dropFirst(sent)
         }
@@ -134,12 +135,6 @@ struct HTTPCaller: Sendable {
             received += piece[..<count]
         }
     }
-
-    #if canImport(Darwin)
-        private static let noSignal: Int32 = 0
-    #else
-        private static let noSignal = Int32(MSG_NOSIGNAL)
-    #endif
 
     private static func wait(_ file: Int32, for event: Int32, until deadline: ContinuousClock.Instant) -> Bool {
         while true {

@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import Foundation
 import HoldfastProcesses
 
@@ -23,19 +24,15 @@ struct Namespaces: Sendable {
 
     /// Nil if this user or machine cannot create them.
     static func make(_ count: Int) async -> Namespaces? {
-        #if os(Linux)
-            guard geteuid() == 0 else { return nil }
-            let network = Namespaces(count: count)
-            do throws(ChildError) {
-                try await network.build()
-                return network
-            } catch {
-                await network.remove()
-                return nil
-            }
-        #else
+        guard !holdfast_is_macos(), geteuid() == 0 else { return nil }
+        let network = Namespaces(count: count)
+        do throws(ChildError) {
+            try await network.build()
+            return network
+        } catch {
+            await network.remove()
             return nil
-        #endif
+        }
     }
 
     private func build() async throws(ChildError) {
@@ -111,19 +108,15 @@ struct SmallDisk: Sendable {
 
     /// Mounts a file system in memory at `folder`. Nil if this user or machine cannot.
     static func mount(at folder: String) async -> SmallDisk? {
-        #if os(Linux)
-            guard geteuid() == 0, let quoted = Lifeline.quoted(folder) else { return nil }
-            do {
-                try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-                Lifeline.shared.undoAtEnd("umount -l \(quoted)")
-                let arguments = ["-t", "tmpfs", "-o", "size=\(bytes),mode=700", "tmpfs", folder]
-                return try await runTool("mount", arguments) ? SmallDisk(folder: folder) : nil
-            } catch {
-                return nil
-            }
-        #else
+        guard !holdfast_is_macos(), geteuid() == 0, let quoted = Lifeline.quoted(folder) else { return nil }
+        do {
+            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+            Lifeline.shared.undoAtEnd("umount -l \(quoted)")
+            let arguments = ["-t", "tmpfs", "-o", "size=\(bytes),mode=700", "tmpfs", folder]
+            return try await runTool("mount", arguments) ? SmallDisk(folder: folder) : nil
+        } catch {
             return nil
-        #endif
+        }
     }
 
     func unmount() async { _ = try? await runTool("umount", ["-l", folder]) }

@@ -1,14 +1,11 @@
+import CHoldfastPlatform
 import Foundation
 import HoldfastProcesses
 
 /// Non-blocking TCP sockets on 127.0.0.1, for the relay, the proxy and HTTP callers.
 enum Sockets {
     private static func make() throws(ChildError) -> Int32 {
-        #if canImport(Darwin)
-            let file = socket(AF_INET, SOCK_STREAM, 0)
-        #else
-            let file = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-        #endif
+        let file = holdfast_stream_socket(AF_INET)
         guard file >= 0 else { throw ChildError("socket: \(errorText())") }
         configure(file)
         return file
