@@ -117,13 +117,15 @@ extension EndToEnd {
             async throws
         {
             try await Stage.run { stage in
-                var launch = try launch(stage, "node1", "enable=no")
+                var launch = try launch(stage, "node1", "enable=yes,symbolicate=off,threads=crashed")
                 let node = try await stage.start(launch)
                 let cluster = try await Cluster.connect(to: [node.address])
                 let cup = try await cluster.entities(Fragile.self, shards: 3)["cup"]
                 _ = try await cup.send(Fragile.Ring())
                 await cluster.close()
                 #expect(await waitUntil(within: hangLimit) { node.process.exit != nil })
+                // The handler runs on a thread of the application, which keeps Swift's backtraces.
+                #expect(node.endOfLog(lines: 400).contains("Program crashed"), "\(node.endOfLog(lines: 400))")
 
                 let back = try await stage.start(launch)
                 let pause = try await stage.run(["effects", "pause", "bell"], at: back)

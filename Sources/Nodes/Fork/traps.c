@@ -18,11 +18,18 @@ static const int traps[] = {SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT};
 enum { TRAPS = sizeof traps / sizeof *traps };
 
 static struct sigaction before_main[TRAPS];
-/// The program's own handler of SIGBUS, if it has one.
-static struct sigaction program_bus;
+/// The handlers that ours have replaced, by signal.
+static struct sigaction replaced[NSIG];
+/// Set if a replaced handler gets the signal on a node's thread too: that is the program's own handler of SIGBUS.
+static volatile sig_atomic_t is_programs[NSIG];
+/// Set if Holdfast is the program, and not a library in another one.
+static volatile sig_atomic_t owns_process;
+/// Has a value on the threads of nodes' loops. The first use of a `_Thread_local` may allocate, but this does not.
+static pthread_key_t node_thread;
 
 __attribute__((constructor)) static void note_handlers(void) {
   for (int i = 0; i < TRAPS; i++) sigaction(traps[i], 0, &before_main[i]);
+  pthread_key_create(&node_thread, 0);
 }
 
 // MARK: Crash reports
@@ -88,15 +95,34 @@ static const char *name(int signal) {
 
 static void end(int number) { _exit(128 + number); }
 
+/// Calls the replaced handler as the kernel would have. Returns 0 if there is none.
+static int pass_on(int number, siginfo_t *info, void *context) {
+  struct sigaction earlier = replaced[number];
+  if (earlier.sa_handler == SIG_DFL || earlier.sa_handler == SIG_IGN) return 0;
+  holdfast_save_pages();
+  if (earlier.sa_flags & SA_RESETHAND) replaced[number].sa_handler = SIG_DFL;
+  pthread_sigmask(SIG_BLOCK, &earlier.sa_mask, 0);
+  if (earlier.sa_flags & SA_NODEFER) {
+    // Swift's backtracer probes memory, and catches the faults that this causes.
+    sigset_t own;
+    sigemptyset(&own);
+    sigaddset(&own, number);
+    pthread_sigmask(SIG_UNBLOCK, &own, 0);
+  }
+  if (earlier.sa_flags & SA_SIGINFO) earlier.sa_sigaction(number, info, context);
+  else earlier.sa_handler(number);
+  return 1;
+}
+
 static void trapped(int number, siginfo_t *info, void *context) {
   int error = errno;
   if (number == SIGBUS && info->si_code > 0 && (holdfast_detach_page(info->si_addr) || holdfast_wait_for_space())) {
     errno = error;
     return;
   }
-  if (number == SIGBUS && program_bus.sa_handler) {
-    if (program_bus.sa_flags & SA_SIGINFO) program_bus.sa_sigaction(number, info, context);
-    else program_bus.sa_handler(number);
+  int is_in_host = !owns_process && !pthread_getspecific(node_thread);
+  if ((is_in_host || is_programs[number]) && pass_on(number, info, context)) {
+    errno = error;
     return;
   }
   holdfast_write_crash_report(name(number));
@@ -110,6 +136,7 @@ static void trapped(int number, siginfo_t *info, void *context) {
 }
 
 void holdfast_catch_traps(int force) {
+  if (force) owns_process = 1;
   for (int i = 0; i < TRAPS; i++) {
     struct sigaction now;
     if (sigaction(traps[i], 0, &now) != 0) continue;
@@ -119,8 +146,9 @@ void holdfast_catch_traps(int force) {
     if (is_ours) continue;
     if (!(is_default || is_from_before || force)) {
       if (traps[i] != SIGBUS || now.sa_handler == SIG_IGN) continue;
-      program_bus = now;
+      is_programs[SIGBUS] = 1;
     }
+    replaced[traps[i]] = now;
     struct sigaction action;
     memset(&action, 0, sizeof action);
     action.sa_sigaction = trapped;
@@ -140,6 +168,7 @@ void holdfast_end_by_signals(void) {
 }
 
 void holdfast_guard_thread(void) {
+  pthread_setspecific(node_thread, &node_thread);
   stack_t present;
   if (sigaltstack(0, &present) == 0 && !(present.ss_flags & SS_DISABLE)) return;
   size_t size = 64 << 10;

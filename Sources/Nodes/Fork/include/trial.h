@@ -20,15 +20,16 @@ uint64_t holdfast_process_cpu(pid_t child);
 /// Makes a trap (SIGILL, SIGTRAP, SIGSEGV, SIGBUS, SIGFPE, SIGABRT) write a crash report to standard error and end the process at once.
 /// Otherwise the Swift runtime's backtracer keeps it alive for seconds, with its sockets and locks.
 ///
-/// Replaces the runtime's handlers. One that the program has installed stays, unless `force`; its handler of SIGBUS gets the faults
-/// outside of execution files.
+/// With `force`, that holds for all threads. Without it, a trap on a thread other than a node's loop goes to the runtime's handler, so
+/// that the host program keeps its backtraces. A handler that the program has installed then stays in place, except that its handler of
+/// SIGBUS only gets the faults outside of execution files.
 void holdfast_catch_traps(int force);
 
 /// Makes SIGHUP, SIGINT, SIGQUIT and SIGTERM end the process with exit code 128 + the signal. Process 1 of a container needs this, as the
 /// kernel ignores its signals without a handler.
 void holdfast_end_by_signals(void);
 
-/// Gives this thread a separate stack for signal handlers, as an endless recursion uses up its own.
+/// Marks this thread as a node's loop, and gives it a separate stack for signal handlers, as an endless recursion uses up its own.
 void holdfast_guard_thread(void);
 
 /// Writes `reason` and the current execution to standard error, and avoids waiting. Async-signal-safe.

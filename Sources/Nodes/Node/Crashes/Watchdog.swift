@@ -133,7 +133,7 @@ extension Duration {
 package enum ProcessTraps {
     /// From now on a trap writes a message and ends the process at once. The backtracer of a Swift toolchain would keep
     /// its sockets and locks for seconds, while its peers wait for a time-out. For programs that Holdfast controls from
-    /// the start; a node in another program leaves that program's handlers alone.
+    /// the start; a node in another program does this only for traps on its own loop.
     ///
     /// Also works for process 1 of a container, which ignores signals by default.
     package static func takeOver() {
