@@ -35,6 +35,9 @@ extension EndToEnd {
                         source[0] == "--from" ? (0, "no stored states to compare") : (1, "2 states would change")
                     #expect(apply.exit == .code(code) && apply.output.contains(text), "\(apply)")
                 }
+                let renamed = try await run(["check", "--data", launch.data], change: "rename")
+                #expect(renamed.exit == .code(1), "\(renamed)")
+                #expect(renamed.output.contains("no code reads the field “sum” of 2 states"), "\(renamed)")
 
                 launch = try stage.launch("node2", seeds: [node.address])
                 (launch.executable, launch.environment) = (program, ["CHANGE": "property"])

@@ -38,6 +38,23 @@ import Testing
         static func upgrade(_ state: JSONObject, from _: UInt32) -> JSONObject? { ["balance": 1] }
     }
 
+    /// Has renamed the fields of the event and the state, which are both optional now.
+    private struct Relabelled: Entity {
+        static let kind = "counter"
+        static let version: UInt32 = 2
+        var total: Int64?
+        enum Event: Codable, Sendable { case incremented(amount: Int64?) }
+        func apply(_: Event) {}
+        static func upgrade(_ state: JSONObject, from _: UInt32) -> JSONObject? { state }
+    }
+
+    private struct Dropping: Entity {
+        static let kind = "counter"
+        static let version: UInt32 = 2
+        static let upcasts: Upcasts = [.dropField("incremented.by", in: 2)]
+        func apply(_: Relabelled.Event) {}
+    }
+
     /// Alice has five increments by 10 and a state made by some version; two more events follow the checkpoint.
     /// - Parameter newest: the version that decided another event, if it was a different one.
     private func review(_ kind: KindRuntime, version: UInt32? = 1, newest: UInt32? = nil, trimmedBefore: UInt64? = nil)
@@ -105,6 +122,18 @@ import Testing
         let event = try #require(review.unreadable.first)
         // The checkpoint's first event, and each one after it.
         #expect(event.name == "incremented" && event.count == 3 && event.entity == "alice" && event.revision == 1)
+    }
+
+    @Test(arguments: [(nil, 7), (6, 2)] as [(UInt64?, Int)])
+    func `stored fields that no code reads are harmful`(trimmedBefore: UInt64?, events: Int) throws {
+        let (review, found) = try review(KindRuntime(Relabelled.self), trimmedBefore: trimmedBefore)
+        #expect(review.isHarmful && found.isSound)
+        let unread = review.unread.map { "\($0.count) \($0.field.source) \($0.field.path) \($0.entity)" }
+        #expect(unread == ["\(events) event incremented.by alice", "1 state balance alice"])
+    }
+
+    @Test func `a field that is dropped on purpose is harmless`() throws {
+        #expect(try review(KindRuntime(Dropping.self)).0.isHarmful == false)
     }
 
     @Test func `an upgrade whose state differs from a replay of the events is harmful`() throws {

@@ -280,6 +280,8 @@ public struct Context: Sendable {
     package var request: RequestID?
     package var salt: UniqueID
     private var span: Traceparent?
+    /// The type of the command whose default `decide(_:)` has made this context.
+    @usableFromInline var defaultedCommand: ObjectIdentifier?
 
     package init(
         entity: [UInt8], revision: UInt64, now: Moment, caller: String? = nil, request: RequestID? = nil,

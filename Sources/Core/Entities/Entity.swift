@@ -109,12 +109,24 @@ extension Command {
     @inlinable public func decide(_ entity: Target, in context: Context) throws(Refusal) -> Decision<
         Target.Event, Reply
     > {
-        try decide(entity)
+        if let command = context.defaultedCommand { Self.requireDecide(defaultedFor: command) }
+        return try decide(entity)
     }
 
     /// Decides in an empty context, for tests.
     public func decide(_ entity: Target) throws(Refusal) -> Decision<Target.Event, Reply> {
-        try decide(entity, in: Context(id: ""))
+        var context = Context(id: "")
+        context.defaultedCommand = ObjectIdentifier(Self.self)
+        return try decide(entity, in: context)
+    }
+
+    /// Swift cannot require one of two methods. If a command has neither, the defaults would call each other until the
+    /// stack overflows. The type is compared because a command may pass its context on to another one.
+    @usableFromInline static func requireDecide(defaultedFor command: ObjectIdentifier) {
+        guard command == ObjectIdentifier(Self.self) else { return }
+        fatalError(
+            "the command \(Self.self) of \(Target.self) implements neither `decide(_:)` nor `decide(_:in:)`: "
+                + "check the name, labels and types of its `decide` method")
     }
 }
 
@@ -191,6 +203,17 @@ extension Entity {
         return nil
     }
 
+    /// How two initial states differ, as a message for the kind's author; nil if they are equal.
+    package static var flawOfInitialState: String? {
+        let coder = JSONCoder<Self>()
+        guard let first = try? coder.encode(Self()), let second = try? coder.encode(Self()), first != second else {
+            return nil
+        }
+        return
+            "`\(Self.self)()` returned \(String(decoding: first, as: UTF8.self)) and then "
+            + "\(String(decoding: second, as: UTF8.self)), so replicas would start from different states. Give each "
+            + "property a constant default, and put random values and times into an event"
+    }
 }
 
 /// The syntax of the names of kinds, commands and queries, which appear in journals, on the wire and in URLs.

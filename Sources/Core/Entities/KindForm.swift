@@ -34,6 +34,11 @@ package struct KindForm: Codable, Hashable, Sendable {
     /// Sorted; empty if they are unknown.
     package var eventNames: [String] { members["event"] == "enum" ? names(after: "event.") : [] }
 
+    /// Whether any change of the events' fields changes the form. A custom decoder can hide its fields.
+    package var describesEvents: Bool {
+        !members.contains { $0.key.hasPrefix("event") && $0.value.hasSuffix("unknown") }
+    }
+
     private func names(after prefix: String) -> [String] {
         let paths = members.keys.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
         return paths.filter { !$0.contains(".") }.sorted()

@@ -11,6 +11,7 @@ public import HoldfastJSON
 ///     .change("itemAdded", in: 2) { $0["quantity"] = $0["quantity"] ?? 1 },
 ///     .split("paidAndSent", in: 3) { [("paid", $0), ("sent", [:])] },
 ///     .drop("viewed", in: 3),
+///     .dropField("itemAdded.coupon", in: 3),
 /// ]
 /// ```
 /// They are pure functions: every replica must get the same result.
@@ -52,7 +53,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
             switch step.body {
             case .rename(let name) where !stored.contains(name): break
             case .rename, .split: stored.insert(step.name)
-            case .change, .drop: break
+            case .change, .drop, .dropField: break
             }
         }
         return stored
@@ -60,7 +61,8 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
 
     /// Descriptions of the changes that none of these events uses.
     package func unused(by events: [(event: JSONValue, version: UInt32)]) -> [String] {
-        var unused = Set(steps.indices)
+        // The events may lack an optional field. A misspelt path is found anyway, because its field stays unread.
+        var unused = Set(steps.indices.filter { !steps[$0].dropsField })
         for (event, version) in events {
             var forms = [event]
             for (index, step) in steps.enumerated() where step.version > version {
@@ -114,6 +116,7 @@ package struct EventUpcaster: Sendable {
 
 /// One change of an event. `in` is the first version that no longer writes the old event.
 public struct Upcast: Sendable {
+    /// The event's name, or the path of a dropped field.
     let name: String
     let version: UInt32
     let body: Body
@@ -123,6 +126,7 @@ public struct Upcast: Sendable {
         case change(@Sendable (inout JSONObject) throws -> Void)
         case split(@Sendable (JSONObject) throws -> [(String, JSONObject)])
         case drop
+        case dropField
     }
 
     /// The event has a new name.
@@ -149,12 +153,27 @@ public struct Upcast: Sendable {
         Upcast(name: name, version: version, body: .drop)
     }
 
+    /// Declares that a field of stored events is no longer needed. Without this, `check` and `checkSchema` fail for a
+    /// stored field that the code does not read, and nodes log a warning.
+    ///
+    /// - Parameters:
+    ///   - path: the event's name and the keys that lead to the field, joined by dots: `deposited.tip`. A `*` stands
+    ///     for all elements of an array or dictionary: `ordered.lines.*.note`.
+    ///   - version: the first version that no longer writes the field.
+    public static func dropField(_ path: String, in version: UInt32) -> Upcast {
+        Upcast(name: path, version: version, body: .dropField)
+    }
+
+    fileprivate var dropsField: Bool { if case .dropField = body { true } else { false } }
+
     fileprivate func concerns(_ event: JSONValue) -> Bool {
-        event.object.map { $0.count == 1 && $0.members[0].key == name } ?? false
+        if dropsField { return event.hasField(name) }
+        return event.object.map { $0.count == 1 && $0.members[0].key == name } ?? false
     }
 
     /// A quick check of the first bytes, so that events without changes need not be parsed.
     fileprivate func mayConcern(_ event: [UInt8]) -> Bool {
+        if dropsField { return (try? JSONValue.parse(event)).map(concerns) ?? false }
         var name = name
         return name.withUTF8 { name in
             let end = 2 + name.count
@@ -167,16 +186,18 @@ public struct Upcast: Sendable {
     }
 
     fileprivate func read(_ event: JSONValue) throws(JSONError) -> [JSONValue] {
-        guard concerns(event), let object = event.object else { return [event] }
-        var members = object.members[0].value.object ?? JSONObject()
+        guard concerns(event) else { return [event] }
+        let data = event[name] ?? .null
+        var members = data.object ?? JSONObject()
         do {
             switch body {
-            case .rename(let name): return [.object([name: object.members[0].value])]
+            case .rename(let name): return [.object([name: data])]
             case .change(let change):
                 try change(&members)
                 return [.object([name: .object(members)])]
             case .split(let parts): return try parts(members).map { .object([$0.0: .object($0.1)]) }
             case .drop: return []
+            case .dropField: return [event.removingField(name)]
             }
         } catch {
             throw JSONError(

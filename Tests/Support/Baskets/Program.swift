@@ -6,7 +6,8 @@ import HoldfastCommands
 @main
 struct Program {
     static func main() async {
-        await HoldfastProgram(name: "baskets", kinds: [change == "property" ? Counting.self : Basket.self]).run()
+        let changed: [String?: any Entity.Type] = ["property": Counting.self, "rename": Renamed.self]
+        await HoldfastProgram(name: "baskets", kinds: [changed[change] ?? Basket.self]).run()
     }
 }
 
@@ -26,6 +27,15 @@ private struct Counting: Entity {
     var sum = 0
     var additions: Int?
     mutating func apply(_ event: Int) { (sum, additions) = (sum + event, (additions ?? 0) + 1) }
+}
+
+/// Has a new version, but its upgrade does not move `sum` to its new name.
+private struct Renamed: Entity {
+    static let kind = "basket"
+    static let version: UInt32 = 2
+    var total: Int?
+    func apply(_: Int) {}
+    static func upgrade(_ state: JSONObject, from _: UInt32) -> JSONObject? { state }
 }
 
 private struct Add<Target: Entity>: Command where Target.Event == Int {

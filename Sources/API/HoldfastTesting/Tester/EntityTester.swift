@@ -14,7 +14,8 @@ internal import Synchronization
 /// Each `send` and `ask` throws an ``EntityFlaw`` if the message is not listed, if a value changes by encoding and
 /// decoding, if a second decision or answer differs, also on the decoded state, if the entity is changed, or if the
 /// events do not lead to equal states. A `Set` or `Dictionary` in the state or an event is tried with several orders of
-/// its elements, as the order differs between nodes.
+/// its elements, as the order differs between nodes. Two initial states must be equal too, which a default such as
+/// `UUID()` or `Date()` prevents.
 ///
 /// The tester collects the messages, timers and effects of decisions. Tests deliver, fire or conclude them by hand.
 ///
@@ -43,6 +44,8 @@ public final class EntityTester<E: Entity> {
     /// How many messages, timers and effects there have been.
     private var asked = 0
     private let coding = EntityCoding<E>()
+    /// Thrown at the first use, because `init()` cannot throw.
+    private let initialFlaw = E.flawOfInitialState.map { EntityFlaw(.replay, $0) }
 
     /// An entity without events.
     public init() {}
@@ -149,6 +152,7 @@ public final class EntityTester<E: Entity> {
     private func checkDeterministic<Result: Hashable>(_ what: String, _ body: (E) throws(EntityFlaw) -> Result)
         throws(EntityFlaw) -> Result
     {
+        if let initialFlaw { throw initialFlaw }
         let before = try coding.encode(state)
         let parts = UnorderedParts(in: [state])
         let copies = try copies(of: state, parts)
@@ -175,6 +179,7 @@ public final class EntityTester<E: Entity> {
 
     /// Applies stored events to the state, and to its decoded copy.
     private func apply(_ stored: [[UInt8]]) throws(EntityFlaw) {
+        if let initialFlaw { throw initialFlaw }
         guard !stored.isEmpty else { return }
         let before = try coding.encode(state)
         let events = try coding.events(stored)

@@ -16,6 +16,9 @@ extension EntityTester {
     /// concern an event that existed. The examples are generated from the types; replace them by real ones if an upcast
     /// needs that.
     ///
+    /// It also fails if an earlier version stored a field that the current code neither reads nor removes in `upcasts`
+    /// or `upgrade`. To give up a field of an event on purpose, add `Upcast.dropField`.
+    ///
     /// Changes are not noticed in types that check or encode their values themselves.
     /// - Parameter file: of the test.
     /// - Throws: ``EntityFlaw``
@@ -53,6 +56,46 @@ extension EntityTester {
                 """)
         }
         try checkEvents(of: forms, path)
+        for (version, form) in forms.all where version < E.version {
+            let unread = try unreadInEvents(of: form, version, path) + unreadInStates(of: form, version)
+            guard let field = unread.first else { continue }
+            throw EntityFlaw(
+                .schema,
+                "\(field.source.rawValue)s of version \(version) can have the field “\(field.path)”, which version "
+                    + "\(E.version) does not read, so its value would be ignored. \(field.advice(for: E.version))")
+        }
+    }
+
+    /// The recorded examples are not enough, because they omit optional fields and their collections are empty.
+    private static func unreadInEvents(of form: StoredForms.Form, _ version: UInt32, _ path: String)
+        throws(EntityFlaw) -> [UnreadField]
+    {
+        let coder = JSONCoder<E.Event>()
+        var unread: [UnreadField] = []
+        for event in form.examples + SchemaSamples.all(of: form.event, known: form.examples) {
+            do throws(JSONError) {
+                unread += try E.unreadFields(inEvent: E.upcasts.upcast(event.serialized(), of: version), by: coder)
+            } catch {
+                // The code may reject a made-up value, but not the structure around it.
+                guard error.code == .missing || error.code == .typeMismatch, SchemaSamples.isWellTyped(event) else {
+                    continue
+                }
+                throw EntityFlaw(
+                    .schema,
+                    "version \(version) can store events such as \(event), and version \(E.version) cannot read that: "
+                        + "\(error). Convert it in `upcasts`, or add a real example with these fields to \(path)")
+            }
+        }
+        return unread
+    }
+
+    /// A state that `upgrade` does not convert is rebuilt from its events, so its fields do not matter.
+    private static func unreadInStates(of form: StoredForms.Form, _ version: UInt32) -> [UnreadField] {
+        let coder = JSONCoder<E>()
+        let states = SchemaSamples.all(of: form.state).compactMap(\.object)
+        return states.compactMap { try? E.upgrade($0, from: version) }.flatMap {
+            E.unreadFields(inState: $0, by: coder)
+        }
     }
 
     /// Today's code must read what every version has written.
@@ -139,12 +182,15 @@ private struct StoredForms {
 
     var newest: UInt32? { versions.keys.max() }
 
+    /// Oldest first.
+    var all: [(key: UInt32, value: Form)] { versions.sorted { $0.key < $1.key } }
+
     var examples: [(event: JSONValue, version: UInt32)] {
-        versions.sorted { $0.key < $1.key }.flatMap { version, form in form.examples.map { ($0, version) } }
+        all.flatMap { version, form in form.examples.map { ($0, version) } }
     }
 
     func write(to path: String) throws {
-        let members = versions.sorted { $0.key < $1.key }.map { ("\($0.key)", $0.value.json) }
+        let members = all.map { ("\($0.key)", $0.value.json) }
         let json: JSONValue = ["versions": .object(JSONObject(members))]
         try Data(json.serializedForPeople() + [UInt8(ascii: "\n")]).write(
             to: URL(fileURLWithPath: path), options: .atomic)

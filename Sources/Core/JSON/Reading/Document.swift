@@ -22,6 +22,11 @@ final class Document {
         @exclusivity(unchecked)
     #endif
     var wantedKeys: [String]?
+    /// Unless nil, collects the objects that are decoded as dictionaries.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var dictionaries: Set<Int>?
 
     /// - Throws: what `Scanner` finds wrong.
     init(_ bytes: [UInt8], depthMax: Int = JSON.documentDepthMax) throws(JSONError) {

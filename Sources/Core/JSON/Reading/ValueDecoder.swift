@@ -51,14 +51,17 @@ struct ObjectReader<Key: CodingKey>: KeyedDecodingContainerProtocol {
     /// In the order of the text, without keys that are not a `Key`.
     var allKeys: [Key] {
         // An enumeration's case has one key, and in generic code appending costs more than a literal.
-        guard document.hasOneMember(object) else { return collectKeys() }
+        guard case nil = document.dictionaries, document.hasOneMember(object) else { return collectKeys() }
         guard let key = Key(stringValue: document.text(at: object + 1)) else { return [] }
         return [key]
     }
 
     @inline(never)
     private func collectKeys() -> [Key] {
-        if ObjectIdentifier(Key.self) == dictionaryKeyType { document.checkDictionaryKeys(of: object) }
+        if ObjectIdentifier(Key.self) == dictionaryKeyType {
+            document.checkDictionaryKeys(of: object)
+            document.dictionaries?.insert(object)
+        }
         var keys: [Key] = []
         for index in document.children(of: object) {
             if let key = Key(stringValue: document.text(at: index)) { keys.append(key) }

@@ -194,7 +194,7 @@ extension TypedKind {
                 if run.version >= version {
                     body(try events.decode(event))
                 } else {
-                    for event in try upcasts.upcast(event, of: run.version) { body(try events.decode(event)) }
+                    try forEachUpcast(of: event, version: run.version, body)
                 }
             } catch {
                 throw Unreadable(reason: "\(error)")
@@ -205,10 +205,25 @@ extension TypedKind {
         return count
     }
 
+    /// An unread field is reported, but is no error: that would make the entity unavailable.
+    @inline(never)
+    private func forEachUpcast(of event: [UInt8], version: UInt32, _ body: (E.Event) -> Void) throws(JSONError) {
+        let parts = try upcasts.upcast(event, of: version)
+        var isWhole = true
+        for part in parts {
+            do throws(JSONError) { body(try events.decode(part, isWhole: reportUnread != nil)) } catch {
+                body(try events.decode(part))
+                isWhole = false
+            }
+        }
+        guard !isWhole, let reportUnread else { return }
+        for field in try E.unreadFields(inEvent: parts, by: events) { reportUnread(field) }
+    }
+
     /// Applies all events or none, without a copy of a state that may be large.
     @inline(__always)
     func apply(_ run: EventRun, to entity: inout E) throws(Unreadable) -> Int {
-        guard run.version >= version || upcasts.isEmpty, let event = EventArray.onlyElement(of: run.events) else {
+        guard run.version >= version, let event = EventArray.onlyElement(of: run.events) else {
             return try hasFixedSize ? applyToCopy(run, of: &entity) : applyOnceRead(run, to: &entity)
         }
         do throws(JSONError) { entity.apply(try events.decode(event)) } catch { throw Unreadable(reason: "\(error)") }
@@ -283,8 +298,10 @@ final class TypedKind<E: Entity>: Sendable {
     let triesStates = !(E.self is any AlwaysStorable.Type)
     /// Whether a state has no text or collection, so that it is cheap to copy and to encode.
     let hasFixedSize = _isPOD(E.self)
+    private let reportUnread: KindRuntime.UnreadHandler?
 
-    init() {
+    init(reportUnread: KindRuntime.UnreadHandler? = nil) {
+        self.reportUnread = reportUnread
         var commands: Named<Decide>?
         for listed in E.commands.listed.reversed() {
             let decide = Self.decide(listed.type, named: listed.name)

@@ -27,14 +27,24 @@ public struct KindRuntime: Sendable {
     private let findUnreadable: @Sendable (EventRun) -> UnreadableEvent?
     /// Converts a state of an earlier version by the author's `upgrade`; nil to rebuild it from events.
     let upgradeState: @Sendable ([UInt8], _ version: UInt32) throws(Unreadable) -> (any EntityValue)?
+    /// The unread fields of a run's events, each with its event's position in the run. Skips unreadable events.
+    package let unreadInEvents: @Sendable (EventRun) -> [(field: UnreadField, offset: Int)]
+    /// The unread fields of a state of an earlier version, if the author's `upgrade` converts it.
+    package let unreadInState: @Sendable ([UInt8], _ version: UInt32) -> [UnreadField]
+
+    package typealias UnreadHandler = @Sendable (UnreadField) -> Void
 
     /// Traps if the kind's name is malformed.
-    public init<E: Entity>(_ type: E.Type) {
+    public init<E: Entity>(_ type: E.Type) { self.init(type, reportUnread: nil) }
+
+    /// - Parameter reportUnread: called, on any thread, whenever a state is made from data of an earlier version that
+    ///   has an unread field.
+    package init<E: Entity>(_ type: E.Type, reportUnread: UnreadHandler?) {
         precondition(StableName.isValid(E.kind), "\(E.self) is named \"\(E.kind)\": \(StableName.rule)")
-        self.init(type, name: E.kind, version: E.version)
+        self.init(type, name: E.kind, version: E.version, reportUnread: reportUnread)
     }
 
-    private init<E: Entity>(_: E.Type, name: String, version: UInt32) {
+    private init<E: Entity>(_: E.Type, name: String, version: UInt32, reportUnread: UnreadHandler? = nil) {
         self.name = name
         self.version = version
         isSteady = E.self is any SteadyEntity.Type
@@ -43,7 +53,7 @@ public struct KindRuntime: Sendable {
         queries = E.queries.listed.map(\.name)
         entity = E.self
         upcasts = E.upcasts
-        let kind = TypedKind<E>()
+        let kind = TypedKind<E>(reportUnread: reportUnread)
         initial = TypedValue(E(), of: kind)
         replay = { TypedReplay(kind: kind) }
         decodeState = { (state: [UInt8]) throws(Unreadable) -> any EntityValue in
@@ -67,11 +77,30 @@ public struct KindRuntime: Sendable {
             return found
                 ?? (isArray ? nil : UnreadableEvent(event: [], offset: 0, reason: "the events are not a JSON array"))
         }
+        unreadInEvents = { [upcasts] run in
+            var found: [(field: UnreadField, offset: Int)] = []
+            var offset = 0
+            _ = EventArray.forEachElement(of: run.events) { range in
+                let event = Array(run.events[range])
+                let fields = try? E.unreadFields(inEvent: upcasts.upcast(event, of: run.version), by: kind.events)
+                for field in fields ?? [] { found.append((field, offset)) }
+                offset += 1
+            }
+            return found
+        }
+        unreadInState = { state, version in
+            guard let old = try? JSONValue.parse(state).object, let upgraded = try? E.upgrade(old, from: version)
+            else { return [] }
+            return E.unreadFields(inState: upgraded, by: kind.states)
+        }
         upgradeState = { (state: [UInt8], version: UInt32) throws(Unreadable) -> (any EntityValue)? in
             do {
                 guard let members = try JSONValue.parse(state).object,
                     let upgraded = try E.upgrade(members, from: version)
                 else { return nil }
+                if let reportUnread {
+                    for field in E.unreadFields(inState: upgraded, by: kind.states) { reportUnread(field) }
+                }
                 return TypedValue(
                     try kind.states.decode(try JSON.encode(JSONValue.object(upgraded))), of: kind, bytes: state.count)
             } catch {

@@ -3,14 +3,21 @@ internal import HoldfastEngine
 package import HoldfastEntities
 internal import HoldfastSchemas
 package import HoldfastShards
+package import Logging
 internal import Synchronization
 
 extension KindRuntime {
     private static let forms = Mutex<[ObjectIdentifier: KindForm]>([:])
 
     /// The runtimes of kinds, with the forms of those that an application can change.
-    package static func withForms(_ kinds: [any Entity.Type]) -> [KindRuntime] {
-        var runtimes = kinds.map { KindRuntime($0) }
+    /// - Parameter logger: gets warnings about mistakes in the kinds' code.
+    package static func withForms(_ kinds: [any Entity.Type], logger: Logger? = nil) -> [KindRuntime] {
+        var runtimes = kinds.map { kind in
+            guard let logger else { return KindRuntime(kind) }
+            let warnings = KindWarnings(kind, logger: logger)
+            warnings.checkInitialState()
+            return KindRuntime(kind, reportUnread: { warnings.report($0) })
+        }
         for (index, runtime) in runtimes.enumerated() where !runtime.isSteady && !StableName.isReserved(runtime.name) {
             runtimes[index].form = form(of: runtime.entity)
         }

@@ -10,9 +10,9 @@ struct CheckCommand: AsyncParsableCommand {
         commandName: "check",
         abstract: "Check before a rollout that this program can read all existing data.",
         discussion: """
-            Run the new program's `check` on a node's folder, a backup, or a cluster (of which it takes a temporary \
-            backup). It compares the members of states and events with the recorded ones, reads every event, \
-            and rebuilds every stored state.
+            Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a temporary \
+            backup). It compares the fields of states and events with the recorded schema, reads every event, \
+            and rebuilds every stored state. A stored field that no code reads and no upcast removes fails the check.
 
             Exits with 0 if all data is readable and states only change in kinds with a raised version, with 1 \
             otherwise, and with 74 if the file is damaged.
@@ -71,6 +71,7 @@ private struct KindFindings: Encodable {
     var stranded: Int64
     var misled: Int64
     var unreadable: [Event]
+    var unreadFields: [Field]
     var examples: [String]
     var hasForm: Bool
     var formChange: String?
@@ -81,6 +82,15 @@ private struct KindFindings: Encodable {
         var entity: String
         var revision: UInt64
         var reason: String
+    }
+
+    struct Field: Encodable {
+        var path: String
+        /// `event` or `state`.
+        var source: String
+        var count: Int64
+        var entity: String
+        var revision: UInt64
     }
 
     init(_ review: KindReview) {
@@ -97,6 +107,11 @@ private struct KindFindings: Encodable {
         formChange = review.formChange
         unreadable = review.unreadable.map {
             Event(type: $0.name, count: $0.count, entity: $0.entity, revision: $0.revision, reason: $0.reason)
+        }
+        unreadFields = review.unread.map {
+            Field(
+                path: $0.field.path, source: $0.field.source.rawValue, count: $0.count, entity: $0.entity,
+                revision: $0.revision)
         }
         examples = [review.undeclaredExample, review.misledExample, review.difference].compactMap { $0 }
     }
@@ -118,6 +133,12 @@ extension KindReview {
                 "\(counted(event.count, "event")) “\(event.name)” cannot be read, the first at revision "
                     + "\(event.revision) of \(event.entity): \(event.reason). Their entities would be in quarantine. "
                     + "Convert them in `upcasts`")
+        }
+        for found in unread {
+            report(
+                "no code reads the field “\(found.field.path)” of \(counted(found.count, found.field.source.rawValue)), "
+                    + "for example at revision \(found.revision) of \(found.entity), so its value would be ignored. "
+                    + found.field.advice(for: max(version, 2)))
         }
         if undeclared > 0 {
             report(

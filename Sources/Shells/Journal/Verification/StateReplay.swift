@@ -1,5 +1,5 @@
 import HoldfastEngine
-import HoldfastEntities
+package import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastRaft
@@ -41,9 +41,13 @@ final class StateReplay {
     private final class Kind {
         let runtime: KindRuntime
         var review: KindReview
+        /// Events up to this version are searched for unread fields, which costs a second decoding. For the current
+        /// version, comparing the forms is usually enough.
+        let searchedVersion: UInt32
 
         init(_ runtime: KindRuntime) {
             self.runtime = runtime
+            searchedVersion = runtime.form?.describesEvents == false ? runtime.version : max(runtime.version, 1) - 1
             review = KindReview(kind: runtime.name, version: runtime.version)
         }
     }
@@ -147,6 +151,12 @@ final class StateReplay {
                 guard let shard = shards[command.replica] else { continue }
                 let entity = UnsafeRawBufferPointer(rebasing: bytes[command.entity])
                 let run = EventRun([UInt8](bytes[command.events]), of: command.version)
+                if let kind = shard.kind, run.version <= kind.searchedVersion {
+                    for (field, offset) in kind.runtime.unreadInEvents(run) {
+                        let revision = command.firstRevision &+ UInt64(offset)
+                        kind.review.note(.init(field: field, entity: text([UInt8](entity)), revision: revision))
+                    }
+                }
                 if command.index <= shard.base {
                     apply(run, from: command.firstRevision, of: entity, to: shard, at: command.index)
                 } else if let kind = shard.kind {
@@ -224,6 +234,11 @@ final class StateReplay {
         stored.version = stored.version.map(shard.forms.version)
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
         if let kind = shard.kind { kind.review.entities += 1 }
+        if let kind = shard.kind, (stored.version ?? 1) < kind.runtime.version {
+            for field in kind.runtime.unreadInState(stored.state, stored.version ?? 1) {
+                kind.review.note(.init(field: field, entity: text(row.entity), revision: stored.revision))
+            }
+        }
         func countIfStranded() {
             guard let kind = shard.kind, shard.first > LogIndex(1), !isOwn else { return }
             if kind.runtime.upgraded(stored) == nil { kind.review.stranded += 1 }
@@ -327,6 +342,16 @@ public struct KindReview: Hashable, Sendable {
     package var hasForm = false
     /// How this program's form differs from that one, if both have the same version.
     package var formChange: String?
+    /// Stored fields whose values this program would ignore.
+    package var unread: [Unread] = []
+
+    package struct Unread: Hashable, Sendable {
+        package var field: UnreadField
+        /// How many events or states have the field, and where one of them is.
+        package var count: Int64 = 1
+        package var entity: String
+        package var revision: UInt64
+    }
 
     public struct UnreadableEvent: Hashable, Sendable {
         /// The name of the enum's case, such as `incremented`.
@@ -346,6 +371,7 @@ public struct KindReview: Hashable, Sendable {
     /// Whether deploying this program would make data unreadable or change it silently.
     public var isHarmful: Bool {
         newest > version || !unreadable.isEmpty || undeclared > 0 || stranded > 0 || misled > 0 || formChange != nil
+            || !unread.isEmpty
     }
 
     /// The sum of this review and one of other entities.
@@ -370,7 +396,16 @@ public struct KindReview: Hashable, Sendable {
                 sum.unreadable.append(event)
             }
         }
+        for found in other.unread { sum.note(found) }
         return sum
+    }
+
+    mutating func note(_ found: Unread) {
+        if let index = unread.firstIndex(where: { $0.field == found.field }) {
+            unread[index].count += found.count
+        } else if unread.count < UnreadField.reportedMax {
+            unread.append(found)
+        }
     }
 
     mutating func note(unreadable name: String, of entity: String, at revision: UInt64, _ reason: String) {

@@ -1,0 +1,143 @@
+import Foundation
+import Holdfast
+import HoldfastJSON
+import TestSupport
+import Testing
+
+@testable import HoldfastTesting
+
+/// Mistakes in an entity that compile, and would otherwise go unnoticed.
+@Suite(.queued) struct EntityMistakeTests {
+    /// Records the schemas of both versions, and returns the flaw of the second one.
+    private func flaw<New: Entity>(of _: New.Type) throws -> String {
+        let path = NSTemporaryDirectory() + "/purse-\(UUID().uuidString).schema.json"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try EntityTester<First>.checkSchema(at: path, isRecording: true)
+        do { try EntityTester<New>.checkSchema(at: path, isRecording: true) } catch { return "\(error)" }
+        return "none"
+    }
+
+    @Test func `a renamed optional field fails the schema check until an upcast moves or drops it`() throws {
+        #expect(try flaw(of: Second<Tipped<Line>, NoUpcasts>.self) == "none")
+        #expect(try flaw(of: Second<Renamed, NoUpcasts>.self).contains(#".dropField("deposited.tip", in: 2)"#))
+        #expect(try flaw(of: Second<Renamed, Moving>.self) == "none")
+        #expect(try flaw(of: Second<Renamed, Dropping>.self) == "none")
+        let stored = [#"{"deposited":{"cents":100,"tip":5}}"#]
+        #expect(
+            try EntityTester<Second<Renamed, Moving>>(stored: stored, by: 1).events == [
+                .deposited(cents: 100, gratuity: 5)
+            ])
+        #expect(
+            try EntityTester<Second<Renamed, Dropping>>(stored: stored, by: 1).events == [
+                .deposited(cents: 100, gratuity: nil)
+            ])
+    }
+
+    @Test func `the schema check looks into collections`() throws {
+        struct Shorter: Codable { var id: UUID, at: Date }
+        struct Different: Codable { var key: UUID, at: Date, note: String? }
+        #expect(try flaw(of: Second<Tipped<Shorter>, NoUpcasts>.self).contains("“ordered.lines.*.*.note”"))
+        #expect(try flaw(of: Second<Tipped<Different>, NoUpcasts>.self).contains("key`: is missing"))
+    }
+
+    @Test func `it is enough that one part of a split event reads a field`() throws {
+        enum Parts: Codable { case paid(cents: Int), tipped(tip: Int?) }
+        enum Lossy: Codable { case paid(cents: Int), tipped }
+        #expect(try flaw(of: Second<Parts, Splitting>.self) == "none")
+        #expect(try flaw(of: Second<Lossy, Splitting>.self).contains("“paid.tip”"))
+    }
+
+    @Test func `an upgrade that leaves a field of the state unread fails the schema check`() throws {
+        #expect(try flaw(of: Upgrading.self).contains("states of version 1 can have the field “limit”"))
+    }
+
+    @Test func `an initial state that differs between two calls is a flaw`() {
+        let flaw = #expect(throws: EntityFlaw.self) { try EntityTester<Customer>().send(Customer.Visit()) }
+        #expect(flaw?.rule == .replay && flaw?.detail.contains("`Customer()` returned") == true)
+        #expect(throws: EntityFlaw.self) { try EntityTester<Customer>(after: [1]) }
+    }
+
+    @Test func `a command without a decide method is named instead of overflowing the stack`() async {
+        let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
+            _ = Customer.Misspelt().decide(Customer(), in: Context(id: "a"))
+        }
+        let output = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+        #expect(output.contains("the command Misspelt of Customer implements neither"))
+    }
+
+    @Test func `a command may pass a default context on to another command`() {
+        #expect(Customer.Forwarding().decide(Customer()).events == [1])
+    }
+}
+
+private struct Line: Codable, Hashable { var id: UUID, at: Date, note: String? }
+
+private enum Tipped<Line: Codable & Sendable>: Codable {
+    case deposited(cents: Int, tip: Int?), ordered(lines: [String: [Line]])
+}
+
+private enum Renamed: Codable, Hashable { case deposited(cents: Int, gratuity: Int?), ordered(lines: [String: [Line]]) }
+
+private struct First: Entity {
+    static let kind = "purse"
+    var limit: Int?
+    func apply(_: Tipped<Line>) {}
+}
+
+private struct Second<Event: Codable & Sendable, List: UpcastList>: Entity {
+    static var kind: String { "purse" }
+    static var version: UInt32 { 2 }
+    static var upcasts: Upcasts { List.upcasts }
+    var cents = 0
+    func apply(_: Event) {}
+}
+
+private struct Upgrading: Entity {
+    static let kind = "purse"
+    static let version: UInt32 = 2
+    var ceiling: Int?
+    func apply(_: Tipped<Line>) {}
+    static func upgrade(_ state: JSONObject, from _: UInt32) -> JSONObject? { state }
+}
+
+private protocol UpcastList: Sendable { static var upcasts: Upcasts { get } }
+private enum NoUpcasts: UpcastList { static let upcasts: Upcasts = [] }
+private enum Dropping: UpcastList { static let upcasts: Upcasts = [.dropField("deposited.tip", in: 2)] }
+
+private enum Moving: UpcastList {
+    static let upcasts: Upcasts = [
+        .change("deposited", in: 2) { fields in
+            fields["gratuity"] = fields["tip"]
+            fields["tip"] = nil
+        }
+    ]
+}
+
+private enum Splitting: UpcastList {
+    static let upcasts: Upcasts = [
+        .split("deposited", in: 2) { [("paid", $0), ("tipped", $0)] }, .drop("ordered", in: 2),
+    ]
+}
+
+private struct Customer: Entity {
+    static let kind = "customer"
+    static let commands: Commands<Self> = ["visit": Visit.self]
+    var token = UUID()
+    func apply(_: Int) {}
+
+    struct Visit: Command {
+        func decide(_: Customer) -> Decision<Int, Done> { Decision(1) }
+    }
+
+    struct Forwarding: Command {
+        func decide(_ customer: Customer, in context: Context) -> Decision<Int, Done> {
+            Visit().decide(customer, in: context)
+        }
+    }
+
+    struct Misspelt: Command {
+        typealias Target = Customer
+        typealias Reply = Done
+        func decide(_: Customer, context: Context) -> Decision<Int, Done> { Decision(1) }
+    }
+}
