@@ -88,6 +88,7 @@ let package = Package(
         .module("Testing/Simulator", core("HoldfastLinearizability")),
 
         // The shells: disk and network. They do not import each other.
+        .target(name: "CHoldfastPlatform", path: "Sources/Shells/Platform"),
         .module("Shells/TestSwitches"),
         .systemLibrary(
             name: "CHoldfastSQLite", path: "Sources/Shells/SQLite",
@@ -109,11 +110,11 @@ let package = Package(
             ]),
         .module(
             "Shells/Journal",
-            core("CHoldfastSQLite", "HoldfastMigrations", "HoldfastQueries", "HoldfastTestSwitches", .logging)),
+            core("CHoldfastPlatform", "CHoldfastSQLite", "HoldfastMigrations", "HoldfastQueries", "HoldfastTestSwitches", .logging)),
         .module(
             "Shells/Transport",
             [
-                "HoldfastPrimitives", .nioCore, .nioPosix, .logging,
+                "CHoldfastPlatform", "HoldfastPrimitives", .nioCore, .nioPosix, .logging,
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
             ]),
 
@@ -162,7 +163,7 @@ let package = Package(
             ]),
         .module("API/Holdfast", ["HoldfastClient", "HoldfastNode"]),
         // Runs and ends child processes.
-        .module("Shells/Processes"),
+        .module("Shells/Processes", ["CHoldfastPlatform"]),
         .module(
             "Testing/CrashTesting",
             core(

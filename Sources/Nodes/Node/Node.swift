@@ -320,7 +320,7 @@ public final class Node: ClusterAccess, Service {
     /// - Throws: `.malformed` if the node already runs another type with the same `kind`.
     public func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
-        let runtime = KindRuntime.withForms([kind])[0]
+        let runtime = KindRuntime.withForms([kind], logger: logger)[0]
         // The engine keeps the first type of each name, so only one of two concurrent callers passes the check below.
         try? await onLoop { if !$0.hasStopped { $0.turn { $0.register(runtime) } } }
         if let flaw = E.nameConflict(with: await runningKinds().map { $0.entity }) { throw Failure(.malformed, flaw) }

@@ -1,4 +1,5 @@
 package import ArgumentParser
+import CHoldfastPlatform
 import Foundation
 package import HoldfastEntities
 import HoldfastGateway
@@ -57,6 +58,8 @@ package struct Program: Sendable {
         // Writing to a closed pipe must fail instead of ending the process.
         signal(SIGPIPE, SIG_IGN)
         ProcessTraps.takeOver()
+        // The default of macOS is 256, and each connection takes one file. On Linux, the operator sets the limit.
+        if holdfast_is_macos() { holdfast_raise_open_files_limit(10_240) }
         let status = await Self.$current.withValue(self) {
             await Invocation(Array(CommandLine.arguments.dropFirst())).run()
         }

@@ -99,7 +99,7 @@ struct NodeStarter: Sendable {
             configuration: configuration, seeds: seeds, network: network, loop: loop, identity: recovery.identity,
             advertised: advertised)
         let membership = try await joiner.findCluster(listeningOn: reserved)
-        let runtimes = KindRuntime.withForms(kinds + SystemKinds.all)
+        let runtimes = KindRuntime.withForms(kinds + SystemKinds.all, logger: configuration.logger)
         let ready = Latch()
         let ended = Latch()
         let watchdog = Watchdog(
