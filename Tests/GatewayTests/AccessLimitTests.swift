@@ -65,7 +65,7 @@ import Testing
         "/v1/cluster/remove": .refused, "/v1/cluster/log": .refused,
         "/v1/timers/release": .refused, "/v1/entity/timers": .refused, "/v1/cluster/finalize": .refused,
         "/v1/cluster/erasures": .refused, "/v1/kinds/activate": .refused, "/v1/entity/remake": .refused,
-        "/v1/entity/rebuild": .refused, "/v1/kinds/set": .refused,
+        "/v1/entity/rebuild": .refused, "/v1/kinds/set": .refused, "/v1/atomic": .refused,
     ]
 
     @Test func `every route refuses or hides what is outside a limited token's scope`() async throws {
@@ -95,7 +95,8 @@ import Testing
                     let target = path.key.replacing("{id}", with: kind == "note" ? "other-1" : "mine-1")
                     if kind == "note", !path.key.contains("{id}") { continue }
                     let batch = #"{"requests":[{"kind":"note","id":"other-1","command":"clear"}]}"#
-                    let body = access == .refusesEach ? batch : "{}"
+                    let atomic = #"{"kind":"note","commands":[{"id":"other-1:@a","command":"clear"}]}"#
+                    let body = ["/v1/batch": batch, "/v1/atomic": atomic][template] ?? "{}"
                     let answer = try await ask("notes", method.uppercased(), target, method == "post" ? body : nil)
                     switch access {
                     case .refusesEach:

@@ -71,7 +71,7 @@ import Testing
     @Test func `every route for entities has an example, and a node responds as it shows`() async throws {
         let operations = HTTPOperation.all.filter(\.concernsEntities)
         #expect(Set(operations.map(\.id)) == Set(HTTPExample.all.map(\.operation)))
-        try await GatewayStage.runNode { address in
+        try await GatewayStage.runNode(taggedKinds: ["counter"]) { address in
             for example in HTTPExample.all {
                 let method = try #require(operations.first { $0.id == example.operation }).method.rawValue
                 let answer = try await HTTPAnswer.to(

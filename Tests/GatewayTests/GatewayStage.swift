@@ -47,11 +47,12 @@ enum GatewayStage {
 
     /// Runs a node with counters and notes, and its gateway.
     static func runNode(
-        effects: EffectHandlers = EffectHandlers(), change: (inout GatewayConfiguration) -> Void = { _ in },
+        effects: EffectHandlers = EffectHandlers(), taggedKinds: Set<String> = [],
+        change: (inout GatewayConfiguration) -> Void = { _ in },
         prepare: (Node) async throws -> Void = { _ in },
         _ body: @escaping @Sendable (_ address: String) async throws -> Void
     ) async throws {
-        try await runNodeAlone(effects: effects) { node in
+        try await runNodeAlone(effects: effects, taggedKinds: taggedKinds) { node in
             try await prepare(node)
             // Also after changes that this caused.
             try await node.waitUntilReady()
@@ -61,12 +62,13 @@ enum GatewayStage {
 
     /// The same without the gateway.
     static func runNodeAlone(
-        effects: EffectHandlers = EffectHandlers(), _ body: (Node) async throws -> Void
+        effects: EffectHandlers = EffectHandlers(), taggedKinds: Set<String> = [], _ body: (Node) async throws -> Void
     ) async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }
         var configuration = configuration("a", folder)
         configuration.effects = effects
+        configuration.taggedKinds = taggedKinds
         // Otherwise a slow node counts as overloaded, and requests that are sent again lose their order.
         configuration.engine.backlogPatience = .seconds(hangLimit.components.seconds)
         let node = try await Node.start(configuration)

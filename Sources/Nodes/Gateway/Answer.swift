@@ -57,6 +57,8 @@ struct GatewayError: Error, Sendable {
     var fields: [HTTPField.Name: String]
     /// The entity's reason for the rejection, as JSON.
     var refusal: JSONText?
+    /// The command of an atomic request that was refused.
+    var command: (id: String, index: Int)?
     /// The oldest position that a feed can continue from, if the requested one is trimmed.
     var oldestPosition: String?
     /// Whether to close the connection without reading the rest of the request.
@@ -135,11 +137,14 @@ struct GatewayError: Error, Sendable {
             var message: String
             var requestID: String
             var refusal: JSONText?
+            var id: String?
+            var index: Int?
             var oldestPosition: String?
         }
         struct Document: Encodable { var error: Content }
         let content = Content(
-            code: code, message: message, requestID: requestID, refusal: refusal, oldestPosition: oldestPosition)
+            code: code, message: message, requestID: requestID, refusal: refusal, id: command?.id,
+            index: command?.index, oldestPosition: oldestPosition)
         var answer = Answer(status, json: Document(error: content))
         for (name, value) in fields { answer.fields[name] = value }
         answer.closesConnection = closesConnection

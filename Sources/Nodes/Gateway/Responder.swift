@@ -31,7 +31,7 @@ final class Responder: Sendable {
     let streams: StreamTable
     let durations = RequestDurations()
     let date = DateField()
-    private let shards: ShardQuota
+    let shards: ShardQuota
     private let browsers: BrowserPolicy
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)

@@ -19,39 +19,45 @@ final class ShardClocks: Sendable {
         var age: Duration { .now - takenAt }
     }
 
+    private struct Kind {
+        /// It never changes in a running cluster.
+        let sharding: Sharding
+        /// By shard.
+        var readings: [Int: Reading] = [:]
+    }
+
     private static let readingLifetime = Duration.seconds(1)
 
     private let backend: any GatewayBackend
-    /// For each kind, one element per shard. The number of shards never changes in a running cluster.
-    private let readings = Mutex<[String: [Reading?]]>([:])
+    private let kinds = Mutex<[String: Kind]>([:])
 
     init(_ backend: any GatewayBackend) { self.backend = backend }
 
     /// Nil if the shard's leader must be asked.
-    func knownDuration(until end: Moment, for entity: EntityID, of kind: String) -> Duration? {
-        let reading = readings.withLock { all in all[kind].flatMap { $0[entity.shard(of: $0.count)] } }
+    func knownDuration(until end: Moment, for entity: [UInt8], of kind: String) -> Duration? {
+        let reading = kinds.withLock { all in all[kind].flatMap { $0.readings[$0.sharding.shard(of: entity)] } }
         guard let reading, end <= reading.horizon, reading.age < Self.readingLifetime else { return nil }
         return reading.time.duration(until: end) - reading.age
     }
 
     /// Nil if the shard's leader does not respond.
-    func duration(until end: Moment, for entity: EntityID, of kind: String, timeout: Duration) async -> Duration? {
-        guard let count = await shardCount(of: kind, timeout: timeout) else { return nil }
-        let shard = entity.shard(of: count)
+    func duration(until end: Moment, for entity: [UInt8], of kind: String, timeout: Duration) async -> Duration? {
+        guard let sharding = await sharding(of: kind, timeout: timeout) else { return nil }
+        let shard = sharding.shard(of: entity)
         let question = ShardQuestion(kind: kind, shard: UInt32(shard), .read(.status))
         guard let status: ShardCode = try? await backend.perform(.shard(question), timeout: timeout).decoded() else {
             return nil
         }
         // During a rolling upgrade, a leader of release 0.6 does not report its time.
         let time = status.time ?? ShardTime(shard: Moment(Date()), clocks: Moment(Date()))
-        readings.withLock {
-            $0[kind, default: Array(repeating: nil, count: count)][shard] = Reading(time: time, horizon: end)
+        kinds.withLock {
+            $0[kind, default: Kind(sharding: sharding)].readings[shard] = Reading(time: time, horizon: end)
         }
         return time.duration(until: end)
     }
 
-    private func shardCount(of kind: String, timeout: Duration) async -> Int? {
-        if let count = readings.withLock({ $0[kind]?.count }) { return count }
-        return try? await backend.clusterMap(timeout: timeout).kinds.first { $0.name == kind }?.shards
+    private func sharding(of kind: String, timeout: Duration) async -> Sharding? {
+        if let known = kinds.withLock({ $0[kind]?.sharding }) { return known }
+        return try? await backend.clusterMap(timeout: timeout).kinds.first { $0.name == kind }?.sharding
     }
 }

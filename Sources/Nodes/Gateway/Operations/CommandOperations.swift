@@ -43,11 +43,14 @@ extension Parameter {
         .matching(#"((W/)?"[0-9]{1,19}"(, ?(W/)?"[0-9]{1,19}")*|\*)"#))
 }
 
-private let receipt = JSONValue.record(["shard": .text, "index": .count, "term": .count, "revision": .count])
-    .named("Receipt")
+extension JSONValue {
+    static let receipt = JSONValue.record(["shard": .text, "index": .count, "term": .count, "revision": .count])
+        .named("Receipt")
+}
+
 /// One schema for 200 and 202, because a generated client decodes every success into the same type.
 private let commandResult = JSONValue.record(
-    ["reply": "{reply}", "receipt": receipt], optional: ["unfinished": .text, "ignored": .list(of: .text)])
+    ["reply": "{reply}", "receipt": .receipt], optional: ["unfinished": .text, "ignored": .list(of: .text)])
 private let commandResponses = Responses.common.errors(413, 415)
     .adding(200, "Durable on a majority of the shard's replicas", commandResult)
     .adding(
@@ -94,8 +97,10 @@ private func send(_ command: consuming EntityCommand, of request: APIRequest, re
     let hasKey = command.request != nil
     return .call(.command(command)) { response in
         if response.isUnknownCommand { return .task { try await tryAsQuery(response, of: request, hasKey: hasKey) } }
-        if case .refused(let refused) = response, let end = request.expiry(of: refused) {
-            return try request.refuse(with: response, hasKey: hasKey, until: end)
+        if case .refused(let refused) = response, let end = request.kind.expiry(of: refused, to: request.target.name) {
+            return request.refuse(
+                with: request.answer(to: response, hasKey: hasKey), until: end, for: request.target.id,
+                of: request.target.kind)
         }
         guard let wait, case .replied(let receipt) = CommandResponse(response, kind: request.target.kind) else {
             return .answer(request.answer(to: response, hasKey: hasKey, ignored: ignored))
@@ -124,29 +129,31 @@ extension APIRequest {
         Answer(toCommand: response, kind: target.kind, hasKey: hasKey, id: id, unfinished: unfinished, ignored: ignored)
     }
 
-    /// Until when a refusal holds, in the shard's time.
-    fileprivate func expiry(of refused: Refused) -> Moment? {
-        kind.code?.command(named: target.name)?.expiringRefusal(from: refused.json)?.expiresAt
-    }
-
     /// Responds with a refusal and its `Retry-After`.
-    fileprivate func refuse(with response: Response, hasKey: Bool, until end: Moment) throws -> AnswerStep {
-        let entity = try EntityID(utf8: target.id)
-        let refusal = answer(to: response, hasKey: hasKey)
+    func refuse(with refusal: Answer, until end: Moment, for entity: [UInt8], of kind: String) -> AnswerStep {
         @Sendable func retry(after duration: Duration) -> Answer {
             let seconds = (duration + .milliseconds(999)).components.seconds
             var answer = refusal
             // The window of a stored refusal may be long over.
-            if seconds >= 1 || !response.isReplayed { answer.fields[.retryAfter] = "\(max(1, seconds))" }
+            if seconds >= 1 || refusal.fields[.idempotentReplayed] == nil {
+                answer.fields[.retryAfter] = "\(max(1, seconds))"
+            }
             return answer
         }
-        if let duration = responder.clocks.knownDuration(until: end, for: entity, of: target.kind) {
+        if let duration = responder.clocks.knownDuration(until: end, for: entity, of: kind) {
             return .answer(retry(after: duration))
         }
         return .task { [self] in
-            let duration = await responder.clocks.duration(until: end, for: entity, of: target.kind, timeout: timeout)
+            let duration = await responder.clocks.duration(until: end, for: entity, of: kind, timeout: timeout)
             return retry(after: duration ?? .zero)
         }
+    }
+}
+
+extension KindNames.Names {
+    /// Until when a refusal holds, in the shard's time.
+    func expiry(of refused: Refused, to command: String) -> Moment? {
+        code?.command(named: command)?.expiringRefusal(from: refused.json)?.expiresAt
     }
 }
 

@@ -164,5 +164,34 @@ struct HTTPExample {
             caption: "Erase the counters whose ids begin with `b`, provided that there is exactly one:",
             target: "/v1/entities/counter?prefix=b&count=1",
             response: #"{"counted": 1, "erased": 1, "changed": 0, "unknown": 0, "remaining": 0}"#),
+        HTTPExample(
+            operation: "atomic",
+            caption: "Count a call against two limits, on a node that was started with `--tagged-kinds counter`:",
+            target: "/v1/atomic", headers: ["Idempotency-Key: call-1"],
+            body: """
+                {
+                  "kind": "counter",
+                  "commands": [
+                    {"id": "day:@acme", "command": "add", "payload": {"by": 1, "max": 100}},
+                    {"id": "month:@acme", "command": "add", "payload": {"by": 1, "max": 1000}}
+                  ]
+                }
+                """,
+            response: """
+                {
+                  "results": [
+                    {
+                      "id": "day:@acme",
+                      "reply": 1,
+                      "receipt": {"shard": "counter/2", "index": 2, "term": 2, "revision": 1}
+                    },
+                    {
+                      "id": "month:@acme",
+                      "reply": 1,
+                      "receipt": {"shard": "counter/2", "index": 3, "term": 2, "revision": 1}
+                    }
+                  ]
+                }
+                """),
     ]
 }

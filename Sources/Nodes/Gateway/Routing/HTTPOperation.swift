@@ -6,7 +6,7 @@ internal import HoldfastProtocol
 /// follow from the table `all`. Its entries are in `Operations`, beside their handlers.
 package final class HTTPOperation: Sendable {
     package static let all: [HTTPOperation] = Array(
-        [entities, events, feeds, commands, [batch], work, kinds, cluster, node].joined())
+        [entities, events, feeds, commands, [batch, atomic], work, kinds, cluster, node].joined())
 
     /// What a token with limits gets. A kind or id in the path must always be within them.
     package enum Scope: Sendable {

@@ -1,0 +1,198 @@
+internal import HTTPTypes
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import Synchronization
+
+extension HTTPOperation {
+    /// Needs only the role of a query, because the body says whether the request has commands.
+    static let atomic = HTTPOperation(
+        .post, "/v1/atomic", id: "atomic",
+        "Send up to \(Limits.atomicCommandsMax) commands that all take effect or none, or as many queries for one instant",
+        role: .read, scope: .entities, label: "atomic", parameters: [.flowLimit, .idempotencyKey],
+        body: .required(.record(["kind": .name, "commands": commandsSchema]).closed), responses: atomicResponses,
+        isLimitedByShard: false, firstStep: AtomicOperation.firstStep)
+}
+
+private let commandsSchema: JSONValue = [
+    "type": "array", "minItems": 1, "maxItems": .integer(Int64(Limits.atomicCommandsMax)),
+    "items": JSONValue.record(
+        ["id": .entityID], optional: ["command": .name, "query": .name, "payload": [:], "ifRevision": .revision]
+    ).closed.named("AtomicCommand"),
+]
+
+/// A command's result has a receipt, and a query's has a revision.
+private let resultSchema = JSONValue.record(
+    ["id": .entityID, "reply": [:]],
+    optional: ["receipt": .receipt, "revision": .count, "unfinished": .text, "ignored": .list(of: .text)]
+).named("AtomicResult")
+
+private let resultsSchema = JSONValue.record(["results": .list(of: resultSchema)])
+
+private let atomicResponses = Responses.common.errors(413, 415)
+    .adding(200, "All commands are durable on a majority of the shard's replicas", resultsSchema)
+    .adding(
+        202, "Durable, but a message or effect is still open, or was refused or dropped: `unfinished` says which",
+        resultsSchema
+    )
+    .adding(409, "The key was used for other commands, or the cluster's upgrade is not finalized")
+    .adding(410, "An entity was erased after the request with this key")
+    .adding(412, "An entity is not at the revision in its `ifRevision`")
+    .adding(
+        422, "The command at `index` was refused, so none took effect; with Retry-After if an expiry is pending",
+        .error(["refusal": [:], "id": .entityID, "index": .count])
+    )
+    .adding(500, "An entity's code made something that cannot be stored")
+    .adding(504, "It may have happened: retry under the same key to find out")
+
+/// Handles `POST /v1/atomic`. Like a single command, it needs no task unless it waits for messages.
+private struct AtomicOperation: Sendable {
+    let http: APIRequest
+    let kind: KindNames.Names
+    let key: RequestID?
+    let request: AtomicRequest
+    /// For each command, the fields of its payload that have no effect.
+    let ignored: [[String]]
+
+    static func firstStep(_ http: APIRequest) throws -> AnswerStep {
+        for name in [RequestFields.Name.ifMatch, .ifNoneMatch] where http.fields.contains(name) {
+            throw GatewayError.malformed(
+                "an atomic request takes no \(name.text), and nothing happened: give its commands an “ifRevision”")
+        }
+        let key = try idempotencyKey(http.fields)
+        let wait = try http.number(.flowLimit)
+        return try http.withBody { body in
+            let document = try AtomicDocument(json: body)
+            let request = document.request
+            try admit(document, of: http)
+            if document.isRead { return read(request, for: http) }
+            if let kind = http.responder.kinds.knownNames(of: request.kind) {
+                return try Self(request, of: kind, key: key, http).send(waiting: wait)
+            }
+            return .task {
+                let kind = await http.responder.kinds.names(of: request.kind)
+                return try await http.loop.answer(after: Self(request, of: kind, key: key, http).send(waiting: wait))
+            }
+        }
+    }
+
+    /// Checks for each part what the route of a single request checks.
+    private static func admit(_ document: AtomicDocument, of http: APIRequest) throws {
+        let request = document.request
+        try http.caller?.require(document.isRead ? .read : .write)
+        for part in request.parts {
+            try http.caller?.limits.check(
+                kind: request.kind, id: part.entity, name: part.message.name, document.isRead ? .entities : .command)
+        }
+        try Responder.checkUnreserved(request.kind)
+        let slot = try http.responder.shards.acquire(request.kind, request.parts[0].entity)
+        http.open.routing.withLock { $0.slot = slot }
+    }
+
+    private static func read(_ request: AtomicRequest, for http: APIRequest) -> AnswerStep {
+        .call(Request.query(request.query).traced(by: http.fields.traceparent)) { response in
+            let results = try request.replies(in: response).map { try QueryResult(.answered($0)).answer }
+            return .answer(Answer(joining: results, of: request))
+        }
+    }
+
+    // MARK: Commands
+
+    private init(_ request: AtomicRequest, of kind: KindNames.Names, key: RequestID?, _ http: APIRequest) throws {
+        self.http = http
+        self.kind = kind
+        self.key = key
+        ignored = try request.parts.map { part in
+            let command = EntityCommand(
+                kind: request.kind, entity: part.entity, name: part.message.name, payload: part.message.payload,
+                request: key, expectedRevision: part.expectedRevision)
+            return IgnoredFields.mayExist(in: command) ? try IgnoredFields.of(command, kind) : []
+        }
+        guard let limits = http.caller?.limits, !limits.isEmpty else {
+            self.request = request
+            return
+        }
+        let parts = try request.parts.map { part in
+            var checked = part
+            checked.hasUncheckedTargets = try limits.checkTargets(
+                of: part.message.name, part.message.payload, to: part.entity, kind)
+            return checked
+        }
+        self.request = try AtomicRequest(kind: request.kind, parts)
+    }
+
+    private func send(waiting seconds: UInt64?) -> AnswerStep {
+        var command = request.command(key: key, caller: http.caller?.name)
+        command.traceparent = http.fields.traceparent
+        return .call(.command(command)) { response in
+            // The node's own retries under a generated key are no replay to the caller.
+            let response = key == nil ? response.replayed(false) : response
+            switch AtomicResponse(response, to: request) {
+            case .succeeded(let responses):
+                guard let seconds else { return .answer(success(responses, unfinished: [:])) }
+                let deadline = http.responder.beginWait(of: http.open, seconds: seconds, commands: responses.count)
+                return .task { success(responses, unfinished: await unfinishedFlows(of: responses, until: deadline)) }
+            case .refused(let position, let refusal):
+                return refuse(refusal, at: position, isReplayed: response.isReplayed)
+            case .failed(let failure):
+                return .answer(Answer(toCommand: .failed(failure), kind: request.kind, hasKey: key != nil, id: http.id))
+            }
+        }
+    }
+
+    /// By position, what the commands have left open at the deadline.
+    private func unfinishedFlows(of responses: [Response], until deadline: ContinuousClock.Instant) async -> [Int:
+        String]
+    {
+        await withTaskGroup(of: (Int, String?).self) { group in
+            for (position, response) in responses.enumerated() {
+                guard case .replied(let receipt) = CommandResponse(response, kind: request.kind) else { continue }
+                let flow = CommandFlow(entity: request.parts[position].entity, receipt: receipt, deadline: deadline)
+                group.addTask { (position, await flow.unfinished(asked: http)) }
+            }
+            return await group.reduce(into: [:]) { $0[$1.0] = $1.1 }
+        }
+    }
+
+    private func success(_ responses: [Response], unfinished: [Int: String]) -> Answer {
+        let results = responses.enumerated().map { position, response in
+            Answer(
+                toCommand: response, kind: request.kind, hasKey: key != nil, id: http.id,
+                unfinished: unfinished[position], ignored: ignored[position])
+        }
+        var answer = Answer(joining: results, of: request)
+        if !unfinished.isEmpty { answer.status = .accepted }
+        if responses[0].isReplayed { answer.fields[.idempotentReplayed] = "true" }
+        return answer
+    }
+
+    private func refuse(_ refusal: Refused, at position: Int, isReplayed: Bool) -> AnswerStep {
+        let part = request.parts[position]
+        var error = GatewayError.refused(request.message(of: refusal, at: position), json: refusal.json)
+        error.command = (part.id, position)
+        if isReplayed { error.fields[.idempotentReplayed] = "true" }
+        let answer = error.answer(requestID: http.id)
+        guard let end = kind.expiry(of: refusal, to: part.message.name) else { return .answer(answer) }
+        return http.refuse(with: answer, until: end, for: part.entity, of: request.kind)
+    }
+}
+
+extension Answer {
+    /// The bodies that the parts would get as single requests, each with its id as the first field.
+    fileprivate init(joining results: [Answer], of request: AtomicRequest) {
+        var json: [UInt8] = []
+        json.reserveCapacity(160 * results.count)
+        json.append(text: #"{"results":["#)
+        for (position, result) in results.enumerated() {
+            guard case .bytes(let body) = result.body else { continue }
+            json.append(text: position == 0 ? #"{"id":"# : #",{"id":"#)
+            json += JSONValue.string(request.parts[position].id).serialized()
+            json.append(text: ",")
+            json += body.dropFirst()
+        }
+        json.append(text: "]}")
+        self.init(encoded: json)
+    }
+}

@@ -1,0 +1,115 @@
+import Foundation
+import HoldfastEntities
+import HoldfastJSON
+import HoldfastLedger
+import HoldfastNode
+import TestSupport
+import Testing
+
+@testable import HoldfastGateway
+
+@Suite(.queued, .endsIfHung) struct AtomicRouteTests {
+    private func item(_ id: String, _ fields: String = #""command":"add","payload":{"by":1}"#) -> String {
+        #"{"id":"\#(id)",\#(fields)}"#
+    }
+
+    private func post(
+        _ items: [String], kind: String = "counter", query: String = "", _ fields: [String] = [], at address: String
+    ) async throws -> HTTPAnswer {
+        let body = #"{"kind":"\#(kind)","commands":[\#(items.joined(separator: ","))]}"#
+        return try await HTTPAnswer.to("POST", "/v1/atomic" + query, fields, body: body, at: address)
+    }
+
+    private func run(tokens: String? = nil, _ body: @escaping @Sendable (String) async throws -> Void) async throws {
+        try await GatewayStage.runNodeAlone(taggedKinds: ["counter", "ledger"]) { node in
+            _ = try await node.entities(Ledger.self, shards: 2)
+            try await GatewayStage.run(node, change: { $0.tokensFile = tokens }, body)
+        }
+    }
+
+    @Test func `a request has a result for each command, and a refusal names its command`() async throws {
+        try await run { (address) async throws in
+            let items = [
+                item("usage:@a"), item("rate:@a", #""command":"add","payload":{"by":2,"max":2,"expiresIn":3600}"#),
+            ]
+            let first = try await post(items, ["Idempotency-Key: k"], at: address)
+            let results = try #require(first.json["results"]?.array, "\(first)")
+            #expect(results.map { $0["id"]?.string } == ["usage:@a", "rate:@a"])
+            #expect(results.map { $0["reply"]?.integer } == [1, 2] && first.fields["idempotent-replayed"] == nil)
+
+            let again = try await post(items.reversed(), ["Idempotency-Key: k"], at: address)
+            #expect(again.json["results"]?.array == Array(results.reversed()))
+            #expect(again.fields["idempotent-replayed"] == "true")
+
+            let refused = try await post(items, at: address)
+            let error = try #require(refused.json["error"])
+            #expect(refused.status == 422 && error["id"]?.string == "rate:@a" && error["index"]?.integer == 1)
+            #expect(error["refusal"]?["balance"]?.integer == 2)
+            #expect((3_000...3_600).contains(Int(refused.fields["retry-after"] ?? "") ?? 0))
+
+            let read = try await post([item("usage:@a", #""query":"balance""#)], at: address)
+            #expect(read.body == #"{"results":[{"id":"usage:@a","reply":1,"revision":1}]}"#)
+        }
+    }
+
+    @Test func `each broken rule has an error that names it`() async throws {
+        let first = item("a:@t")
+        let cases: [(items: [String], status: Int, words: String)] = [
+            ([], 400, "is empty"), ([first, item("b")], 400, "has no tag"),
+            ([first, item("b:@u")], 400, "different tags"),
+            ([first, first], 400, "twice"), ((0...100).map { item("\($0):@t") }, 413, "the limit is 100"),
+            ([first, item("b:@t", #""query":"balance""#)], 400, "both commands and queries"),
+            ([first, item("b:@t", #""command":"add","key":"k""#)], 400, "key"),
+            ([first, item("b:@t", #""command":"double""#)], 404, "b:@t"),
+            ([first, item("b:@t", #""command":"increment","payload":{"by":1,"ifRevision":3}"#)], 400, "ifRevision"),
+            ([first, item("b:@t", #""command":"set","payload":{"to":1},"ifRevision":3"#)], 412, "b:@t"),
+        ]
+        try await run { (address) async throws in
+            for (items, status, words) in cases {
+                let response = try await post(items, at: address)
+                #expect(response.status == status && response.body.contains(words), "\(response)")
+            }
+            let untagged = try await post([item("a:@t", #""command":"clear""#)], kind: "note", at: address)
+            #expect(untagged.status == 400 && untagged.body.contains("--tagged-kinds note"))
+            #expect(try await post([first], ["If-Match: \"0\""], at: address).status == 400)
+            #expect(try await post([first], at: address).body.contains(#""reply":1,"#))
+        }
+    }
+
+    @Test func `a wait covers the messages of every command`() async throws {
+        try await run { (address) async throws in
+            let sent = item("a:@t", #""command":"add","payload":{"by":-1,"also":[{"id":"x","by":1}]}"#)
+            let lost = item("b:@t", #""command":"add","payload":{"by":-1,"also":[{"id":"y","by":1,"hold":"none"}]}"#)
+            let response = try await post([sent, lost], kind: "ledger", query: "?wait=60", at: address)
+            #expect(response.status == 202, "\(response)")
+            #expect(response.json["results"]?.array?.map { $0["unfinished"]?.string != nil } == [false, true])
+            #expect(try await HTTPAnswer.to("GET", "/v1/entities/ledger/x", at: address).body.contains(#""balance":1"#))
+        }
+    }
+
+    @Test func `a token must allow every command and its targets`() async throws {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString).json")
+        defer { try? FileManager.default.removeItem(at: file) }
+        var list = AccessTokens()
+        let limits = AccessLimits(kinds: ["ledger"], commands: ["add"], prefixes: ["mine"])
+        let fields = [AccessRole.read, .write].map {
+            [
+                "Authorization: Bearer \(list.create(name: "\($0)", role: $0, limits: $0 == .read ? AccessLimits() : limits, created: "2026-01-01T00:00:00Z") ?? "")"
+            ]
+        }
+        try Data(try JSON.encode(list)).write(to: file)
+        try await run(tokens: file.path) { (address) async throws in
+            let own = item("mine:@t")
+            let forbidden = [
+                item("other:@t"), item("mine2:@t", #""command":"release","payload":{"hold":"h"}"#),
+                item("mine2:@t", #""command":"add","payload":{"by":1,"also":[{"id":"other","by":1}]}"#),
+            ]
+            for other in forbidden {
+                #expect(try await post([own, other], kind: "ledger", fields[1], at: address).status == 403)
+            }
+            #expect(try await post([own], kind: "ledger", fields[0], at: address).status == 403)
+            #expect(try await post([item("a:@t", #""query":"balance""#)], fields[0], at: address).status == 200)
+            #expect(try await post([own], kind: "ledger", fields[1], at: address).body.contains(#""revision":1}"#))
+        }
+    }
+}
