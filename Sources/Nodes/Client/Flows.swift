@@ -60,6 +60,7 @@ extension ClusterAccess {
                 isOver = isOver || item.parked != nil || remaining == .zero
             } catch {
                 reason = "its shard does not report the progress of the rest (\(error.code))"
+                isOver = isOver || error.code == .closed
             }
             guard !isOver else { throw Failure(.unfinished, "the command took effect, but \(reason)") }
             // The interval grows with the time waited, so that it adds at most about a quarter to it.

@@ -151,13 +151,15 @@ struct LineSender: Sendable {
         let ledgers = EntityCollection<Ledger>(channel: cluster, timeout: timeout)
         do throws(Failure) {
             // A receiver that is away must not cost every line the whole time.
-            try await cluster.waitForFlow(
+            let end = try await cluster.waitForFlow(
                 of: line.id, in: ShardID(kind: target.kind, number: Int(commit.shard)), at: commit.index,
                 timeout: outcome.unconfirmed.isEmpty ? timeout : .zero)
             let list = try await ledgers[String(decoding: line.id, as: UTF8.self)].ask(
                 Ledger.UndeliveredChanges(of: commit.revision))
             if !list.undelivered.isEmpty {
                 outcome.undelivered.append((line, list.undelivered.map(\.description).joined(separator: "; ")))
+            } else if let notice = end.dropNotice {
+                outcome.unconfirmed.append((line, notice))
             } else if !list.complete {
                 outcome.unconfirmed.append((line, "the ledger no longer lists its refused changes"))
             }

@@ -6,14 +6,15 @@ internal import Logging
 
 extension Node {
     /// Creates a kind unless the cluster has it, and compares its tags with this node's setting.
-    func register(_ kind: String, shards: Int, isTagged: Bool) async throws(Failure) {
+    func register(_ kind: String, shards: Int, isTagged: Bool, timeout: Duration = .seconds(10)) async throws(Failure) {
         // An older coordinator would ignore the tags, and create the kind without them for good.
-        if isTagged, try await status().format ?? 0 < FormatVersion.atomicRequests {
+        if isTagged, try await ignoringCancellation.status(timeout: timeout).format ?? 0 < FormatVersion.atomicRequests
+        {
             throw .needsFinalize("giving the kind “\(kind)” tags")
         }
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
         change.isTagged = isTagged
-        let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: .seconds(10))
+        let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout)
             .decoded()
         guard let record = map.kinds.first(where: { $0.name == kind }), record.isTagged != isTagged else { return }
         guard record.isTagged else {

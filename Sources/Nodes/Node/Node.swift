@@ -308,7 +308,8 @@ public final class Node: ClusterAccess, Service {
 
     private func registerWithDefaultShards(_ kind: String, timeout: Duration) async throws(Failure) {
         do {
-            _ = try await change(.registerKind(name: kind, shards: defaultShards, replication: nil), timeout: timeout)
+            try await register(
+                kind, shards: defaultShards, isTagged: configuration.taggedKinds.contains(kind), timeout: timeout)
         } catch {
             // Another node may just have registered the kind with a different number.
             guard error.code.rawValue == DirectoryRefusal.Code.shardCountFixed.rawValue else { throw error }
