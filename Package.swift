@@ -110,7 +110,9 @@ let package = Package(
             ]),
         .module(
             "Shells/Journal",
-            core("CHoldfastPlatform", "CHoldfastSQLite", "HoldfastMigrations", "HoldfastQueries", "HoldfastTestSwitches", .logging)),
+            core(
+                "CHoldfastPlatform", "CHoldfastSQLite", "HoldfastMigrations", "HoldfastQueries", "HoldfastTestSwitches",
+                .logging)),
         .module(
             "Shells/Transport",
             [
@@ -123,14 +125,17 @@ let package = Package(
             "Nodes/Client",
             [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", "HoldfastProtocol",
-                "HoldfastTransport", "HoldfastTestSwitches", .nioCore, .nioPosix, .logging, .tracing,
+                "CHoldfastPlatform", "HoldfastTransport", "HoldfastTestSwitches", .nioCore, .nioPosix, .logging,
+                .serviceLifecycle, .tracing,
             ]),
         .target(name: "CHoldfastFork", path: "Sources/Nodes/Fork"),
         .module(
             "Nodes/Node",
             core(
-                "CHoldfastFork", "HoldfastClient", "HoldfastJournal", "HoldfastQueries", "HoldfastSchemas",
-                "HoldfastTestSwitches", "HoldfastTransport", .logging, .nioCore, .nioPosix, .serviceLifecycle, .tracing)
+                "CHoldfastFork", "CHoldfastPlatform", "HoldfastClient", "HoldfastJournal", "HoldfastQueries",
+                "HoldfastSchemas",
+                "HoldfastTestSwitches", "HoldfastTransport", .coreMetrics, .logging, .nioCore, .nioPosix,
+                .serviceLifecycle, .tracing)
         ),
         .module(
             "Nodes/Gateway",
@@ -167,6 +172,7 @@ let package = Package(
         .module(
             "Testing/CrashTesting",
             core(
+                "CHoldfastPlatform",
                 "CHoldfastSQLite", "HoldfastJournal", "HoldfastLinearizability", "HoldfastNode", "HoldfastProcesses",
                 "HoldfastTestSwitches", .logging)),
         // The files that `holdfast init` writes. The entity and its tests are compiled and run here as well.
@@ -187,6 +193,7 @@ let package = Package(
         .module(
             "Programs/CLI",
             core(
+                "CHoldfastPlatform",
                 "Holdfast", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal", "HoldfastLedger",
                 "HoldfastLinearizability", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses", "HoldfastSchemas",
                 "HoldfastSimulator", "HoldfastStarter", "HoldfastTestSwitches", "HoldfastTypedClients", .argumentParser,
@@ -305,7 +312,7 @@ let package = Package(
             "NodeTests",
             core(
                 "Holdfast", "HoldfastJournal", "HoldfastSchemas", "HoldfastTransport", .inMemoryLogging, .logging,
-                .nioCore, .nioEmbedded, .nioPosix)),
+                .nioCore, .nioEmbedded, .nioPosix, .serviceLifecycle)),
         .suite("LinearizabilityTests", ["HoldfastLinearizability", "HoldfastPrimitives"]),
         .suite(
             "OperationsTests",
@@ -315,7 +322,7 @@ let package = Package(
             core(
                 "HoldfastArchive", "HoldfastClient", "HoldfastJournal", "HoldfastNode", "HoldfastOperations", .logging),
             exclude: ["Golden"]),
-        .suite("ProcessesTests", ["HoldfastProcesses"]),
+        .suite("ProcessesTests", ["CHoldfastPlatform", "HoldfastProcesses"]),
         .suite(
             "GatewayTests",
             core(
@@ -463,10 +470,15 @@ if Context.environment["HOLDFAST_RELEASES"] != nil {
 let reexports = [
     "Holdfast": ["HoldfastClient", "HoldfastNode"],
     "HoldfastBuiltIn": ["HoldfastCLI"],
-    "HoldfastClient": ["HoldfastEntities", "HoldfastJSON"],
+    "HoldfastClient": [
+        "HoldfastDirectory", "HoldfastEntities", "HoldfastJSON", "HoldfastPrimitives", "HoldfastProtocol",
+    ],
     "HoldfastHTTP": ["HoldfastGateway"],
     "HoldfastMacros": ["HoldfastClient"],
-    "HoldfastNode": ["HoldfastClient"],
+    "HoldfastNode": [
+        "HoldfastClient", "HoldfastDirectory", "HoldfastEngine", "HoldfastProtocol", "HoldfastRaft", "HoldfastShards",
+        "HoldfastTransport",
+    ],
     "HoldfastOperations": ["HoldfastLoads", "HoldfastOperationSupport"],
 ]
 for target in package.targets {
