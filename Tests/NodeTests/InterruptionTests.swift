@@ -17,6 +17,8 @@ import Testing
         let (counter, forever) = (counters["read"], Self.forever)
         var calls: [String: Call] = [:]
         calls["ask"] = { try await counter.ask(Counter.Balance()) }
+        let queries: [AtomicQuery<Counter, Int64>] = ["a:@t", "b:@t"].map { .ask(Counter.Balance(), of: $0) }
+        calls["ask atomically"] = { try await counters.askAtomically(queries) }
         calls["state"] = { try await counter.state() }
         calls["state at"] = { try await counter.state(at: 0) }
         calls["state as of"] = { try await counter.state(asOf: Moment(milliseconds: 1)) }
@@ -53,6 +55,8 @@ import Testing
         var calls: [String: Call] = [:]
         calls["register"] = { try await cluster.entities(Counter.self, shards: 2, rememberKeysFor: .seconds(900)) }
         calls["waiting"] = { try await counters["gone"].waiting(upTo: Self.forever).send(Counter.Increment(by: 1)) }
+        let commands: [AtomicCommand<Counter, Int64>] = ["a:@t", "b:@t"].map { .send(Counter.Increment(by: 1), to: $0) }
+        calls["atomically"] = { try await counters.atomically(commands) }
         calls["erase"] = { try await counters["gone"].erase() }
         calls["erase many"] = { try await counters.prepareErasure(prefix: "gone").erase() }
         calls["fence"] = { try await cluster.liftFence(GroupID(1), on: NodeID(1), backup: 1, timeout: .seconds(1)) }
@@ -121,6 +125,7 @@ import Testing
         var random = RandomGenerator(seed: seed)
         let directory = NodeDirectory()
         var configuration = directory.configuration()
+        configuration.taggedKinds = [Counter.kind]
         configuration.handOverTimeout = .milliseconds(Int.random(in: 0...20, using: &random))
         let node = try await Node.start(configuration)
         let receipt = try await node.entities(Counter.self, shards: 2)["read"].send(Counter.Increment(by: 1))
@@ -152,6 +157,8 @@ import Testing
         await node.stop()
         try await withNode(configuration, kinds: [Counter.self]) { node in
             let counters = try await node.entities(Counter.self, timeout: hangLimit)
+            let pair = try await (counters["a:@t"].state().revision, counters["b:@t"].state().revision)
+            #expect(pair.0 == pair.1)
             for (id, allowed) in load.outcomes.withLock({ $0 }) {
                 let balance = try await counters[id].ask(Counter.Balance())
                 #expect(allowed.contains(balance))
