@@ -27,9 +27,9 @@ enum IgnoredFields {
             }
             throw Failure(
                 .unknownMember,
-                "increment has no field “\(name)”, and nothing happened. In a batch, “\(meant)” belongs beside the "
-                    + "payload. A single request has its entity in the path, its key in the header Idempotency-Key, "
-                    + "and its revision in If-Match")
+                "increment has no field “\(name)”, and nothing happened. “\(meant)” is a field of a batch item, and has "
+                    + "no effect inside a payload. Outside a batch, send a key in the header Idempotency-Key. Send a "
+                    + "revision in If-Match, or beside the payload in an atomic request")
         }
         return ignored.map(\.key)
     }
