@@ -36,7 +36,7 @@ struct FakeJournal {
                 """
                 INSERT INTO journal VALUES (NULL, 7, \(call.index), \(call.term), 2, '\(names.entity(Int(call.entity)))',
                   \(revisions[call.entity]!), '[{"incremented":{"by":\(call.by)}}]', \(key), \(client), NULL, \(number), NULL, 5,
-                  '\(call.value)', 1000, \(call.index * 17), NULL, NULL, NULL, NULL, NULL)
+                  '\(call.value)', 1000, \(call.index * 17), NULL, NULL, NULL, NULL, NULL, NULL)
                 """)
             commit = max(commit, Int64(call.index))
         }

@@ -69,7 +69,7 @@ import Testing
         try world.onAll(
             """
             INSERT INTO journal VALUES (NULL, 7, 21, 3, 2, '', 0, '[]', NULL, NULL, NULL, NULL, NULL, 0, 'null', 1000, 1,
-              NULL, NULL, NULL, NULL, NULL);
+              NULL, NULL, NULL, NULL, NULL, NULL);
             UPDATE groups SET commit_index = 21
             """)
         #expect(try world.prove().findings.texts == [])
@@ -122,7 +122,7 @@ import Testing
                 """
                 INSERT INTO journal SELECT NULL, replica, 21, term, type, entity, first_revision + 1, events, request_key,
                   session_client, session_opened, request_number, acknowledged_below, fingerprint, reply, recorded_at, checksum, age, version, salt,
-                  metadata, actions
+                  metadata, actions, continues
                 FROM journal WHERE log_index = 20;
                 UPDATE groups SET commit_index = 21
                 """)
