@@ -1,8 +1,11 @@
 import Foundation
 import HoldfastCLI
 import HoldfastCrashTesting
+import HoldfastEntities
 import HoldfastJSON
+import HoldfastPrimitives
 import HoldfastProcesses
+import HoldfastTesting
 import TestSupport
 import Testing
 
@@ -24,9 +27,27 @@ extension EndToEnd {
                 let report = try JSONValue.parse(result.output)
                 #expect(report["passed"] == true)
                 #expect(report["entriesCompared"]?.integer ?? 0 > 500, "\(result.output)")
+                #expect(report["transfersAcknowledged"]?.integer ?? 0 > 0, "\(result.output)")
                 let possible = result.output.contains("full: skipped") ? 9 : 10
                 #expect(report["faults"]?.object?.count == possible, "\(result.output)")
             }
+        }
+
+        @Test(.crashTestMinimum(faults: 1, commands: 50))
+        func `the nodes of an application's crash test accept its atomic requests`() async throws {
+            var counters = Workload<Counter>(
+                command: { _ in Counter.Increment(by: 1) }, invariant: { $0.balance >= -10 })
+            counters.atomicCommands = { random in
+                let ids = ["a:@t", "b:@t", "c:@t"].shuffled(using: &random)
+                return [(ids[0], Counter.Increment(by: 4)), (ids[1], Counter.Add(by: -4, min: -10))]
+            }
+            let workload = MixedWorkload(counters) { history in
+                let balances = try history.states(of: Counter.self).filter { $0.key.hasSuffix("@t") }.map(
+                    \.value.balance)
+                return !balances.isEmpty && balances.reduce(0, +) == 0 ? [] : ["the balances are \(balances)"]
+            }
+            let summary = try await workload.crashTest(program: Stage.executable, nodes: 1, for: .seconds(1), seed: 1)
+            #expect(summary.replies > 0)
         }
 
         @Test func `a user's command does not get the certificates of another cluster`() async throws {

@@ -110,6 +110,17 @@ def test_a_retry_with_another_payload_is_named_as_the_cause(shell: Shell) -> Non
     assert "409 request-id-conflict" in report["likelyCause"]["observation"]
 
 
+def test_atomic_requests_need_no_setting_and_fail_as_a_whole(shell: Shell) -> None:
+    commands = [{"id": id, "command": "add", "payload": {"by": 1}} for id in ("a:@t", "b:@t")]
+    (shell.folder / "atomic.json").write_text(json.dumps({"kind": "counter", "commands": commands}))
+    test = until_after("errors").replace(ADD, f"{POST} {LAST_URL}/v1/atomic -d @atomic.json")
+    check = "test $(holdfast counter get a:@t) = $(holdfast counter get b:@t)"
+    report = shell.run(f"{ONE_NODE} --faults errors --test '{test}' --check '{check}' 2>progress.log")
+    unanswered = report["workload"]["unanswered"]["commands"]
+    committed = [command["id"] for command in unanswered if command["outcome"] == "committed" and command["isAtomic"]]
+    assert report["passed"] and committed.count("a:@t") == committed.count("b:@t") > 0, report
+
+
 def test_the_archive_of_an_earlier_run_fails_the_run(shell: Shell) -> None:
     line = f"{ONE_NODE} --setting archive=$PWD/archive --faults reader --test '{until_after('reader')}' 2>progress.log"
     assert shell.run(line)["passed"]

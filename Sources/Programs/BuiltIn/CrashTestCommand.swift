@@ -18,6 +18,7 @@ struct CrashTestCommand: AsyncParsableCommand {
 
             Then it checks that each counter's history is linearizable, that each answered request is in every \
             replica's journal exactly once, that balances are the sums of the events, and that the journals are equal. \
+            Unless --earlier is given, two more callers send atomic transfers, none of which may be applied in part. \
             If a check fails, it keeps all files and prints the seed and the folder.
 
             With --test, it tests your own service. Faults go on until the test command ends, which it must do by \

@@ -64,6 +64,8 @@ package protocol CrashLoad {
     var kinds: [String] { get }
     /// Whether the checks wait until messages, effects and short timers are done.
     var waitsForWork: Bool { get }
+    /// The kinds that must accept atomic requests. The user's own setting takes precedence.
+    func taggedKinds(in settings: CrashTestSettings) -> [String]
     /// Runs all callers until `test.isEnding`.
     mutating func runCallers(in test: CrashTest) async
     /// Reads every entity, once the cluster has recovered.
@@ -104,6 +106,8 @@ package final class CrashTest: Sendable {
     ) async throws -> CrashTestReport {
         var settings = settings
         settings.minimum = try CrashTestMinimum.chosen()
+        let tagged = load.taggedKinds(in: settings).joined(separator: ",")
+        if !tagged.isEmpty { settings.nodeEnvironment.merge(["HOLDFAST_TAGGED_KINDS": tagged]) { own, _ in own } }
         try FileManager.default.createDirectory(atPath: settings.folder, withIntermediateDirectories: true)
         let fleet = try await Fleet.make(settings)
         var clients: [Cluster] = []
@@ -276,12 +280,14 @@ package final class CrashTest: Sendable {
     }
 
     /// Repeats a command until it is answered or rejected. Nil if that takes too long after the last fault.
-    package func untilAnswered(_ send: (_ attempt: Int) async -> Response) async -> Response? {
+    package func untilAnswered(countsForMinimum: Bool = true, _ send: (_ attempt: Int) async -> Response) async
+        -> Response?
+    {
         var attempt = 0
         while now - faultsEnded.load(ordering: .relaxed) < settings.timeout.nanoseconds {
             let response = await send(attempt)
             guard case .failed(let failure) = response else {
-                commandsAnswered.add(1, ordering: .relaxed)
+                if countsForMinimum { commandsAnswered.add(1, ordering: .relaxed) }
                 return response
             }
             count(failure)

@@ -8,26 +8,37 @@ internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 
-/// The load of `holdfast crash-test`: increments and reads of counters, natively and over HTTP.
+/// The load of `holdfast crash-test`: increments and reads of counters, natively and over HTTP, and atomic transfers.
 package struct CounterLoad: CrashLoad {
     package let kinds = [Counter.kind]
     private var names = RequestNames(sessions: [])
     private var callers: [Caller] = []
+    private var transferCallers: [TransferCaller] = []
     /// The last read of each entity; nil if it was not answered in time.
     private var last: [CounterCall?] = []
 
     package init() {}
+
+    /// An earlier release may not know tags.
+    package func taggedKinds(in settings: CrashTestSettings) -> [String] { settings.earlierProgram == nil ? kinds : [] }
 
     package mutating func runCallers(in test: CrashTest) async {
         // Every other caller has a session. New shards have not forgotten any, so each has epoch 0.
         names.sessions = (0..<test.settings.callers).map {
             $0 % 2 == 1 ? RequestNames.OpenSession(client: UInt64.random(in: .min ... .max), opened: 0) : nil
         }
+        let transferCallerCount = taggedKinds(in: test.settings).isEmpty ? 0 : TransferCaller.count
+        async let transferring = test.concurrently(transferCallerCount) { number in
+            var caller = TransferCaller(number, test)
+            await caller.run()
+            return caller
+        }
         callers = await test.concurrently(test.settings.callers) { [names] number in
             var caller = Caller(number, names, test)
             await caller.run()
             return caller
         }
+        transferCallers = await transferring
     }
 
     package mutating func readAll(in test: CrashTest) async {
@@ -59,7 +70,10 @@ package struct CounterLoad: CrashLoad {
         defer { test.fail(proof.findings) }
         proof.judge(calls, last: last, names: names)
         report.entitiesJudged = proof.entitiesJudged
-        try proof.examine(folders: folders, calls: calls, last: last, names: names)
+        let transfers = transferCallers.flatMap(\.transfers)
+        report.transfersAcknowledged = transfers.count
+        report.transfersRefused = transferCallers.reduce(0) { $0 + $1.refusals }
+        try proof.examine(folders: folders, calls: calls, transfers: transfers, last: last, names: names)
         report.entriesCompared = proof.entriesCompared
         report.replicasCompared = proof.replicas
     }

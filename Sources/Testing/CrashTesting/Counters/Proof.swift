@@ -28,14 +28,16 @@ struct Proof {
     }
 
     /// Compares every node's journal with the callers' answers, and the journals with each other.
-    mutating func examine(folders: [String], calls: [[CounterCall]], last: [CounterCall?], names: RequestNames)
+    mutating func examine(
+        folders: [String], calls: [[CounterCall]], transfers: [Transfer] = [], last: [CounterCall?], names: RequestNames
+    )
         throws(ChildError)
     {
         let sent = SentIncrements(calls, names: names, entities: last.count)
         var nodes: [NodeLogs] = []
         for (position, folder) in folders.enumerated() {
             var journal = JournalCheck(node: nodeName(position), sent: sent)
-            nodes.append(try journal.read(folder))
+            nodes.append(try journal.read(folder, transfers: transfers))
             journal.checkBalances(last)
             findings.add(journal.findings)
         }
@@ -111,10 +113,13 @@ private struct JournalCheck {
     }
 
     /// Reads and checks the node's whole file.
-    mutating func read(_ folder: String) throws(ChildError) -> NodeLogs {
+    mutating func read(_ folder: String, transfers: [Transfer]) throws(ChildError) -> NodeLogs {
         let scan = try JournalScan(folder: folder)
-        let found = try scan.logs(of: node) { if $0.group.kind == "counter" { add($0) } }
+        var transferCheck = TransferCheck()
+        let found = try scan.logs(of: node) { if $0.group.kind == "counter", !transferCheck.take($0) { add($0) } }
         findings.add(found.findings)
+        findings.add(transferCheck.findings(of: transfers, in: found))
+        committedEvents += Int64(transferCheck.eventCount)
         let shown = try scan.eventsInView()
         if shown != committedEvents {
             findings.add("\(node): the events view shows \(shown) events of counters, \(committedEvents) are committed")

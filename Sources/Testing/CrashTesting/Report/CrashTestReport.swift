@@ -9,6 +9,9 @@ package struct CrashTestReport: Encodable, Sendable {
     var operations = 0
     var incrementsAcknowledged = 0
     var readsAnswered = 0
+    /// Atomic requests, which `operations` does not include.
+    var transfersAcknowledged = 0
+    var transfersRefused = 0
     /// Increments without an answer, which may or may not have happened.
     var outcomesUnknown = 0
     /// Answered increments that were sent again and had to get the same answer.
@@ -75,7 +78,7 @@ package struct CrashTestReport: Encodable, Sendable {
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
         case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, readsSpared
         case toolFailure, likelyCause
-        case isInterrupted
+        case isInterrupted, transfersAcknowledged, transfersRefused
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
             folder
@@ -141,6 +144,9 @@ package struct CrashTestReport: Encodable, Sendable {
             "operations",
             "\(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
                 + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome after all retries")
+        if transfersAcknowledged > 0 {
+            add("atomic", "\(counted(transfersAcknowledged, "transfer")) acknowledged, \(transfersRefused) refused")
+        }
         if resent > 0 { add("repeat check", "\(counted(resent, "answered increment")) repeated on purpose") }
         for (fault, gap) in writeGapMilliseconds.sorted(by: { $0.key < $1.key }) {
             let byShard = writeGapByShardMilliseconds[fault].map { "; by shard \(text($0))" } ?? ""
