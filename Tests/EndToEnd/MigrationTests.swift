@@ -174,6 +174,50 @@ extension EndToEnd {
             }
         }
 
+        @Test(arguments: ["nodes", "backup", "export.jsonl", "archive"])
+        func `data with atomic requests keeps its tags, balances and keys`(source: String) async throws {
+            try await Stage.run { stage in
+                try await unpack("atomic-3", on: stage)
+                let clock = try clockAnHourAfterRecording(on: stage)
+                let tags = ["--tagged-kinds", "counter"]
+                var nodes: [ChildNode] = []
+                if source == "nodes" {
+                    let ports = try FreePorts.pick(3)
+                    let seeds = ports.map { "127.0.0.1:\($0)" }
+                    for (number, port) in ports.enumerated() {
+                        var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds, arguments: tags)
+                        launch.environment.merge(clock) { $1 }
+                        nodes.append(try stage.begin(launch))
+                    }
+                    for node in nodes { try await node.waitUntilReady() }
+                } else {
+                    var launch = try stage.launch("new", arguments: tags)
+                    launch.environment.merge(clock) { $1 }
+                    nodes = [try await start(launch, from: source, on: stage)]
+                }
+                let cluster = Examples(stage: stage, node: nodes[0])
+                try await cluster.run("cluster", "wait", "\(nodes.count)", "--settled", "--timeout", hangLimit.argument)
+
+                // Two retries, whose results come from a checkpoint and from the log, and then a new request.
+                let total = source == "nodes" ? 1_618 : 1_518
+                for (key, amount, moved) in [("first", 1_000, 1_000), ("second", 500, 1_517), ("new", 1, total)] {
+                    let request = """
+                        {"kind": "counter", "commands": [
+                          {"id": "from:@acme", "command": "add", "payload": {"by": -\(amount)}},
+                          {"id": "to:@acme", "command": "add", "payload": {"by": \(amount)}},
+                          {"id": "calls:@acme", "command": "add", "payload": {"by": 1}}]}
+                        """
+                    let file = stage.folder + "/request.json"
+                    try request.write(toFile: file, atomically: false, encoding: .utf8)
+                    let sent = try await stage.run(["entity", "atomic", file, "--request-id", key], at: nodes[0])
+                    let expected = "from:@acme\t-\(moved)\nto:@acme\t\(moved)\n"
+                    #expect(sent.output.hasPrefix(expected), "\(key): \(sent)")
+                }
+                #expect(try await cluster.run("counter", "get", "erased-person:@acme") == "0")
+                try await cluster.run("journal", "verify")
+            }
+        }
+
         private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {
             let command = file.hasSuffix(".jsonl") ? "import" : "restore"
             let made = try await stage.run(
