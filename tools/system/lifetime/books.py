@@ -141,10 +141,12 @@ def missing(
 
 def _unwanted(model: Model, events: Iterable[Any]) -> tuple[str, str] | None:
     """The claim and the problem, for an event that must not exist."""
-    by_key = {command.key: command for command in model.all_commands()}
-    places: dict[str, int] = {}
+    by_key = {(command.key, command.entity.id): command for command in model.all_commands()}
+    places: dict[tuple[str, str], int] = {}
     for event in events:
-        if not (key := event.get("requestID", "")).startswith("k"):
+        # The commands of an atomic request share their key.
+        key = (event.get("requestID", ""), event["id"])
+        if not key[0].startswith("k"):
             continue
         command, text = by_key.get(key), str(event)[:200]
         if command is None or model.is_erased(command):

@@ -90,6 +90,8 @@ class Cluster:
         self.nodes: list[Node] = []
         self.bank_version = settings.bank_version
         self.is_upgraded = not settings.begins_with_earlier_release
+        # Whether the counters have tags.
+        self.has_tags = settings.begins_with_tags
         # The last entry of each shard that a node lacked at the end of the upgrade.
         self.omitted_by_earlier: dict[str, int] = {}
         # It strikes the operator's next command.
@@ -127,6 +129,7 @@ class Cluster:
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
         words += ["--zone", node.zone] if node.zone else []
         words += ["--kinds", "account,order,counter,ledger"] if node.program.startswith("bin/") else []
+        words += ["--tagged-kinds", "counter"] if self.has_tags else []
         if self.archive and self.archive.is_by_nodes and node.program.startswith("bin/"):
             words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds

@@ -17,6 +17,11 @@ def receipt_of(body: Any) -> Receipt:
     return Receipt(body["receipt"]["shard"], body["receipt"]["index"], body["receipt"]["revision"])
 
 
+def atomic_body(commands: list[Command]) -> dict[str, Any]:
+    parts = [{"id": each.entity.id, "command": each.name, "payload": each.body} for each in commands]
+    return {"kind": commands[0].entity.kind, "commands": parts}
+
+
 class Customers:
     def __init__(self, cluster: Cluster, model: Model) -> None:
         self.cluster = cluster
@@ -74,6 +79,10 @@ class Customers:
         self.judge.expect("commands-answered", is_same or answer.code == "erased", f"{command}, sent again: {answer}")
         if is_same and is_upgraded:
             self.judge.expect("replays", answer.is_replayed, f"{command}, sent again: {answer}")
+
+    def atomically(self, commands: list[Command], *, insists: bool) -> Answer:
+        """The commands share their key. The caller concludes them."""
+        return self._until_certain("POST", "/v1/atomic", atomic_body(commands), commands[0].key, insists)
 
     def batch(self, commands: list[Command]) -> list[Answer]:
         """One attempt. If it fails as a whole, that is the answer to each command."""

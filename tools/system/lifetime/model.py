@@ -32,6 +32,8 @@ class Entity(NamedTuple):
 
 # Counters that are never erased, and never expire.
 METERS = [Entity("counter", f"meter{number}") for number in range(4)]
+# Counters with this prefix change only by atomic transfers, so those with the same tag always sum to zero.
+POOL_PREFIX = "pool"
 
 
 class Receipt(NamedTuple):

@@ -43,6 +43,8 @@ class Settings:
     has_small_steps: bool = False
     # Whether the operator repeats commands without waiting for the first.
     is_impatient: bool = False
+    # Whether counters have tags from the beginning. Otherwise the first restore adds them.
+    begins_with_tags: bool = False
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -160,6 +162,9 @@ class Plan:
         settings = dataclasses.replace(settings, shards=shards, is_impatient=dice.random() < 0.5)
         if dice.random() < 0.4:
             steps.append(step("run_on_a_small_disk"))
+        settings = replace(settings, begins_with_tags=seed % 5 != 0 and not settings.begins_with_earlier_release)
+        # Every operation that meets any traffic also meets atomic requests.
+        steps = [replace(step, traffic=[*step.traffic, "atomic_transfers"]) if step.traffic else step for step in steps]
         return cls(seed, settings, steps)
 
     def to_json(self) -> str:

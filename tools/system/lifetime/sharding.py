@@ -56,7 +56,9 @@ def _shard(life: Life, entity: Entity, old: str) -> str:
     # The receipt of an erasure by a restore names no shard.
     if entity.kind not in life.more_shards or not old:
         return old
-    return f"{entity.kind}/{_xxh64(entity.id.encode()) % life.more_shards[entity.kind][1]}"
+    # Only ids of a kind with tags have such a part.
+    hashed = next((part for part in entity.id.split(":") if part.startswith("@")), entity.id)
+    return f"{entity.kind}/{_xxh64(hashed.encode()) % life.more_shards[entity.kind][1]}"
 
 
 def note_restore(life: Life) -> None:

@@ -7,7 +7,7 @@ import time
 import unicodedata
 from collections.abc import Callable
 
-from . import claims, ledgers
+from . import atomic, claims, ledgers, views
 from .customers import receipt_of
 from .life import Life
 from .model import CLOSED, METERS, MORE_THAN_ANYBODY_HAS, NEVER_MILLISECONDS, Command, Entity, Outcome
@@ -200,6 +200,21 @@ def batches(life: Life, dice: random.Random) -> None:
                 life.judge.expect("replays", answer.is_replayed, f"{command}, sent again in a batch: {answer}")
 
 
+def atomic_transfers(life: Life, dice: random.Random) -> None:
+    """Each of the two customers also reads while the other one writes."""
+    if not life.cluster.has_tags:
+        atomic.expect_rejection(life)
+    elif dice.random() < 0.05:
+        atomic.transfer_on_the_command_line(life, dice)
+    elif witness := atomic.transfer(life, dice):
+        _erase(life, dice, witness)
+    # An open journal would get in the way of an operator who handles a node's files.
+    elif life.is_calm and dice.random() < 0.1:
+        views.check_running(life, dice.choice(life.cluster.nodes))
+    else:
+        atomic.read(life, dice.choice(atomic.TEAMS))
+
+
 VISITS: dict[Callable[[Life, random.Random], None], int] = {
     payments: 3,
     guests: 4,
@@ -208,6 +223,8 @@ VISITS: dict[Callable[[Life, random.Random], None], int] = {
     batches: 1,
     orders: 2,
     long_history: 2,
+    # The plan adds these to all other traffic.
+    atomic_transfers: 0,
 }
 
 

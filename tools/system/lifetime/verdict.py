@@ -21,6 +21,7 @@ CLAIMS = {
     "commands-answered": "A command that is retried with its key is answered in the end, and always in the same way.",
     "replays": "An answer to a repeated key says so, and an undisturbed first answer does not.",
     "batches": "A batch answers each request as if it came alone, and keeps the order of one entity's.",
+    "atomic": "No read, journal or copy shows a part of an atomic request, and one without tags is rejected.",
     "counters": "A counter changes by its commands and its expiry alone, keeps its limits, and never expires early.",
     "ledgers": "No credit is lost or made, no reservation passes a limit, a hold is charged once, and none stays open.",
     "loads": "Each line of a file counts once, however often it is loaded, and the loader's figures say so.",

@@ -4,17 +4,23 @@ import json
 import signal
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Collection, Sequence
 from typing import Any
 
 from . import claims
 from .cluster import Node
 from .life import Life
-from .model import METERS, Command, Cut, Entity, Outcome, Receipt
+from .model import METERS, POOL_PREFIX, Command, Cut, Entity, Outcome, Receipt
 
 _IN_JOURNAL = "FROM journal AS j JOIN groups AS g USING (replica)"
 _SHARD = "g.kind || '/' || g.number"
 _NEWEST_SECONDS = "coalesce((julianday(newest_entry_at) - julianday('1970-01-01')) * 86400, 0)"
+_UNBALANCED_TRANSFERS = " UNION ALL ".join(
+    f"""SELECT shard, request_id, min("index") AS first FROM {view} WHERE entity GLOB '{POOL_PREFIX}*'
+    GROUP BY shard, request_id HAVING sum(json_extract(data, '$.by')) IS NOT 0"""
+    for view in ("events", "unconfirmed_events")
+)
 _QUERIES = {
     "node": ("node", "FROM file"),
     "status": ("complete, unconfirmed_events, erasures_under_way, shards_missing", "FROM journal_status"),
@@ -25,6 +31,7 @@ _QUERIES = {
     "counter": ("entity, revision, balance", "FROM counters"),
     "ledger": ("entity, revision, balance, held, available", "FROM ledger_balances"),
     "holds": ("entity, hold, estimate, expires_at", "FROM ledger_holds"),
+    "unbalanced": ("shard, request_id, first", f"FROM ({_UNBALANCED_TRANSFERS})"),
     "erased": (f"{_SHARD}, log_index", f"{_IN_JOURNAL} WHERE type = 2 AND typeof(events) = 'blob'"),
     "members": (f"{_SHARD}, log_index, CAST(events AS TEXT)", f"{_IN_JOURNAL} WHERE type = 1"),
 }
@@ -70,9 +77,9 @@ def _answered(life: Life) -> list[tuple[Command, Receipt]]:
 
 
 def _uncommitted_event(life: Life, views: Views) -> str | None:
-    by_key = {command.key: command for command in life.model.all_commands() if command.key}
-    for shard, index, *_, key in views.rows["events"]:
-        if not (command := by_key.get(key)):
+    by_key = {(command.key, command.entity.id): command for command in life.model.all_commands() if command.key}
+    for shard, index, entity, _, key in views.rows["events"]:
+        if not (command := by_key.get((key, entity))):
             continue
         if command.outcome is Outcome.NOTHING or (command.receipt and command.receipt[:2] != (shard, index)):
             return f"{views.path} shows {command} at entry {index} of {shard}"
@@ -130,6 +137,24 @@ def _read_unless_gone(node: Node) -> list[Views]:
         return []
 
 
+def check_atomic(life: Life, files: list[Views]) -> None:
+    """Trimming may remove a part of a request's history, but never a part of its effect."""
+    for views in files:
+        totals = Counter[str]()
+        for entity, _, balance in views.rows["counter"]:
+            if entity.startswith(POOL_PREFIX):
+                totals[entity.partition(":")[2]] += balance
+        life.judge.expect("atomic", not any(totals.values()), f"in {views.path}, the teams' sums are {dict(totals)}")
+        for shard, key, index in views.rows["unbalanced"]:
+            # The log's first entry may be that of the request's witness.
+            is_trimmed = views.first[shard] > 1 and index <= views.first[shard] + 1
+            life.judge.expect("atomic", is_trimmed, f"{views.path} has a part of {key} at entry {index} of {shard}")
+
+
+def check_running(life: Life, node: Node) -> None:
+    check_atomic(life, _read_unless_gone(node))
+
+
 def end_and_read(life: Life, nodes: Sequence[Node], number: signal.Signals = signal.SIGKILL) -> None:
     """Ends the nodes, and looks into the journals before any restart."""
     answered = _answered(life)
@@ -140,6 +165,7 @@ def end_and_read(life: Life, nodes: Sequence[Node], number: signal.Signals = sig
         return
     ended = [Views(node.journal) for node in readable]
     others = [views for node in life.cluster.nodes if node not in nodes for views in _read_unless_gone(node)]
+    check_atomic(life, ended + others)
     problems = [_hidden_command(answered, ended + others)]
     for views in ended:
         cut = Cut(views.committed, time.monotonic(), time.monotonic())
@@ -159,6 +185,7 @@ def check_stopped(life: Life, first_stop_at: float) -> None:
     that this shard stands still, so it may count it as missing.
     """
     journals = [Views(node.journal) for node in life.cluster.nodes]
+    check_atomic(life, journals)
     shards = {shard for views in journals for shard in views.committed}
     for place, views in enumerate(journals):
         missing, said = len(shards - set(views.committed)), views.status[3]
@@ -173,6 +200,7 @@ def check_stopped(life: Life, first_stop_at: float) -> None:
 def check_copy(life: Life, path: str, cut: Cut, erased_too: Collection[Entity] = ()) -> None:
     """A backup, a restored journal or a whole fetch. The customers have their answers."""
     views, model = Views(path), life.model
+    check_atomic(life, [views])
     is_right = views.status == (views.messages == 0, 0, 0, 0)
     problems = [None if is_right else f"{path} has {views.messages} messages under way, and says {views.status}"]
     for entity in model.entities("counter") + model.entities("ledger"):

@@ -111,12 +111,14 @@ def erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
 
 def make(life: Life, node: Node, command: str, words: list[str]) -> Result:
     """Creates the node's folder. An attempt that is killed has left a whole one, or none."""
-    more = [*sharding.options(life), "--data", node.folder]
+    adds_tags = command == "journal restore" and life.cluster.is_upgraded and not life.cluster.has_tags
+    more = [*sharding.options(life), *(["--tagged-kinds", "counter"] if adds_tags else []), "--data", node.folder]
     result = life.cluster.operate_on_files(command, *words, *more, is_done=exists(node.journal))
     if result.code:
         # What it would have said is lost, and the operator needs to know.
         shell(life.judge, f"rm -r {node.folder}")
         return make(life, node, command, words)
+    life.cluster.has_tags |= adds_tags
     return result
 
 
@@ -233,6 +235,7 @@ def _restorable_cut(life: Life, path: str, before: Moment, ended: float) -> Cut 
     """What a restore of the copy keeps; None if it is refused, or if the model cannot follow it."""
     result = life.cluster.run("journal restore", "--from", path, "--data", "nowhere", "--dry-run", "--json")
     extents = query(path, "SELECT shard, first_index, last_index FROM shard_status WHERE shard != 'directory'")
+    views.check_atomic(life, [views.Views(path)])
     lacks_shards = len(extents) < len(life.cluster.log_ends()) - 1
     may_refuse = lacks_shards or any(first > 1 for _, first, _ in extents)
     is_right = result.code == 0 or (result.error_code == "shards-missing" and may_refuse)

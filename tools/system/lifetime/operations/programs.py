@@ -2,7 +2,7 @@
 
 import time
 
-from .. import archive, claims
+from .. import archive, atomic, claims
 from ..cluster import Node
 from ..life import Life
 
@@ -41,6 +41,7 @@ def upgrade_holdfast(life: Life) -> None:
     for node in nodes:
         restart(life, node, newer)
         claims.settle(life)
+        atomic.expect_rejection(life)
     if life.dice.random() < 0.5:
         restart(life, nodes[0], earlier)
         time.sleep(1)
