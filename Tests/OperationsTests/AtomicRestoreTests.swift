@@ -75,7 +75,7 @@ import Testing
         try Backups.restore("\(folder)/backup", to: "\(folder)/wider", shards: ["counter": 6], kinds: [Counter.self])
         try runImport(try exported())
         for name in ["wider", "imported"] {
-            try await withCounters(in: name) { counters, _ in
+            try await withCounters(in: name) { (counters, _) async throws in
                 for tag in tags {
                     #expect(try await transfer(tag, key: "1", in: counters).isReplayed)
                     #expect(try await transfer(tag, key: "2", in: counters).reply == 10)

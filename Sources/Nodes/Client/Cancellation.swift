@@ -20,7 +20,7 @@ package struct CancellableCaller: @unchecked Sendable {
 
 extension ClusterAccess {
     /// For the reads that prepare a change, which must be carried out in a cancelled task too.
-    var ignoringCancellation: some ClusterAccess { UncancelledAccess(base: self) }
+    package var ignoringCancellation: some ClusterAccess { UncancelledAccess(base: self) }
 }
 
 private struct UncancelledAccess: ClusterAccess {
