@@ -108,7 +108,7 @@ extension EndToEnd {
                 try await page.open(address)
                 try await page.expect("$('members').textContent", has: "up")
                 _ = try await page.value(of: "globalThis.fetch = () => Promise.reject(new Error('gone'))")
-                try await page.expect("$('summary').textContent", has: "node does not answer")
+                try await page.expect("$('summary').textContent", has: "node does not respond")
                 let members = "[$('members').rows[0].cells[3].textContent, $('members').querySelector('.good')]"
                 #expect(try await page.value(of: members) == "unknown,")
 

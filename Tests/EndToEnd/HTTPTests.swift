@@ -76,7 +76,7 @@ extension EndToEnd {
                 let exit = await process.waitForExit(timeout: hangLimit)
                 if exit == nil { process.signal(SIGKILL) }
                 let page = process.output
-                #expect(page.contains("1 of 1 members up"), "\(page.suffix(3_000))")
+                #expect(page.contains("1 of 1 nodes up"), "\(page.suffix(3_000))")
                 #expect(page.contains(#"data-shard="counter/9""#) && page.contains(node.address))
                 #expect(page.contains("<path"), "the plots are drawn")
             }

@@ -94,8 +94,8 @@ public final class Cluster: ClusterAccess, Service {
 
     private static func explain(_ seeds: [NetworkAddress], _ error: String?) -> String {
         let list = seeds.map(\.description).joined(separator: ", ")
-        return "no node of a cluster answers at \(list)" + (error.map { " (\($0))" } ?? "")
-            + ". Start one, or name another address."
+        return "no node responds at \(list)" + (error.map { " (\($0))" } ?? "")
+            + ". Start a node, or use a different address."
     }
 
     /// The entities of an existing kind.

@@ -13,13 +13,13 @@ struct CrashTestCommand: AsyncParsableCommand {
         commandName: "crash-test",
         abstract: "Kill real nodes in mid-workload, and prove that nothing was lost, doubled or reordered.",
         discussion: """
-            Starts nodes of this program on 127.0.0.1, loads them with concurrent callers, some over HTTP, and injects \
-            faults drawn from a seed. Each increment has one request id and is retried until it is answered.
+            Starts nodes of this binary on 127.0.0.1, loads them with concurrent callers, some over HTTP, and injects \
+            faults drawn from a seed. Each increment has one request id and is retried until it is acknowledged.
 
-            Then it checks that each counter's history is linearizable, that each answered request is in every \
+            Then it checks that each counter's history is linearizable, that each acknowledged request is in every \
             replica's journal exactly once, that balances are the sums of the events, and that the journals are equal. \
             Unless --earlier is given, two more callers send atomic transfers, none of which may be applied in part. \
-            If a check fails, it keeps all files and prints the seed and the folder.
+            If a check fails, it keeps all files and prints the seed and the directory.
 
             With --test, it tests your own service. Faults go on until the test command ends, which it must do by \
             itself and with exit code 0. --serve runs your server beside it, and --check judges the result. All get \
@@ -40,16 +40,16 @@ struct CrashTestCommand: AsyncParsableCommand {
               delay      late bytes, and connections that break in mid-frame
               full       disks are filled and freed; needs root
               flip       a bit flips in a killed node's file
-              old        an old copy of a folder is put back
-              twice      two processes run on one folder
-              reader     another program keeps a read transaction open
-              locker     another program holds the write lock
+              old        an old copy of a directory is put back
+              twice      two processes run on one directory
+              reader     another process keeps a read transaction open
+              locker     another process holds the write lock
               clock      wall clocks jump by minutes to decades, or to their limit
               gone       a running node's files are moved, deleted or truncated
               trap       an entity's code traps
               loop       an entity's code never returns
-              upgrade    nodes switch between --earlier and this program
-              answers    HTTP answers to commands are dropped after their commit
+              upgrade    nodes switch between --earlier and this binary
+              answers    HTTP responses to commands are dropped after their commit
               workload   kill -9 of the command of --serve or --run, which starts again
 
             Only with --test:
@@ -141,13 +141,13 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Where to keep journals and logs. Default: a new folder, which is deleted if the run passes.",
+            "Where to keep journals and logs. Default: a new directory, which is deleted if the run passes.",
             valueName: "dir"))
     var folder: String?
 
     @Option(
         help: ArgumentHelp(
-            "An earlier version of this program: the nodes begin with it, go on with either, and end with this one.",
+            "An earlier version of this binary: the nodes begin with it, go on with either, and end with this one.",
             valueName: "program"))
     var earlier: String?
 

@@ -9,7 +9,7 @@ struct CertificatesCommand: AsyncParsableCommand {
         commandName: "certificates",
         abstract: "Create the certificates of a cluster.",
         discussion: """
-            Certificates and keys are stored in one folder; only their owner may read the keys:
+            Certificates and keys are stored in one directory; only their owner may read the keys:
               holdfast certificates ca
               holdfast certificates node node1 --host db1.example.org --host 10.0.0.1
               holdfast certificates client operator
@@ -23,7 +23,7 @@ struct CertificatesCommand: AsyncParsableCommand {
 
 /// The folder and validity of certificates.
 struct CertificateOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The folder of certificates; created if missing.", valueName: "dir"))
+    @Option(help: ArgumentHelp("The directory of certificates; created if missing.", valueName: "dir"))
     var directory = "certificates"
 
     @Flag(help: "Replace an existing certificate and key.")

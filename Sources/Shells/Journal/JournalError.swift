@@ -70,7 +70,7 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
     static func notADatabase(_ path: String, _ reason: String) -> JournalError {
         JournalError(
             .notADatabase,
-            "\(path) is not a Holdfast journal: \(reason). It was left as it is. Give another folder, or move the "
+            "\(path) is not a Holdfast journal: \(reason). It was left as it is. Use another directory, or move the "
                 + "file away if it does not belong there.")
     }
 
@@ -92,15 +92,15 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
     static func inUse(_ directory: String, by owner: String?) -> JournalError {
         JournalError(
             .inUse,
-            "The folder \(directory) is in use by \(owner ?? "another process"). One process at a time may run a node "
-                + "on it: stop that one first, or give another folder.")
+            "The directory \(directory) is in use by \(owner ?? "another process"). One process at a time may run a node "
+                + "on it: stop that process first, or use a different data directory.")
     }
 
     static func cannotWrite(_ path: String, _ reason: String) -> JournalError {
         JournalError(
             .cannotWrite,
-            "\(path) cannot be written: \(reason). Check that the folder exists, belongs to this user and lies on a "
-                + "writable disk, or give another folder.")
+            "\(path) cannot be written: \(reason). Check that the directory exists, belongs to this user and is on a "
+                + "writable disk, or use a different data directory.")
     }
 
     static func noSpace(_ path: String, _ what: String) -> JournalError {

@@ -132,7 +132,7 @@ struct NodeStarter: Sendable {
             guard listen.isLoopback || configuration.isInsecureAllowed else {
                 throw NodeError(
                     .configuration,
-                    "\(listen) is beyond loopback, where without TLS anybody who reaches the port can read and change everything. Name certificates "
+                    "\(listen) is beyond loopback, where without TLS anybody who reaches the port can read and change everything. Configure certificates "
                         + "(`tls`; `holdfast certificates` makes them), or allow it (`isInsecureAllowed`) on a network "
                         + "that you trust as a whole")
             }

@@ -11,7 +11,7 @@ import Synchronization
 struct ArchiveCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "archive",
-        abstract: "Copy a cluster's history continuously to a folder or to S3, and read it there.",
+        abstract: "Copy a cluster's history continuously to a directory or to S3, and read it there.",
         discussion: "`holdfast journal restore --from` and `holdfast journal verify --from` also take an archive.",
         subcommands: [
             ArchiveRun.self, ArchiveWait.self, ArchiveStatusCommand.self, ArchiveFetch.self, ArchiveErase.self,
@@ -24,8 +24,8 @@ struct ArchiveRun: AsyncParsableCommand {
         commandName: "run",
         abstract: "Archive a running cluster until this command is ended.",
         discussion: """
-            Every answered command is in the archive within 15 s, and none waits for it. One archiver runs at a time; \
-            others wait to take over. Nodes do the same with their setting `archive`.
+            Every acknowledged command is archived within 15 s, and commands do not wait for the archive. One archiver \
+            runs at a time; others wait to take over. Nodes do the same with their setting `archive`.
 
             From the first run on, nodes with --retain trim only what is archived, also while no archiver runs, until \
             `holdfast archive stop`.
@@ -111,7 +111,7 @@ struct ArchiveRun: AsyncParsableCommand {
 struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show which moments an archive can be restored to.",
+        abstract: "Show the points in time to which an archive can be restored.",
         discussion: """
             This command needs no cluster. It lists the objects, and reads only those that the archiver has not \
             checked at their current size. It exits with 74 if an object is missing or damaged. To read every \
@@ -244,9 +244,9 @@ struct ArchiveErase: AsyncParsableCommand {
         commandName: "erase",
         abstract: "Remove erased entities from an archive that is no longer written.",
         discussion: """
-            It needs no cluster, only the list from `holdfast cluster erasures`. The list may be from a cluster \
-            that was restored from this archive, also with more shards. It reads the whole archive twice, and can be \
-            repeated. The entities are then gone for good, also for restores to earlier moments.
+            It needs no cluster, only the list from `holdfast cluster erasures`. The list may be from a cluster that \
+            was restored from this archive, also with more shards. It reads the whole archive twice, and can be \
+            repeated. The entities are then gone for good, also for restores to earlier points in time.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -271,7 +271,7 @@ struct ArchiveErase: AsyncParsableCommand {
 
 extension ArgumentHelp {
     fileprivate static var archive: ArgumentHelp {
-        ArgumentHelp("The archive: a folder, or s3://BUCKET/PREFIX.", valueName: "address")
+        ArgumentHelp("The archive: a directory, or s3://BUCKET/PREFIX.", valueName: "address")
     }
 }
 

@@ -8,10 +8,10 @@ import HoldfastProtocol
 struct ArchiveWait: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait",
-        abstract: "Wait until the archive has every command that was answered so far.",
+        abstract: "Wait until the archive has every command that was acknowledged so far.",
         discussion: """
-            The archiver checks that no object of the newest moment is missing, and stores what is new at once. The \
-            archive can then be restored or fetched up to the moment at which this command began.
+            The archiver checks that it has every object needed to restore the latest state, and stores new entries \
+            immediately. The archive can then be restored or fetched up to the time at which this command began.
             """)
 
     @OptionGroup var cluster: ClusterOptions

@@ -16,16 +16,16 @@ import HoldfastShards
 struct ClusterBackup: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Copy all shards of a running cluster, as of one moment, and verify the copy.",
+        abstract: "Take a consistent backup of a running cluster, and verify it.",
         discussion: """
-            Commands pause for a few milliseconds. The backup has every command answered before that moment, and none \
-            sent after it. The entries are copied while the cluster runs, from followers if possible.
+            Commands pause for a few milliseconds. The backup has every command acknowledged before that pause, and \
+            none sent after it. The entries are copied while the cluster runs, from followers if possible.
 
-            The folder contains manifest.json and shards.db, a journal that sqlite3 can read. `holdfast journal \
+            The directory contains manifest.json and shards.db, a journal that sqlite3 can read. `holdfast journal \
             verify` checks it, and `holdfast journal restore` creates a new cluster from it.
             """)
 
-    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
+    @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
     var to: String
 
     @OptionGroup var cluster: ClusterOptions
@@ -94,7 +94,7 @@ struct ClusterBackup: AsyncParsableCommand {
 struct JournalBackup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "backup",
-        abstract: "Copy the journal, as of one moment, into one file, and verify the copy.",
+        abstract: "Copy a consistent snapshot of the journal into one file, and verify the copy.",
         discussion: "The node may run meanwhile. `holdfast journal restore` creates a new cluster from the copy.")
 
     @Option(help: ArgumentHelp("The file to create; it must not exist.", valueName: "file"), completion: .file())
@@ -131,23 +131,24 @@ struct JournalBackup: ParsableCommand {
 struct JournalRestore: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Create a node's folder from a backup or an archive.",
+        abstract: "Create a node's data directory from a backup or an archive.",
         discussion: """
-            The node that starts on the folder forms a new cluster with a new UUID, unrelated to the old nodes. Other \
-            nodes join it with empty folders.
+            The node that starts on the directory forms a new cluster with a new UUID, unrelated to the old nodes. \
+            Other nodes join it with empty data directories.
 
             Revisions, times and request ids are preserved. With --until, each shard is restored up to its last entry \
-            recorded by that time, according to its owners' clocks. For a backup, the command first prints how much is \
-            left out. From an archive it needs room for twice the result.
+            recorded by that time, according to its leaders' clocks. For a backup, the command first prints how much \
+            is left out. From an archive it needs room for twice the result.
             """)
 
     @Option(
         help: ArgumentHelp(
-            "A backup, a stopped node's journal.db, or an archive: a folder or s3://BUCKET/PREFIX.", valueName: "path"),
+            "A backup, a stopped node's journal.db, or an archive: a directory or s3://BUCKET/PREFIX.",
+            valueName: "path"),
         completion: .file())
     var from: String
 
-    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
+    @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
     @Option(help: ArgumentHelp("Refuse a backup of any other cluster than this one.", valueName: "uuid"))
@@ -180,7 +181,7 @@ struct JournalRestore: AsyncParsableCommand {
     @Flag(help: "Restore even if a backup lacks shards, which then start empty, or some shards' newest entries.")
     var partial = false
 
-    @Flag(help: "Check the backup and show what would be restored, without creating the folder.")
+    @Flag(help: "Check the backup and show what would be restored, without creating the directory.")
     var dryRun = false
 
     @OptionGroup var store: StoreOptions

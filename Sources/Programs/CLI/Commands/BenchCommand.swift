@@ -11,7 +11,7 @@ struct BenchCommand: AsyncParsableCommand {
         commandName: "bench",
         abstract: "Measure a cluster's throughput and latency.",
         discussion: """
-            Each caller sends its next request when the last one is answered. By default, random counters are \
+            Each caller sends its next request when the last one has completed. By default, random counters are \
             incremented by 1; the increments stay in the cluster.
 
             For other entities, give --kind, --command and --payload. In the payload, \(BenchWork.other) stands for \

@@ -8,7 +8,7 @@ import HoldfastOperations
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Check before a rollout that this program can read all existing data.",
+        abstract: "Check before a rollout that this binary can read all existing data.",
         discussion: """
             Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a temporary \
             backup). It compares the fields of states and events with the recorded schema, reads every event, \

@@ -4,11 +4,11 @@ import HoldfastTypedClients
 struct ClientCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "client",
-        abstract: "Print a typed client of this program's entities in another language.",
+        abstract: "Generate a Python or TypeScript client for this binary's entities.",
         discussion: """
             One file without dependencies, for Python 3.11 or newer, or for Node.js 20 or newer and browsers. The \
             client uses HTTP (--http), retries commands under one idempotency key, and follows feeds. Generate it \
-            again when the program's kinds change.
+            again when your kinds change.
             """)
 
     @Argument(help: "The language.")

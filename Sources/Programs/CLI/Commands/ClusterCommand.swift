@@ -12,7 +12,7 @@ import HoldfastProtocol
 struct ClusterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Show and change the cluster's members and shard owners.",
+        abstract: "Show and change the cluster's nodes and shard leaders.",
         subcommands: [
             ClusterStatusCommand.self, ClusterMembers.self, ClusterShards.self, ClusterWait.self, ClusterMove.self,
             ClusterRemove.self, ClusterRecover.self, ClusterBackup.self, ClusterFinalize.self, ClusterErasures.self,
@@ -23,7 +23,7 @@ struct ClusterCommand: AsyncParsableCommand {
 struct ClusterStatusCommand: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show the cluster's problems, members and shard ownership.",
+        abstract: "Show the cluster's problems, nodes and shard leaders.",
         discussion: """
             Each problem comes with its start, its nodes and what to do. A node that reaches no coordinator shows \
             what it knows, and the command exits with 69.
@@ -57,7 +57,7 @@ struct ClusterMembers: AsyncParsableCommand, ShowingCommand {
 struct ClusterShards: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "shards",
-        abstract: "List the shards: their owners, their replicas, and which of them are behind.",
+        abstract: "List the shards: their leaders, their replicas, and which of them are behind.",
         discussion: """
             In REPLICAS, `1 2 3` are the nodes with a replica, `+4` is being added, and `-2` is being removed. The \
             directory is listed as a shard; nodes in parentheses follow it without a vote.
@@ -75,12 +75,12 @@ struct ClusterShards: AsyncParsableCommand, ShowingCommand {
 struct ClusterWait: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "wait",
-        abstract: "Wait until this many members are up.")
+        abstract: "Wait until this many nodes are up.")
 
-    @Argument(help: "How many members.", transform: WholeNumber.option)
+    @Argument(help: "The number of nodes to wait for.", transform: WholeNumber.option)
     var members: Int
 
-    @Flag(help: "Also wait until all members answer or are replaced, and no move is planned or under way.")
+    @Flag(help: "Also wait until all nodes respond or are replaced, and no move is planned or in progress.")
     var settled = false
 
     @OptionGroup var cluster: ClusterOptions
@@ -105,7 +105,7 @@ struct ClusterWait: AsyncParsableCommand {
 struct ClusterMove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "move",
-        abstract: "Make a node the owner of a shard.",
+        abstract: "Make a node the leader of a shard.",
         discussion: """
             The node gets a replica of the shard first if it has none, catches up, and takes over; callers are not \
             interrupted. The shard stays pinned to the node; `any` in place of a node unpins it.
@@ -165,8 +165,8 @@ struct ClusterRemove: AsyncParsableCommand {
         abstract: "Move a node's shards to others and remove it from the cluster.",
         discussion: """
             The node may be down. Its shards are copied to other nodes first, if there are any to take them. Its \
-            number is never reused and its journal is refused from then on: to join again, start it with an empty \
-            folder.
+            number is never reused and its journal is refused from then on: to join again, start it with an empty data \
+            directory.
             """)
 
     @Argument(help: ArgumentHelp("The node's number or name.", valueName: "node"))
@@ -245,10 +245,10 @@ struct ClusterRemove: AsyncParsableCommand {
 struct ClusterFinalize: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "finalize",
-        abstract: "Let the cluster write this version's formats, once every member runs it.",
+        abstract: "Let the cluster write this version's formats, once every node runs it.",
         discussion: """
             After a rolling upgrade, the cluster keeps writing the older formats so that nodes can be downgraded. \
-            Finalizing ends that, and older programs are refused from then on. Every member must be up and run this \
+            Finalizing ends that, and older releases are rejected from then on. Every node must be up and run this \
             version.
             """)
 
@@ -300,8 +300,8 @@ struct ClusterLog: AsyncParsableCommand, ShowingCommand {
         commandName: "log",
         abstract: "List what operators did, oldest first.",
         discussion: """
-            CALLER is the name in the certificate or token. SOURCE is `http`, `--heal`, or the user and host that \
-            the command line stated. The cluster keeps \(DirectoryState.actsMax) acts, without entities' ids.
+            CALLER is the name in the certificate or token. SOURCE is `http`, `--heal`, or the user and host that the \
+            command line stated. The cluster keeps \(DirectoryState.actsMax) audit records, without entities' ids.
             """)
 
     @OptionGroup var cluster: ClusterOptions

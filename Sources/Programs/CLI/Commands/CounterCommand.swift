@@ -123,7 +123,7 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
         abstract: "Print the values of counters.",
         discussion: """
             A counter without events is 0. For several counters, each line has id and value, separated by a tab; they \
-            are not read as of one moment.
+            are not read at one point in time.
             """)
 
     @Argument(help: ArgumentHelp("The counters, each 1 to 512 bytes of UTF-8.", valueName: "id"))

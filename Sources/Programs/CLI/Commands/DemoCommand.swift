@@ -14,11 +14,12 @@ struct DemoCommand: AsyncParsableCommand {
         commandName: "demo",
         abstract: "Watch a cluster form, count, and survive the loss of a node.",
         discussion: """
-            Starts nodes on free ports of 127.0.0.1, and stops them at the end or when interrupted. Their folder is \
+            Starts nodes on free ports of 127.0.0.1, and stops them at the end or when interrupted. Their directory is \
             kept.
             """)
 
-    @Option(help: ArgumentHelp("Where to keep journals and logs. Default: a new temporary folder.", valueName: "dir"))
+    @Option(
+        help: ArgumentHelp("Where to keep journals and logs. Default: a new temporary directory.", valueName: "dir"))
     var folder: String?
 
     @OptionGroup var output: OutputOptions

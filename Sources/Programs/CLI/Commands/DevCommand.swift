@@ -19,7 +19,7 @@ struct DevCommand: AsyncParsableCommand {
     var nodes = 3
 
     @Option(
-        help: ArgumentHelp("Where to keep journals and logs. Default: a temporary folder.", valueName: "dir"),
+        help: ArgumentHelp("Where to keep journals and logs. Default: a temporary directory.", valueName: "dir"),
         completion: .directory)
     var data: String?
 

@@ -10,7 +10,7 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
         abstract: "Count entities, or print the sum, minimum or maximum of a value.",
         discussion: """
             Prints what is asked for, in the order count, sum, min, max and separated by tabs; by default the count. A \
-            value is a member of the state or an SQLite expression. The result is exact and from all shards, or the \
+            value is a field of the state or an SQLite expression. The result is exact and from all shards, or the \
             command fails. With --group-by, it prints a line for each group, which begins with its key. For example:
               entity aggregate counter --sum balance --prefix acme:2026-12
               entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"

@@ -112,8 +112,8 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         commandName: "list",
         abstract: "List the entities of a kind that have events.",
         discussion: """
-            Prints id, revision and state, separated by tabs. The list is read shard by shard, not as of one moment, \
-            and ordered by the ids' bytes within a shard. For example:
+            Prints id, revision and state, separated by tabs. The list is read shard by shard, not at one point in \
+            time, and ordered by the ids' bytes within a shard. For example:
               entity list account --where "balance < 10"
               entity list counter --order-by "balance desc" --limit 10
             """)
@@ -125,13 +125,13 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Print only these members of each state, as in title,free, or the value of an SQLite expression.",
-            valueName: "members"))
+            "Print only these fields of each state, as in title,free, or the value of an SQLite expression.",
+            valueName: "fields"))
     var select = ""
 
     @Option(
         help: ArgumentHelp(
-            "Sort by a member or an SQLite expression, then perhaps desc. Needs a --limit of 1,024 at most.",
+            "Sort by a field or an SQLite expression; add desc to reverse the order. Needs a --limit of 1,024 at most.",
             valueName: "value"))
     var orderBy: String?
 
@@ -310,7 +310,7 @@ struct SendOptions: ParsableArguments {
 }
 
 struct ReadOptions: ParsableArguments {
-    @Option(help: "linearizable: sees all answered commands; local: reads one replica, which may be stale.")
+    @Option(help: "linearizable: sees all acknowledged commands; local: reads one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
 }
 
@@ -330,7 +330,8 @@ struct FilterOptions: ParsableArguments {
     @Option(
         name: .customLong("where"),
         help: ArgumentHelp(
-            "Only if this SQLite expression over id, revision, state and its members holds.", valueName: "expression"))
+            "Only entities that match this SQLite expression over id, revision, state and its fields.",
+            valueName: "expression"))
     var condition: String?
 
     func noteDoubt(_ output: OutputOptions) {

@@ -18,7 +18,7 @@ struct JournalExport: ParsableCommand {
             ends, so export a backup instead if the node is busy and its journal is large.
             """)
 
-    @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
+    @Option(help: ArgumentHelp("The node's data directory.", valueName: "dir"), completion: .directory)
     var data: String?
 
     @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())
@@ -66,16 +66,16 @@ struct JournalExport: ParsableCommand {
 struct JournalImport: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Create a node's folder from an export.",
+        abstract: "Create a node's data directory from an export.",
         discussion: """
-            The node that starts on the folder forms a new cluster with a new UUID. If a line is invalid, its number \
-            is reported and nothing is created.
+            The node that starts on the directory forms a new cluster with a new UUID. If a line is invalid, its \
+            number is reported and nothing is created.
             """)
 
     @Option(help: ArgumentHelp("The export. Default: standard input.", valueName: "file"), completion: .file())
     var from: String?
 
-    @Option(help: ArgumentHelp("The folder to create, or an empty one.", valueName: "dir"), completion: .directory)
+    @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
     @Flag(help: "Import even if the export lacks entries, so that messages between entities may be lost or doubled.")

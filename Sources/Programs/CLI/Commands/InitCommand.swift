@@ -9,16 +9,16 @@ struct InitCommand: ParsableCommand {
         commandName: "init",
         abstract: "Create a package with an example entity and its tests.",
         discussion: """
-            The package builds a program with Holdfast's commands for its own entities. Its tools/try runs three \
-            nodes with a dashboard, and `./tools/swift test` runs its tests, including a crash test.
+            The package builds a binary with Holdfast's commands for its own entities. Its tools/try runs three nodes \
+            with a dashboard, and `./tools/swift test` runs its tests, including a crash test.
             """)
 
-    @Argument(help: "The name of the program and its folder: letters, digits, - and _.")
+    @Argument(help: "The name of the binary and its directory: letters, digits, - and _.")
     var name: String
 
     @Option(
         help: ArgumentHelp(
-            "Holdfast's checkout or repository (main branch). Default: where this program was built.",
+            "Holdfast's checkout or repository (main branch). Default: where this binary was built.",
             valueName: "path|url"),
         completion: .directory)
     var holdfast: String?

@@ -29,7 +29,7 @@ struct JournalCommand: AsyncParsableCommand {
 
 /// Selects the journal.
 struct JournalOption: ParsableArguments {
-    @Option(help: ArgumentHelp("The node's folder.", valueName: "dir"), completion: .directory)
+    @Option(help: ArgumentHelp("The node's data directory.", valueName: "dir"), completion: .directory)
     var data: String
 }
 
@@ -279,9 +279,9 @@ struct JournalVerify: AsyncParsableCommand {
         commandName: "verify",
         abstract: "Verify a journal, a backup, an archive, or all journals of a cluster.",
         discussion: """
-            With --data or --from, all checksums are recomputed, and the states of this program's kinds are rebuilt \
-            from their events and compared with the stored ones. Of an archive every piece is read, and its newest \
-            moment is assembled in a temporary folder.
+            With --data or --from, all checksums are recomputed, and the states of this binary's kinds are rebuilt \
+            from their events and compared with the stored ones. For an archive, every segment is read, and the latest \
+            state is restored in a temporary directory.
 
             With --connect, every node reads its own journal, and the replicas of each shard are compared. The first \
             differing entry is reported, as are entities with different states. Comparing states appends an entry to \

@@ -107,9 +107,9 @@ struct KindsSet: AsyncParsableCommand {
         commandName: "set",
         abstract: "Set how long a kind remembers idempotency keys.",
         discussion: """
-            A command that is sent again under its key within this time gets its first answer, and is not applied twice. \
-            The default is 10m; each shard also keeps its newest 100,000 keys. A longer time does not bring back \
-            forgotten keys, and a shorter one forgets older keys at once.
+            A command that is sent again under its key within this time gets the original response, and is not applied \
+            twice. The default is 10m; each shard also keeps its newest 100,000 keys. A longer time does not bring \
+            back forgotten keys, and a shorter one forgets older keys at once.
             """)
 
     @Argument(help: "The kind, as in counter.")

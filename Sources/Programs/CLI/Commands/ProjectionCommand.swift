@@ -5,7 +5,7 @@ import HoldfastOperations
 struct ProjectionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "projection",
-        abstract: "List, rebuild and unblock this program's read models.",
+        abstract: "List, rebuild and unblock this binary's read models.",
         subcommands: [ProjectionList.self, ProjectionRebuild.self, ProjectionSkip.self])
 
     /// The program's read models.

@@ -10,15 +10,15 @@ struct ClusterRecover: AsyncParsableCommand {
         commandName: "recover",
         abstract: "Make the remaining nodes serve again after a majority is lost for good.",
         discussion: """
-            This may lose answered commands: bring a node back instead if you can. Without --yes it only reports, \
-            shard by shard, what is kept and what may be lost. Every node must answer or be named. The named nodes \
+            This may lose acknowledged commands: bring a node back instead if you can. Without --yes it only reports, \
+            shard by shard, what is kept and what may be lost. Every node must respond or be named. The named nodes \
             can never return. If it is interrupted, run it again.
             """)
 
     @Argument(help: ArgumentHelp("The lost nodes, by number or name.", valueName: "node"))
     var lost: [String] = []
 
-    @Flag(help: "Act. You vouch that the named nodes are stopped, and not merely cut off.")
+    @Flag(help: "Perform the recovery. You confirm that the named nodes are stopped, and not merely cut off.")
     var yes = false
 
     @OptionGroup var cluster: ClusterOptions

@@ -20,7 +20,7 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
             separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
             webhook-id, begins with its id.
 
-            If a shard does not answer, the command lists the others and then fails.
+            If a shard does not respond, the command lists the others and then fails.
             """)
 
     @Flag(help: "Only parked items, which need outbox retry or drop.")

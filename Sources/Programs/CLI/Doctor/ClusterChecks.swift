@@ -63,7 +63,7 @@ struct ClusterChecks {
                         ? "When you no longer need to downgrade, run `holdfast cluster finalize`." : nil),
             ]
         }
-        if status.problems != nil { notes.append(.ok(.kinds, "no owner reports unserved kinds or quarantines")) }
+        if status.problems != nil { notes.append(.ok(.kinds, "no leader reports unserved kinds or quarantines")) }
         if let suspendedTimers {
             notes.append(
                 .ok(

@@ -11,7 +11,7 @@ import HoldfastTestSwitches
 struct DoctorCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Check this machine, a node's folder and configuration, or a cluster.",
+        abstract: "Check this machine, a node's data directory and configuration, or a cluster.",
         discussion: """
             Checks the machine and whatever the options name; the node may be running. Changes nothing, except for a \
             temporary file that measures flushes. Reads the same variables as `node`. Without options, it also checks \
@@ -22,7 +22,7 @@ struct DoctorCommand: AsyncParsableCommand {
             """)
 
     @Option(
-        help: ArgumentHelp("A node's folder. Default: the configured one.", valueName: "dir"),
+        help: ArgumentHelp("A node's data directory. Default: the configured one.", valueName: "dir"),
         completion: .directory)
     var data: String?
 

@@ -18,7 +18,7 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List an entity's events, oldest first.",
-        discussion: "Prints time, entity, revision and event. Includes all answered commands.")
+        discussion: "Prints time, entity, revision and event. Includes all acknowledged commands.")
 
     @OptionGroup var entity: EntityArguments
 

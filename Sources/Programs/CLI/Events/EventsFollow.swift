@@ -26,7 +26,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             the batch; after any other, the command gets the same batch again.
 
             Without --exec, an event counts as processed when it is printed or, in a pipe, when the next one is read. \
-            A program that reads ahead, with threads or through another pipe, loses events if it crashes: use --exec \
+            A worker that reads ahead, with threads or through another pipe, loses events if it crashes: use --exec \
             for it.
             """)
 

@@ -77,7 +77,9 @@ struct LocalOperator: ClusterOperator {
 
 /// Selects a node's journal, a backup or a cluster.
 struct SourceOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("A node's folder. The node may be running.", valueName: "dir"), completion: .directory)
+    @Option(
+        help: ArgumentHelp("A node's data directory. The node may be running.", valueName: "dir"),
+        completion: .directory)
     var data: String?
 
     @Option(help: ArgumentHelp("The backup of a node or a cluster.", valueName: "path"), completion: .file())

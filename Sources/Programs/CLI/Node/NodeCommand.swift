@@ -16,9 +16,9 @@ struct NodeCommand: AsyncParsableCommand {
                 ? "Run a node with counters, and with --kinds also ledgers."
                 : "Run a node with the entities of this program.",
             discussion: """
-                On an empty folder, the node founds a new cluster, or joins the cluster of its --seed nodes, waiting \
-                for them if necessary. With --found, nodes that name each other as seeds found a cluster together. A \
-                node with data finds its cluster by itself.
+                On an empty data directory, the node creates a new cluster, or joins the cluster of its --seed nodes, \
+                waiting for them if necessary. With --found, nodes that name each other as seeds create a cluster \
+                together. A node with data finds its cluster by itself.
 
                 Options override variables (HOLDFAST_LISTEN for --listen), which override the file of --config. \
                 --print-config shows the result.
@@ -89,7 +89,7 @@ struct NodeCommand: AsyncParsableCommand {
 struct NodeRepair: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair",
-        abstract: "Replace a node whose folder is damaged or out of date.",
+        abstract: "Replace a node whose data directory is damaged or out of date.",
         discussion: """
             Stop the node, and run this command with the node's usual options. The old files are set aside, never \
             deleted. A new node joins and copies the replicas from its peers, and the old node is removed from the \

@@ -70,7 +70,7 @@ extension Setting {
     package static let all: [Setting] = [
         Setting(
             "data", \.data, .text, "dir", sets: \.node.dataDirectory,
-            "The folder of the node's journal; created if missing."),
+            "The data directory, which contains the node's journal; created if missing."),
         Setting(
             "listen", \.listen, .text, "host:port", sets: \.node.listenAddress,
             "Where to listen for nodes and clients; port 0 takes a free one."),
@@ -101,17 +101,18 @@ extension Setting {
         Setting("seeds", \.seeds, .list, "host:port", sets: \.node.seeds, "A node of the cluster to join."),
         Setting(
             "found", \.found, .flag, sets: \.node.foundsAsFirstSeed,
-            "Set on all nodes of a new cluster: the first seed founds it once all seeds run on empty folders."),
+            "Set on all nodes of a new cluster: the first seed creates it once all seeds run on empty data directories."
+        ),
         Setting(
             "heal", \.heal, .flag, defaultText: "false",
-            "After joining on an empty folder, remove the silent member that had this node's address."),
+            "After joining on an empty data directory, remove the unreachable node that had this node's address."),
         Setting("name", \.name, .text, "name", sets: \.node.name, "The node's name; generated if not set."),
         Setting(
             "zone", \.zone, .text, "name", "The node's rack or data centre; a shard's replicas go to different zones."
         ) { $0.node.engine.zone = $1 },
         Setting(
             "preferred-zone", \.preferredZone, .text, "name",
-            "The zone whose nodes own the shards while they are up; the same on every node."
+            "The zone whose nodes lead the shards while they are up; the same on every node."
         ) { $0.node.engine.preferredZone = $1 },
         Setting(
             "copy-bytes-per-second", \.copyBytesPerSecond, .number(1 << 16...1 << 40), "bytes",
@@ -139,8 +140,8 @@ extension Setting {
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
             "With --retain, keep up to this many more entries for consumers that have not acknowledged them."),
         Setting(
-            "archive", \.archive, .text, "folder|url",
-            "Archive the cluster to a shared folder or s3://BUCKET/PREFIX, one node at a time. With it, --retain "
+            "archive", \.archive, .text, "dir|url",
+            "Archive the cluster to a shared directory or s3://BUCKET/PREFIX, one node at a time. With it, --retain "
                 + "deletes only what is archived."),
         Setting(
             "archive-reach", \.archiveReach, .text, "time",
@@ -175,10 +176,10 @@ extension Setting {
         Setting(
             "state-bytes-max", \.stateBytesMax, .number(1 << 10...1 << 29), "bytes",
             sets: \.node.engine.shard.stateBytesMax,
-            "Commands that grow a state's JSON beyond this fail; the value of the shard's owner counts."),
+            "Commands that grow a state's JSON beyond this fail; the value of the shard's leader applies."),
         Setting(
             "keys-max", \.keysMax, .number(1 << 18...1 << 32), "n", sets: \.node.engine.shard.keysMax,
-            "The most idempotency keys that a shard remembers; further ones get 503. The owner's value counts."),
+            "The most idempotency keys that a shard remembers; further ones get 503. The leader's value applies."),
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
             defaultText: Logger.Level.info.rawValue, "The lowest level that is logged."),
@@ -188,7 +189,7 @@ extension Setting {
         ) { $0.node.startTimeout = .seconds($1) },
         Setting(
             "join-timeout-seconds", \.joinTimeoutSeconds, time, "seconds", sets: \.node.joinTimeout.wholeSeconds,
-            "How long a node on an empty folder looks for its seeds before it gives up."),
+            "How long a node on an empty data directory looks for its seeds before it gives up."),
         Setting(
             "hand-over-timeout-seconds", \.handOverTimeoutSeconds, time, "seconds",
             sets: \.node.handOverTimeout.wholeSeconds,
@@ -196,11 +197,12 @@ extension Setting {
         Setting(
             "heartbeat-interval-milliseconds", \.heartbeatIntervalMilliseconds, time, "ms",
             sets: \.node.engine.raft.heartbeatInterval.wholeMilliseconds,
-            "The time between an owner's heartbeats; at most half of the election timeout."),
+            "The time between a leader's heartbeats; at most half of the election timeout."),
         Setting(
             "election-timeout-milliseconds", \.electionTimeoutMilliseconds, time, "ms",
             sets: \.node.engine.raft.electionTimeout.wholeMilliseconds,
-            "Replicas that hear nothing from their shard's owner for this long, or up to twice as long, elect another."),
+            "Replicas that hear nothing from their shard's leader for this long, or up to twice as long, elect another."
+        ),
         Setting(
             "down-after-seconds", \.downAfterSeconds, time, "seconds", sets: \.node.engine.plan.downAfter.wholeSeconds,
             "A node that is silent for this long is `down`."),

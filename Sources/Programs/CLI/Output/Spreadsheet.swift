@@ -3,7 +3,7 @@ import HoldfastJSON
 import HoldfastNode
 
 struct CSVOptions: ParsableArguments {
-    @Flag(help: "Print CSV with a header, for a spreadsheet. A text that it would change is written as =\"007\".")
+    @Flag(help: "Print CSV with a header, for a spreadsheet. A string that it would change is written as =\"007\".")
     var csv = false
 
     func check(beside output: OutputOptions) throws {
