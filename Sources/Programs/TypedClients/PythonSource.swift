@@ -21,6 +21,7 @@ struct PythonSource {
         // A member named `property` hides the decorator from all members after it.
         let members = client.kinds.map { (name: names.claim(Words.snake($0.name)), kind: $0) }
         lines += ["", "    \(names.claim("batch")) = Cluster._batch"]
+        lines.append("    \(names.claim("atomic")) = Cluster._atomic")
         lines.append("    \(names.claim("close")) = Cluster._close")
         if client.hasLedgers { lines += ["reserve", "open_reservation"].map { "    \(names.claim($0)) = _\($0)" } }
         for (name, kind) in members.filter({ $0.name != "property" }) + members.filter({ $0.name == "property" }) {

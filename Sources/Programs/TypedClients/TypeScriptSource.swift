@@ -44,6 +44,13 @@ struct TypeScriptSource {
             return this._batch(requests, options);
           }
 
+          /** Applies all commands or none, or runs all queries at one instant. The ids must share a tag. */
+          \(names.claim("atomic"))<_Requests extends _AtomicRequests>(
+            requests: _Requests, options: _AtomicOptions = {},
+          ): Promise<_AtomicResults<_Requests>> {
+            return this._atomic(requests, options);
+          }
+
           /** Waits for the settlements and releases that have begun. The connections belong to `fetch`. */
           \(names.claim("close"))(): Promise<void> {
             return this._close();
@@ -63,14 +70,14 @@ struct TypeScriptSource {
             work: (hold: LedgerReservation) => Result | Promise<Result>,
             options: LedgerReservationOptions = {},
           ): Promise<Result> {
-            return LedgerReservation._open(this, estimates, options).then((hold) => hold._run(work));
+            return openHolds(this, estimates, options).then((hold) => hold._run(work));
           }
 
           /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
           \(names.claim("openReservation"))(
             estimates: _Estimates, options: LedgerReservationOptions = {},
           ): Promise<LedgerReservation> {
-            return LedgerReservation._open(this, estimates, options);
+            return openHolds(this, estimates, options);
           }
         """
     }

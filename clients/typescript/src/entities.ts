@@ -1,21 +1,21 @@
 // A cluster, and the calls that every entity has.
 
-import { checkOptions, keyField, newKey, requireText, search, within } from "./arguments.js";
+import { checkOptions, keyField, requireText, search, within } from "./arguments.js";
+import { type _AtomicOptions, type _AtomicRequests, type _AtomicResults, performAtomic } from "./atomic.js";
 import { performBatch } from "./batches.js";
+import { newCommand } from "./commands.js";
 import type { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
-import {
-  type _BatchOptions,
-  type _CallOptions,
-  type _PrepareOptions,
-  type AskOptions,
-  type ClusterOptions,
-  NO_KEY,
-  type SendOptions,
+import type {
+  _BatchOptions,
+  _CallOptions,
+  _PrepareOptions,
+  AskOptions,
+  ClusterOptions,
+  SendOptions,
 } from "./options.js";
 import type { _Command, _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
 import { _Caller } from "./retries.js";
-import { isBrowser } from "./transport.js";
 
 /** A cluster's nodes, which share the calls: each can answer for any entity. `fetch` keeps the connections open. */
 export class Cluster {
@@ -41,6 +41,13 @@ export class Cluster {
   ): Promise<Array<Result | HoldfastError>> {
     checkOptions(options, ["waitSeconds", "signal"]);
     return performBatch(this._caller, requests, options.signal, false, options.waitSeconds);
+  }
+
+  protected _atomic<_Requests extends _AtomicRequests>(
+    requests: _Requests,
+    options: _AtomicOptions,
+  ): Promise<_AtomicResults<_Requests>> {
+    return performAtomic(this._caller, requests, options) as Promise<_AtomicResults<_Requests>>;
   }
 
   protected async _close(): Promise<void> {
@@ -87,17 +94,7 @@ export class Entity<State> {
   }
 
   private _command(name: string, options: SendOptions): _Command {
-    if (options && typeof options !== "object") {
-      throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
-    }
-    if (typeof options.ifRevision === "number" && !Number.isFinite(options.ifRevision))
-      throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
-    const key = options.key ?? newKey();
-    requireText("a key", key);
-    if (key === NO_KEY && isBrowser) {
-      throw new RangeError("a browser may send a request twice, so its commands need keys: leave out NO_KEY");
-    }
-    return { kind: this._kind, id: this._id, name, key: key === NO_KEY ? undefined : key, mayHaveHappened: false };
+    return newCommand(this._kind, this._id, name, options);
   }
 
   protected async _send<Reply>(

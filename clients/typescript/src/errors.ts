@@ -13,8 +13,10 @@ export interface ErrorDetails {
   requestID?: string;
   refusal?: unknown;
   oldestPosition?: string;
-  /** From `reserve` with several ledgers: the one that failed. */
+  /** From `atomic` or `reserve`: the entity that failed. */
   id?: string;
+  /** From `atomic`: the position of the command that was refused. */
+  index?: number;
 }
 
 /** Any error. `status` is the HTTP status, or 0 if no node answered. */

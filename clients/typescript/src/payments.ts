@@ -11,18 +11,31 @@ import type { _Caller } from "./retries.js";
 import type { LedgerEvent, LedgerHoldsReply, LedgerReserveReply, LedgerSettled } from "./schemas.js";
 
 const eventsPerPage = 256;
-const keyIsUsed: unknown[] = ["accepted", "request-id-conflict", "erased"];
+export const keyIsUsed: unknown[] = ["accepted", "request-id-conflict", "erased"];
 
 /** The replies to an attempt's reservation, by ledger. */
 export type _ReserveReplies = globalThis.Map<string, LedgerReserveReply>;
 
 /** FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256. */
-function digest(text: string): string {
+export function digest(text: string): string {
   const big = globalThis.BigInt;
   const prime = big("0x1000000000000000000013b");
   let value = big("0x6c62272e07bb014262b821756295c58d");
   for (const byte of new TextEncoder().encode(text)) value = big.asUintN(128, (value ^ big(byte)) * prime);
   return value.toString(16).padStart(32, "0");
+}
+
+export function lookUp(caller: _Caller, ids: string[], key: string): Promise<Array<string | HoldfastError>> {
+  const requests = ids.map((id) => ({
+    _text: encoded({ kind: "ledger", id, outcomeOf: key }),
+    _result: (answer: object) => (answer as { outcome: string }).outcome,
+  }));
+  return performBatch(caller, requests, undefined, true);
+}
+
+export function keyUsedUp(key: string): HoldfastError {
+  const message = `a refused settlement has used up the key “${key}”, so the call is not paid: use a new key`;
+  return new HoldfastError(409, { code: "request-id-conflict", message });
 }
 
 /** The payment for one call, which all of its attempts share. */
@@ -68,11 +81,7 @@ export class _Payment {
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
   async isMade(first: string, ifUnknown = false): Promise<boolean> {
     const ids = [...this.estimates.keys()];
-    const requests = ids.map((id) => ({
-      _text: encoded({ kind: "ledger", id, outcomeOf: `settle:${this.key}` }),
-      _result: (answer: object) => (answer as { outcome: string }).outcome,
-    }));
-    const results = await performBatch(this.caller, requests, undefined, true);
+    const results = await lookUp(this.caller, ids, `settle:${this.key}`);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
     const firstOutcome = outcomes[ids.indexOf(first)];
     if (keyIsUsed.includes(firstOutcome)) return true;
@@ -81,10 +90,7 @@ export class _Payment {
       if (this.isSameCall(id, await this.settlementOn(id))) return true;
       this.usedByOtherCalls.add(id);
     }
-    if (firstOutcome === "refused") {
-      const message = `a refused settlement has used up the key “${this.key}”, so the call is not paid: use a new key`;
-      throw new HoldfastError(409, { code: "request-id-conflict", message });
-    }
+    if (firstOutcome === "refused") throw keyUsedUp(this.key);
     if (outcomes.includes("malformed")) {
       warnOnce("a node of release 0.5", "cannot tell before the work whether a call is paid: upgrade it");
     }

@@ -1,10 +1,12 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
 
+import type { _AtomicOptions, _AtomicRequests, _AtomicResults } from "./atomic.js";
 import { Cluster, Entity } from "./entities.js";
 import type { HoldfastError } from "./errors.js";
 import { kindOf } from "./kinds.js";
+import { openHolds } from "./opening.js";
 import type { _BatchOptions, _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
-import { type _Estimates, LedgerReservation, type LedgerReservationOptions } from "./reservations.js";
+import type { _Estimates, LedgerReservation, LedgerReservationOptions } from "./reservations.js";
 import type { Erased, Prepared, Receipt, Recorded } from "./results.js";
 import type {
   CounterAdd,
@@ -124,6 +126,13 @@ export class Client extends Cluster {
     return this._batch(requests, options);
   }
 
+  /** Applies all commands or none, or runs all queries at one instant. The ids must share a tag. */
+  atomic<_Requests extends _AtomicRequests>(
+    requests: _Requests, options: _AtomicOptions = {},
+  ): Promise<_AtomicResults<_Requests>> {
+    return this._atomic(requests, options);
+  }
+
   /** Waits for the settlements and releases that have begun. The connections belong to `fetch`. */
   close(): Promise<void> {
     return this._close();
@@ -138,13 +147,13 @@ export class Client extends Cluster {
     work: (hold: LedgerReservation) => Result | Promise<Result>,
     options: LedgerReservationOptions = {},
   ): Promise<Result> {
-    return LedgerReservation._open(this, estimates, options).then((hold) => hold._run(work));
+    return openHolds(this, estimates, options).then((hold) => hold._run(work));
   }
 
   /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
   openReservation(
     estimates: _Estimates, options: LedgerReservationOptions = {},
   ): Promise<LedgerReservation> {
-    return LedgerReservation._open(this, estimates, options);
+    return openHolds(this, estimates, options);
   }
 }

@@ -32,6 +32,8 @@ export interface LedgerReservationOptions {
   waitSeconds?: number;
   /** Refuse to settle once the holds have run out, or above an estimate. */
   strict?: boolean;
+  /** Reserve in one atomic request, and settle in another. The ids must share a tag. */
+  atomic?: boolean;
   /** Ends the wait for the reservation, and releases it. It stops neither the work nor a settlement. */
   signal?: _CallOptions["signal"];
 }
@@ -42,15 +44,13 @@ export type _Estimates = Record<string, LedgerEstimate> | globalThis.Map<string,
 type _Cost = number | Record<string, number>;
 type _ReservationState = "open" | "settling" | "settled" | "duplicate" | "failed" | "releasing" | "released";
 
-interface _Settlement {
-  id: string;
-  body: object;
-  options: SendOptions;
-}
+/** Sends the settlement, with the same bytes each time. */
+export type _Settlement = () => Promise<Receipt<LedgerSettleReply>>;
+export type _Amounts = Array<{ id: string; by: number | bigint }>;
 
 // As many as one batch and one `also` take.
 const ledgersMax = 1_000;
-const releaseInDefault = 300;
+export const releaseInDefault = 300;
 const releaseInMax = 366 * 86_400;
 // The first ledger decides a strict settlement. The other holds last so much longer, as it reaches them later.
 const deliverySeconds = 60;
@@ -60,9 +60,9 @@ const tooLate =
 // How many refusing ledgers a client remembers.
 const refusingMax = 10_000;
 // How often holds are renewed, and how often an attempt changes its first ledger, before the client gives that up.
-const renewalsMax = 3;
+export const renewalsMax = 3;
 const reorderingsMax = 8;
-const ranOut =
+export const ranOut =
   "reserving repeatedly took longer than releaseIn, so the work was not started: retry, or raise releaseIn";
 const differentOrders =
   "other attempts under its key have different first ledgers, so the changes in `also` may count twice";
@@ -90,7 +90,7 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
 
 /** The node would refuse these only after the work is done. */
 function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
-  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "signal"]);
+  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"]);
   const { key, waitSeconds } = options;
   if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
     throw new RangeError("waitSeconds is a whole number");
@@ -139,7 +139,7 @@ function unchangeable(value: unknown): unknown {
 
 /** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
 class _HeldLedger extends Entity<unknown> {
-  prepare(command: "reserve" | "release", body: object, key: string): Prepared<Receipt<unknown>> {
+  prepare(command: "reserve" | "settle" | "release", body: object, key?: string): Prepared<Receipt<unknown>> {
     return this._prepareCommand(command, body, { key });
   }
 
@@ -157,7 +157,7 @@ export class LedgerReservation {
   note?: string;
   /** Once it is settled: the first ledger's receipt. */
   receipt?: Receipt<LedgerSettleReply> = undefined;
-  private _id = "";
+  protected _id = "";
   private readonly _firstAlso = this.also;
   private readonly _firstKey: string | undefined;
   /** Whether changes are refused. */
@@ -167,13 +167,13 @@ export class LedgerReservation {
   private _cost: _Cost | undefined = undefined;
   private _failure: unknown = undefined;
   private _settlement: _Settlement | undefined = undefined;
-  private readonly _mayBeHeld = new globalThis.Set<string>();
+  protected readonly _mayBeHeld = new globalThis.Set<string>();
 
   /** @internal */
   constructor(
-    private readonly _cluster: Cluster,
-    private _estimates: globalThis.Map<string, LedgerEstimate>,
-    private readonly _options: LedgerReservationOptions,
+    protected readonly _cluster: Cluster,
+    protected _estimates: globalThis.Map<string, LedgerEstimate>,
+    protected readonly _options: LedgerReservationOptions,
   ) {
     this.note = _options.note;
     this._firstKey = _options.key;
@@ -181,8 +181,13 @@ export class LedgerReservation {
   }
 
   /** @internal */
-  static _open(cluster: Cluster, estimates: _Estimates, options: LedgerReservationOptions): Promise<LedgerReservation> {
-    const hold = new LedgerReservation(cluster, checkedEstimates(estimates), checkedReservationOptions(options));
+  static _open(
+    cluster: Cluster,
+    estimates: _Estimates,
+    options: LedgerReservationOptions,
+    type: typeof LedgerReservation,
+  ): Promise<LedgerReservation> {
+    const hold = new type(cluster, checkedEstimates(estimates), checkedReservationOptions(options));
     const guarded = new globalThis.Proxy(hold, {
       get: (_, name) => hold._read(name),
       set: (_, name, value) => hold._assign(name, value),
@@ -204,7 +209,7 @@ export class LedgerReservation {
   }
 
   /** A caller may use its options again for another call, or set the key only during the work. */
-  private _key(): string | undefined {
+  protected _key(): string | undefined {
     return this._firstKey ?? this._options.key;
   }
 
@@ -315,7 +320,7 @@ export class LedgerReservation {
     return step;
   }
 
-  private _warn(error: unknown): void {
+  protected _warn(error: unknown): void {
     console.warn(this._warning(error));
   }
 
@@ -325,7 +330,7 @@ export class LedgerReservation {
   }
 
   /** What each ledger is charged, with the sign of its estimate. */
-  private _amounts(cost: _Cost | undefined): Array<{ id: string; by: number | bigint }> {
+  private _amounts(cost: _Cost | undefined): _Amounts {
     const isById = Object.prototype.toString.call(cost) === "[object Object]";
     const ids = [...this._estimates.keys()];
     const costs = new globalThis.Map<string, unknown>(
@@ -348,7 +353,7 @@ export class LedgerReservation {
     });
   }
 
-  private _ledger(id: string): _HeldLedger {
+  protected _ledger(id: string): _HeldLedger {
     return new _HeldLedger(this._cluster, "ledger", id);
   }
 
@@ -376,7 +381,7 @@ export class LedgerReservation {
   }
 
   /** Returns true once all holds are known to be live, and false if the call is paid already. */
-  private async _holdUnlessPaid(): Promise<boolean> {
+  protected async _holdUnlessPaid(): Promise<boolean> {
     const payment = this._payment();
     let renewals = 0;
     let reorderings = 0;
@@ -417,7 +422,7 @@ export class LedgerReservation {
     this._beginAttempt(first as string, payment);
   }
 
-  private async _isPaid(ifUnknown = false): Promise<boolean> {
+  protected async _isPaid(ifUnknown = false): Promise<boolean> {
     return this._payment()?.isMade(this._firstLedger(), ifUnknown) ?? ifUnknown;
   }
 
@@ -490,10 +495,13 @@ export class LedgerReservation {
   }
 
   private async _sendSettlement(): Promise<void> {
-    this._settlement ??= this._newSettlement();
-    const { id, body, options } = this._settlement;
+    this._settlement ??= this._newSettlement(
+      this._amounts(this._cost ?? {}),
+      { hold: this.name, note: storableNote(this.note), strict: this._options.strict ? true : undefined },
+      [...this.also].map(plainCopy),
+    );
     try {
-      this.receipt = await this._ledger(id).settle(body, options);
+      this.receipt = await this._settlement();
       this._state = "settled";
       if (this.receipt.unfinished) this._warn(this.receipt.unfinished);
     } catch (error) {
@@ -519,21 +527,16 @@ export class LedgerReservation {
     return error.code === "erased";
   }
 
-  /** A copy, as each repetition must send the same bytes. */
-  private _newSettlement(): _Settlement {
-    const [first, ...others] = this._amounts(this._cost ?? {});
+  protected _newSettlement([first, ...others]: _Amounts, shared: object, changes: object[]): _Settlement {
     if (!first) throw new RangeError("a reservation needs a ledger");
-    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...this.also].map(plainCopy);
-    const wait = also.length > 0 ? (this._options.waitSeconds ?? 10) : 0;
-    const options = { key: `settle:${this._key() ?? this._id}`, waitSeconds: wait > 0 ? wait : undefined };
-    const body = {
-      hold: this.name,
-      by: first.by,
-      note: storableNote(this.note),
-      also,
-      strict: this._options.strict ? true : undefined,
-    };
-    return { id: first.id, body, options };
+    const also = [...others.map((change) => ({ ...change, hold: this.name })), ...changes];
+    const options = { key: `settle:${this._key() ?? this._id}`, waitSeconds: this._waitFor(also) };
+    return () => this._ledger(first.id).settle({ ...shared, by: first.by, also }, options);
+  }
+
+  protected _waitFor(also: object[]): number | undefined {
+    const seconds = this._options.waitSeconds ?? 10;
+    return also.length > 0 && seconds > 0 ? seconds : undefined;
   }
 
   private _noteFailure(error: unknown): void {
@@ -544,7 +547,7 @@ export class LedgerReservation {
     this._warn(error);
   }
 
-  private async _release(): Promise<void> {
+  protected async _release(): Promise<void> {
     const ids = [...this._mayBeHeld];
     const requests = ids.map((id) => this._ledger(id).prepare("release", { hold: this.name }, `release:${this._id}`));
     const results = await performBatch(this._cluster._caller, requests, undefined, true);

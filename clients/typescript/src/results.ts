@@ -5,6 +5,8 @@ export interface _Command {
   readonly id: string;
   readonly name: string;
   readonly key: string | undefined;
+  /** Whether the caller chose the key. */
+  readonly hasOwnKey?: boolean;
   mayHaveHappened: boolean;
 }
 

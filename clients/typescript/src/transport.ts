@@ -265,7 +265,7 @@ export function documentOf({ response, text }: _Answer, member: string | undefin
     // It is not from a node.
   }
   if (isSuccess && member && document?.[member] !== undefined) {
-    return headers.get("Idempotent-Replayed") === "true" && "reply" in document
+    return headers.get("Idempotent-Replayed") === "true" && ("reply" in document || member === "results")
       ? { ...document, replayed: true }
       : document;
   }

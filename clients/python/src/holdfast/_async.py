@@ -7,11 +7,12 @@ import contextlib
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from datetime import datetime
-from typing import Any, Generic, Literal, Unpack
+from typing import Any, Generic, Literal, Unpack, overload
 
 from ._aiohttp import AsyncCluster
 from ._arguments import _id_text, _known, _search
-from ._async_reservations import AsyncLedgerReservation
+from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
+from ._atomic import _AtomicRequest
 from ._attempts import _Command
 from ._batches import _perform_batch
 from ._entities import _Entity, _Event
@@ -21,7 +22,19 @@ from ._filters import _Filters
 from ._printed import _CounterPreparer, _LedgerPreparer
 from ._requests import _EntityRequests, _list_page, _Page
 from ._reservations import LedgerEstimate
-from ._results import Aggregated, Erased, Listed, Prepared, Receipt, Recorded, Snapshot, _Result, _State
+from ._results import (
+    Aggregated,
+    Erased,
+    Listed,
+    Prepared,
+    Receipt,
+    Recorded,
+    Snapshot,
+    _Result,
+    _Second,
+    _State,
+    _Third,
+)
 from ._schemas import (
     CounterAdd,
     CounterEvent,
@@ -279,6 +292,37 @@ class AsyncLedger(AsyncEntity[LedgerState]):
 class AsyncClient(AsyncCluster):
     """The built-in kinds, for asyncio. Close it with `async with` or `aclose`."""
 
+    @overload
+    async def atomic(
+        self, requests: tuple[Prepared[_Result], Prepared[_Second]], *, key: str | None = None, wait: int | None = None
+    ) -> tuple[_Result, _Second]: ...
+
+    @overload
+    async def atomic(
+        self,
+        requests: tuple[Prepared[_Result], Prepared[_Second], Prepared[_Third]],
+        *,
+        key: str | None = None,
+        wait: int | None = None,
+    ) -> tuple[_Result, _Second, _Third]: ...
+
+    @overload
+    async def atomic(
+        self, requests: Iterable[Prepared[_Result]], *, key: str | None = None, wait: int | None = None
+    ) -> tuple[_Result, ...]: ...
+
+    async def atomic(
+        self, requests: Iterable[Prepared[Any]], *, key: str | None = None, wait: int | None = None
+    ) -> tuple[Any, ...]:
+        """Applies all commands or none, or runs all queries at one instant. Returns their results, in order.
+
+        The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
+        single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
+        """
+        request = _AtomicRequest(self, requests, key)
+        with _keeping_key(request.command) if request.command else contextlib.nullcontext():
+            return tuple(await request.send(wait))
+
     async def batch(
         self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
     ) -> list[_Result | HoldfastError]:
@@ -299,18 +343,20 @@ class AsyncClient(AsyncCluster):
         note: str | None = None,
         wait: int = 10,
         strict: bool = False,
+        atomic: bool = False,
     ) -> AsyncIterator[AsyncLedgerReservation]:
         """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
 
         An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
         `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
+        `atomic`: reserve in one atomic request, and settle in another. The ids must share a tag.
         `strict`: refuse to settle once the holds have run out, or above an estimate.
         `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
         Waiting keeps them from falling behind until their holds run out.
         A `Refused` names its ledger in `details["id"]`.
         """
         async with await self.open_reservation(
-            estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict
+            estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict, atomic=atomic
         ) as hold:
             yield hold
 
@@ -323,9 +369,11 @@ class AsyncClient(AsyncCluster):
         note: str | None = None,
         wait: int = 10,
         strict: bool = False,
+        atomic: bool = False,
     ) -> AsyncLedgerReservation:
         """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-        return await AsyncLedgerReservation(self, estimates, key, release_in, note, wait, strict)._open()
+        reservation = _AsyncAtomicReservation if atomic else AsyncLedgerReservation
+        return await reservation(self, estimates, key, release_in, note, wait, strict)._open()
 
     @property
     def ledger(self) -> AsyncKind[AsyncLedger, LedgerState, LedgerEvent]:

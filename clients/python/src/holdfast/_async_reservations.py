@@ -9,6 +9,7 @@ import weakref
 from typing import Any, Self
 
 from ._aiohttp import AsyncCluster
+from ._atomic_reservations import _AtomicReservation
 from ._errors import HoldfastError
 from ._reservations import LedgerReservation
 
@@ -61,6 +62,10 @@ class AsyncLedgerReservation(LedgerReservation):
         await asyncio.wait([reserving])
         self._begin_releasing()
         await self._release(deadline)
+
+
+class _AsyncAtomicReservation(AsyncLedgerReservation, _AtomicReservation):
+    __slots__ = ()
 
 
 async def _outcome_of(task: asyncio.Task[Exception | None]) -> None:

@@ -58,6 +58,8 @@ class _Command:
     id: str
     key: str | None
     may_have_happened: bool = False
+    # Whether the caller chose the key.
+    has_own_key: bool = False
 
     @property
     def identity(self) -> tuple[str, str, str | None]:
@@ -221,7 +223,9 @@ def _document(answer: _Answer, member: str | None) -> Any:
     with contextlib.suppress(ValueError, TypeError, LookupError):
         document = json.loads(answer.text)
         if is_success and isinstance(document, dict) and member in document:
-            is_replayed = answer.header("Idempotent-Replayed") == "true" and "reply" in document
+            is_replayed = answer.header("Idempotent-Replayed") == "true" and (
+                "reply" in document or member == "results"
+            )
             return document | {"replayed": True} if is_replayed else document
         details = document["error"]
         if not is_success and isinstance(details["code"], str) and isinstance(details["requestID"], str):

@@ -30,6 +30,17 @@ def _digest(text: str) -> str:
     return f"{value:032x}"
 
 
+async def _look_up(caller: _Caller, ids: list[str], key: str) -> list[str | HoldfastError]:
+    lookups = [{"kind": "ledger", "id": id, "outcomeOf": key} for id in ids]
+    requests: list[Prepared[str]] = [Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups]
+    return await _perform_batch(caller, requests, is_urgent=True)
+
+
+def _key_used_up(key: str) -> HoldfastError:
+    message = f"a refused settlement has used up the key {key!r}, so the call is not paid: use a new key"
+    return HoldfastError(409, {"code": "request-id-conflict", "message": message})
+
+
 class _Payment:
     """The payment for one call, which all of its attempts share."""
 
@@ -66,11 +77,7 @@ class _Payment:
 
     async def is_made(self, first: str, if_unknown: bool = False) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
-        lookups = [{"kind": "ledger", "id": id, "outcomeOf": f"settle:{self._key}"} for id in self._estimates]
-        requests: list[Prepared[str]] = [
-            Prepared(None, _encoded(each), operator.itemgetter("outcome")) for each in lookups
-        ]
-        results = await _perform_batch(self._caller, requests, is_urgent=True)
+        results = await _look_up(self._caller, list(self._estimates), f"settle:{self._key}")
         codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
         outcomes = dict(zip(self._estimates, codes, strict=True))
         if outcomes[first] in _KEY_IS_USED:
@@ -81,8 +88,7 @@ class _Payment:
                     return True
                 self._used_by_other_calls.add(id)
         if outcomes[first] == "refused":
-            message = f"a refused settlement has used up the key {self._key!r}, so the call is not paid: use a new key"
-            raise HoldfastError(409, {"code": "request-id-conflict", "message": message})
+            raise _key_used_up(self._key)
         if "malformed" in codes:
             _log.warning("a node of release 0.5 cannot tell before the work whether a call is paid: upgrade it")
         for each in results:

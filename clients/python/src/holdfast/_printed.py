@@ -13,11 +13,11 @@ from ._errors import HoldfastError as HoldfastError
 from ._errors import NotCommitted as NotCommitted
 from ._errors import OutcomeUnknown as OutcomeUnknown
 from ._errors import Refused as Refused
+from ._opening import _open_reservation, _reserve
 from ._requests import _EntityRequests as _EntityRequests
 from ._requests import _Preparer
 from ._requests import _receipt as _receipt
 from ._requests import _reply as _reply
-from ._reservations import _open_reservation, _reserve
 from ._results import Erased, Prepared, Receipt, Recorded
 from ._results import Snapshot as Snapshot
 from ._schemas import (
@@ -217,6 +217,7 @@ class Client(Cluster):
     """The entities of the program."""
 
     batch = Cluster._batch
+    atomic = Cluster._atomic
     close = Cluster._close
     reserve = _reserve
     open_reservation = _open_reservation

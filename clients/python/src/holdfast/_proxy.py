@@ -143,6 +143,10 @@ class _Handler(http.server.BaseHTTPRequestHandler):
             with contextlib.suppress(ValueError, LookupError, TypeError):
                 items = json.loads(body)["requests"]
                 return [(each["kind"], each["id"], each.get("key")) if "command" in each else None for each in items]
+        if self.path.partition("?")[0] == "/v1/atomic":
+            with contextlib.suppress(ValueError, LookupError, TypeError):
+                request, key = json.loads(body), self.headers.get("Idempotency-Key")
+                return [(request["kind"], each["id"], key) for each in request["commands"] if "command" in each]
         route = re.match(r"/v1/entities/([^/?]+)/([^/?]+)/?([^?]*)", self.path)
         if not route or self.command == "GET" or self.server.proxy._is_query(route[1], route[3], node):
             return []

@@ -52,7 +52,7 @@ class _EntityRequests:
             return _Command(self.kind, self.id, str(uuid.uuid4()))
         if isinstance(key, (bytes, bytearray)):
             key = key.decode("latin-1")
-        return _Command(self.kind, self.id, None if key == NO_KEY else key)
+        return _Command(self.kind, self.id, None if key == NO_KEY else key, has_own_key=True)
 
     async def state(self, revision: int | None, at: datetime | str | None, is_local: bool) -> Snapshot[Any]:
         if isinstance(at, datetime):

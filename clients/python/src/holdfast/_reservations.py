@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import builtins
 import collections.abc
-import contextlib
 import json
 import math
 import os
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any, Literal, NotRequired, TypedDict
 
 from ._arguments import _encoded, _id_text, _log, _require, _whole_number
@@ -23,7 +22,7 @@ from ._requests import _EntityRequests, _Preparer
 from ._results import Prepared, Receipt
 from ._retries import _Caller
 from ._schemas import LedgerAlso, LedgerSettleReply
-from ._transport import Cluster, _result_of
+from ._transport import Cluster
 
 # As many as one batch and one `also` take.
 _LEDGERS_MAX = 1_000
@@ -202,18 +201,24 @@ class LedgerReservation:
             return
         self._end()
         try:
-            (_, by), *others = self._amounts({} if self._cost is None else self._cost).items()
-            also = [{"id": id, "by": amount, "hold": self.name} for id, amount in others]
-            also += [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
-            note = _storable_note(self._note)
+            amounts = self._amounts({} if self._cost is None else self._cost)
+            also = [{**change, "id": _id_text(change["id"])} if "id" in change else change for change in self._also]
+            shared = {
+                "hold": self.name,
+                "note": _storable_note(self._note),
+                **({"strict": True} if self._is_strict else {}),
+            }
             # A copy, as each repetition must send the same bytes.
-            self._settlement = json.loads(_encoded({"hold": self.name, "by": by, "note": note, "also": also}))
-            if self._is_strict:
-                self._settlement["strict"] = True
+            self._settlement = json.loads(_encoded(self._new_settlement(amounts, shared, also)))
         except (TypeError, ValueError) as error:
             self._fail(error)
         else:
             self._state = "settling"
+
+    def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:
+        (_, by), *others = amounts.items()
+        forwarded = [{"id": id, "by": amount, "hold": self.name} for id, amount in others]
+        return {**shared, "by": by, "also": forwarded + also}
 
     def _begin_releasing(self) -> None:
         if self._state in ("settling", "settled"):
@@ -359,12 +364,15 @@ class LedgerReservation:
             await self._release()
         return self._failure
 
-    async def _send_settlement(self) -> HoldfastError | None:
+    async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
         first = _EntityRequests(self._caller, "ledger", self._first_ledger())
         wait = self._wait if self._settlement["also"] and self._wait else None
         command = first.command(f"settle:{self._key or self._id}")
+        return await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
+
+    async def _send_settlement(self) -> HoldfastError | None:
         try:
-            self.receipt = await first.send("settle", self._settlement, command, None, wait, is_urgent=True)
+            self.receipt = await self._request_settlement()
             self._state = "settled"
             if self.receipt.unfinished:
                 self._warn(self.receipt.unfinished)
@@ -457,51 +465,3 @@ class BlockingLedgerReservation(LedgerReservation):
             self._complete(self._release)
         elif not error_type and self._state in ("open", "settling"):
             self.settle()
-
-
-def _open_reservation(
-    self: Cluster,
-    estimates: dict[str, LedgerEstimate],
-    *,
-    key: str | None = None,
-    release_in: int | None = None,
-    note: str | None = None,
-    wait: int = 10,
-    strict: bool = False,
-) -> BlockingLedgerReservation:
-    """As `reserve`, for work that outlives a block. End the reservation with `settle` or `release`."""
-    hold = BlockingLedgerReservation(self, estimates, key, release_in, note, wait, strict)
-    try:
-        if error := _result_of(hold._reserve()):
-            raise error
-    except builtins.BaseException:
-        with contextlib.suppress(HoldfastError):
-            hold.release()
-        raise
-    return hold
-
-
-@contextlib.contextmanager
-def _reserve(
-    self: Cluster,
-    estimates: dict[str, LedgerEstimate],
-    *,
-    key: str | None = None,
-    release_in: int | None = None,
-    note: str | None = None,
-    wait: int = 10,
-    strict: bool = False,
-) -> Iterator[BlockingLedgerReservation]:
-    """Reserves on all these ledgers or on none, and settles `cost` at the end of the block.
-
-    An exception releases the holds. If the process dies, they run out after `release_in` seconds, by default 300.
-    `key`: the call's id, which is charged once. If it is paid already, the block begins in the state `duplicate`.
-    `strict`: refuse to settle once the holds have run out, or above an estimate.
-    `wait`: the longest wait for the other ledgers, in seconds; `receipt.unfinished` says if one is not charged.
-    Waiting keeps them from falling behind until their holds run out.
-    A `Refused` names its ledger in `details["id"]`.
-    """
-    with _open_reservation(
-        self, estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict
-    ) as hold:
-        yield hold

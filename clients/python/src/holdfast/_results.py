@@ -8,6 +8,8 @@ from typing import Any, Generic, NotRequired, TypedDict, TypeVar
 
 from ._attempts import _Command
 
+_Second = TypeVar("_Second")
+_Third = TypeVar("_Third")
 _Result = TypeVar("_Result")
 _Reply = TypeVar("_Reply")
 _State = TypeVar("_State")

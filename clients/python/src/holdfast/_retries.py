@@ -339,9 +339,9 @@ class _Caller:
         error = (NotCommitted if failure.is_temporary else HoldfastError)(failure.status, failure.details)
         return error, failure.is_temporary
 
-    async def _perform(self, request: _Request, command: _Command | None = None) -> Any:
+    async def _perform(self, request: _Request, command: _Command | None = None, deadline: float = math.inf) -> Any:
         """Tries the nodes until one answers."""
-        attempts = _Attempts(self, request.wait)
+        attempts = _Attempts(self, request.wait, deadline)
         while True:
             try:
                 document = await attempts.make(request, [command] if command else [])

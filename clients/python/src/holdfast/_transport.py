@@ -14,15 +14,16 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, TypeVar
+from typing import Any, TypeVar, overload
 from urllib.parse import urlsplit
 
+from ._atomic import _AtomicRequest
 from ._attempts import _Answer, _Attempt, _Node
 from ._batches import _perform_batch
 from ._errors import HoldfastError
 from ._queue import _Place, _Queue
 from ._requests import _Page
-from ._results import Prepared, _Result
+from ._results import Prepared, _Result, _Second, _Third
 from ._retries import _Caller
 
 _Cluster = TypeVar("_Cluster", bound="Cluster")
@@ -310,6 +311,35 @@ class Cluster(_Caller):
         while page:
             items, page = page.turn(self._call(page.method, page.path, page.member, page.body))
             yield from items
+
+    @overload
+    def _atomic(
+        self, requests: tuple[Prepared[_Result], Prepared[_Second]], *, key: str | None = None, wait: int | None = None
+    ) -> tuple[_Result, _Second]: ...
+
+    @overload
+    def _atomic(
+        self,
+        requests: tuple[Prepared[_Result], Prepared[_Second], Prepared[_Third]],
+        *,
+        key: str | None = None,
+        wait: int | None = None,
+    ) -> tuple[_Result, _Second, _Third]: ...
+
+    @overload
+    def _atomic(
+        self, requests: Iterable[Prepared[_Result]], *, key: str | None = None, wait: int | None = None
+    ) -> tuple[_Result, ...]: ...
+
+    def _atomic(
+        self, requests: Iterable[Prepared[Any]], *, key: str | None = None, wait: int | None = None
+    ) -> tuple[Any, ...]:
+        """Applies all commands or none, or runs all queries at one instant. Returns their results, in order.
+
+        The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
+        single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
+        """
+        return tuple(_result_of(_AtomicRequest(self, requests, key).send(wait)))
 
     def _batch(
         self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None

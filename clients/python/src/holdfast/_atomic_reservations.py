@@ -1,0 +1,94 @@
+"""Reserves on all ledgers in one atomic request, and settles or releases in another."""
+
+from __future__ import annotations
+
+import math
+import time
+from typing import Any
+
+from ._atomic import _AtomicRequest
+from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+from ._notes import _storable_note
+from ._payments import _KEY_IS_USED, _digest, _key_used_up, _look_up
+from ._requests import _EntityRequests, _Preparer
+from ._reservations import _RAN_OUT, _RELEASE_IN_DEFAULT, _RENEWALS_MAX, LedgerReservation
+from ._results import Receipt
+
+_KEY_LENGTH_MAX = 255
+
+
+class _AtomicReservation(LedgerReservation):
+    """Has the states of any reservation, and replaces its requests."""
+
+    __slots__ = ()
+
+    def _call(self) -> str:
+        """A call is a key, a set of ledgers, and the sign of each estimate. So a refund differs from its order."""
+        signed = [("-" if each.get("by", 0) < 0 else "+") + id for id, each in self._estimates.items()]
+        return _digest(" ".join([self._key or self._id, *sorted(map(_digest, signed))]))
+
+    def _settlement_key(self) -> str:
+        """Every ledger stores it, so only one attempt can settle. The caller's key is there for readers of events."""
+        return f"settle:{self._call()}:{self._key or self._id}"[:_KEY_LENGTH_MAX]
+
+    def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
+        ledgers = {id: _Preparer(_EntityRequests(self._caller, "ledger", id)) for id in bodies}
+        commands = [ledgers[id]._send(command, body, None, None) for id, body in bodies.items()]
+        return _AtomicRequest(self._caller, commands, key)
+
+    async def _hold_unless_paid(self) -> bool:
+        self.name = f"attempt~{self._call()}~{self._id}"
+        shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}
+        bodies = {id: {**estimate, **shared} for id, estimate in self._estimates.items()}
+        for renewals in range(_RENEWALS_MAX + 1):
+            live_until = time.monotonic() + float(self._release_in or _RELEASE_IN_DEFAULT)
+            request = self._request("reserve", bodies, f"{self._id}:{renewals}")
+            self._may_be_held = list(bodies)
+            try:
+                await request.send(is_urgent=renewals > 0)
+            except HoldfastError as error:
+                if renewals == 0 and not isinstance(error, OutcomeUnknown):
+                    self._may_be_held = []
+                if isinstance(error, Refused) and await self._is_paid():
+                    return False
+                raise
+            if await self._is_paid():
+                return False
+            if time.monotonic() < live_until:
+                return True
+        raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
+
+    async def _is_paid(self, if_unknown: bool = False) -> bool:
+        if not self._key:
+            return if_unknown
+        for result in await _look_up(self._caller, list(self._estimates), self._settlement_key()):
+            if (result.code if isinstance(result, HoldfastError) else result) in _KEY_IS_USED:
+                return True
+            if isinstance(result, HoldfastError):
+                raise result
+            if result == "refused":
+                raise _key_used_up(self._key)
+        return False
+
+    def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:
+        bodies = {id: {**shared, "by": by} for id, by in amounts.items()}
+        bodies[self._first_ledger()]["also"] = also
+        return bodies
+
+    async def _request_settlement(self) -> Receipt[Any]:
+        wait = self._wait if self._settlement[self._first_ledger()]["also"] else None
+        request = self._request("settle", self._settlement, self._settlement_key())
+        return (await request.send(wait or None, is_urgent=True))[0]
+
+    async def _release(self, deadline: float = math.inf) -> HoldfastError | None:
+        if len(self._may_be_held) == len(self._estimates):
+            bodies = {id: {"hold": self.name} for id in self._may_be_held}
+            try:
+                await self._request("release", bodies, f"release-all:{self._id}").send(None, True, deadline)
+                self._may_be_held = []
+            except HoldfastError as error:
+                if error.code not in ("refused", "erased"):
+                    self._warn(error)
+                    return error
+        # If one hold is gone, as after an erasure, the others must be released separately.
+        return await super()._release(deadline)

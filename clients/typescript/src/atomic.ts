@@ -1,0 +1,62 @@
+// Sends prepared commands or queries as one atomic request, which is retried like a single command.
+
+import { checkOptions, keyField, search, within } from "./arguments.js";
+import { newCommand } from "./commands.js";
+import { Refused } from "./errors.js";
+import { decoded, encoded } from "./json.js";
+import type { SendOptions } from "./options.js";
+import type { _Replied, Prepared } from "./results.js";
+import type { _Caller } from "./retries.js";
+
+const atomicCountMax = 100;
+
+export type _AtomicOptions = Omit<SendOptions, "ifRevision">;
+/** The empty tuple makes the compiler keep the type of each element. */
+export type _AtomicRequests = readonly Prepared<unknown>[] | [];
+export type _AtomicResults<_Requests> = {
+  -readonly [_Index in keyof _Requests]: _Requests[_Index] extends Prepared<infer Result> ? Result : never;
+};
+
+export async function performAtomic<Result>(
+  caller: _Caller,
+  prepared: Iterable<Prepared<Result>>,
+  options: SendOptions,
+  isUrgent = false,
+): Promise<Result[]> {
+  const requests = [...prepared];
+  within("the number of atomic requests", requests.length, 1, atomicCountMax);
+  if (requests.some((each) => each._command?.hasOwnKey)) {
+    throw new RangeError("one key covers a whole atomic request: pass it to atomic(), and not to a command");
+  }
+  if (options.ifRevision !== undefined) throw new TypeError("pass ifRevision to a command, and not to atomic()");
+  const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text, true));
+  // The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
+  const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
+  const other = parts.find((part) => part.kind !== kind);
+  if (other) throw new RangeError(`an atomic request is for one kind, not for ${kind} and ${other.kind}`);
+  const command = parts.some((part) => part.command) ? newCommand(kind, id, "atomic", options) : undefined;
+  checkOptions(options, ["key", "waitSeconds", "signal"]);
+  const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
+  const request = {
+    method: "POST",
+    path: `/v1/atomic${search({ wait: options.waitSeconds })}`,
+    member: "results",
+    body: encoded({ kind, commands: parts.map((part) => ({ ...part, kind: undefined, key: undefined })) }),
+    fields: command && keyField(command),
+    waitMilliseconds,
+    isQuick: waitMilliseconds === 0,
+    isUrgent,
+    signal: options.signal,
+  };
+  try {
+    const { results, replayed = false } = await caller.perform<{ results: _Replied[]; replayed?: boolean }>(
+      request,
+      command,
+    );
+    return requests.map((each, place) => each._result(results[place] as _Replied, replayed));
+  } catch (error) {
+    if (!(error instanceof Refused)) throw error;
+    // `isRefused` needs the name of the command that was refused.
+    throw new Refused(error.status, error.details, kind, parts[error.details.index ?? 0]?.command);
+  }
+}
