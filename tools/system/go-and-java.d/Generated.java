@@ -1,6 +1,9 @@
 import org.openapitools.client.ApiClient;
 import org.openapitools.client.ApiException;
 import org.openapitools.client.api.DefaultApi;
+import org.openapitools.client.model.AtomicCommand;
+import org.openapitools.client.model.AtomicRequest;
+import org.openapitools.client.model.CounterAddRequest;
 import org.openapitools.client.model.LedgerAddRequest;
 import org.openapitools.client.model.LedgerReserveFailure;
 import org.openapitools.client.model.LedgerReserveRequest;
@@ -33,5 +36,9 @@ public class Generated {
         System.out.println("event " + event.getHold() + " " + event.getEstimate());
         System.out.println("sum " + api.ledgerAggregate("balance", null, null, null, null, id).getSum());
         System.out.println("listed " + api.ledgerList(null, null, id, null, null, null).getEntities().size());
+
+        var add = new AtomicCommand().id("usage:@java").command("add").payload(new CounterAddRequest().by(4_500_000_000L));
+        var call = new AtomicRequest().kind("counter").addCommandsItem(add);
+        System.out.println("atomic " + api.atomic(call, null, "call-3").getResults().get(0).getReply());
     }
 }

@@ -46,4 +46,8 @@ func main() {
 	fmt.Println("event", event.GetHold(), event.GetEstimate())
 	fmt.Println("sum", must(api.LedgerAggregate(ctx).Sum("balance").Prefix(id).Execute()).GetSum())
 	fmt.Println("listed", len(must(api.LedgerList(ctx).Prefix(id).Execute()).Entities))
+
+	add := holdfast.AtomicCommand{Id: "usage:@go", Command: holdfast.PtrString("add"), Payload: holdfast.CounterAddRequest{By: 4_500_000_000}}
+	call := holdfast.AtomicRequest{Kind: "counter", Commands: []holdfast.AtomicCommand{add}}
+	fmt.Printf("atomic %.0f\n", must(api.Atomic(ctx).IdempotencyKey("call-3").AtomicRequest(call).Execute()).Results[0].Reply)
 }
