@@ -169,7 +169,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'a shard''s time is ahead, as clocks once were, so its timers, holds and windows last twice as long'
-          runbook: 'Correct any clock that is still wrong, and wait: the shard''s time runs at half speed until the clocks have caught up. Meanwhile `Retry-After` is too long, and `--at` goes by the shard''s time.'
+          runbook: 'Correct any clock that is still wrong, and wait: the shard''s time runs at half speed until the clocks have caught up. Until then, events get timestamps in the future, and `--at` fails where its result would depend on when they really happened.'
       - alert: HoldfastSharedHost
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="shared-host"})'
         for: 2m
