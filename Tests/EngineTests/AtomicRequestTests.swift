@@ -126,6 +126,23 @@ import Testing
         #expect(try balances(node) == ["0", "0", "0"])
     }
 
+    @Test func `a kind that a client registers gets the tags in the coordinator's setting`() throws {
+        var settings = EngineSettings()
+        settings.taggedKinds = ["counter"]
+        #expect(try send([a, b], key: "k", to: try LoneNode(settings: settings)) == "1 2")
+    }
+
+    @Test func `a retry whose keys are partly forgotten is not called a conflict`() throws {
+        var settings = EngineSettings()
+        (settings.shard.memory.keysMin, settings.shard.memory.keysPerBucket) = (2, 1)
+        settings.shard.memory.keysFor = .zero
+        let node = try LoneNode(settings: settings, isTagged: true)
+        #expect(try send([a, b], key: "k", to: node) == "1 2")
+        #expect(try send([c], key: "later", to: node) == "3")
+        #expect(try send([a, b], key: "k", to: node) == "session-expired")
+        #expect(try balances(node) == ["1", "2", "3"])
+    }
+
     @Test func `a kind without tags is rejected`() throws {
         #expect(try send([a, b], key: "k", to: try LoneNode()) == "kind-not-tagged")
     }

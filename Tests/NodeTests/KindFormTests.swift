@@ -3,13 +3,14 @@ import Holdfast
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastJournal
-import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastSchemas
 import HoldfastShards
 import TestSupport
 import Testing
+
+@testable import HoldfastNode
 
 /// Programs that differ in the form of a kind under one version number.
 @Suite(.queued, .endsIfHung)
@@ -122,7 +123,8 @@ struct KindFormTests {
         ]
         for (kind, retained, refusal) in runs {
             let node = try await start(0, kind, retaining: retained)
-            let basket = try await node.entities(Counting.self, shards: 1)["a"]
+            try await node.register(kind.kind, shards: 1, isTagged: false)
+            let basket = try await node.entities(Counting.self)["a"]
             if let refusal {
                 let failure = try await withGrowingTimeout { timeout in
                     await #expect(throws: Failure.self) {

@@ -19,6 +19,8 @@ public struct EngineSettings: Sendable {
     public var entityMemoryBytes: Int?
     /// The versions of Holdfast's own formats that this node supports. A cluster that it founds starts with the newest.
     public var formats: ClosedRange<UInt32> = FormatVersion.oldest...FormatVersion.newest
+    /// The kinds that get tags if they are created while this node is the coordinator, even at a client's request.
+    package var taggedKinds: Set<String> = []
     /// The interval of `tick`.
     public var tickInterval: Span = .milliseconds(50)
     /// A connected peer gets a message from this node at least this often.

@@ -120,6 +120,7 @@ extension Engine {
         var lag: [NodeID: EngineHealth.PeerLag] = [:]
         for replica in replicas {
             health.uncommitted += replica.callers.entries.count
+            for case .decision in replica.callers.confirmed.lazy.map(\.content) { health.uncommitted += 1 }
             health.loading += replica.callers.parkedCount
             health.ownerless += replica.callers.queue.count
             if replica.isShard {

@@ -103,6 +103,8 @@ extension ShardMachine {
             if let lackOfRoom { throw lackOfRoom }
             return nil
         }
+        // Keys are forgotten in the order of the log, and the boundary can lie inside a run.
+        if replies.count < commands.count, first == keys.forgottenThrough.next { throw Self.forgotten }
         // Otherwise the key was used for another set of entities.
         guard replies.count == commands.count, replies.allSatisfy({ $0.reply.index - first < commands.count }) else {
             throw Self.conflict.naming(commands[replies[0].position].entity)

@@ -165,7 +165,8 @@ extension Engine {
         _ request: AtomicRequest, sentAs envelope: EntityQuery, _ pending: OpenRequest, _ replica: Replica
     ) throws(Failure) {
         for part in request.parts where !fireTimersBeforeRead(of: part.entity, in: replica) {
-            return reject(pending, .overloaded)
+            // Like a single query, it is held up only by a timer that is on trial.
+            if !crashGuard.entitiesOnTrial.isEmpty { return reject(pending, .overloaded) }
         }
         guard screen(envelope, on: .newest, pending, replica) else { return }
         let (responses, barrier) = try responses(to: request, sentAs: envelope, replica)

@@ -116,8 +116,11 @@ extension Engine {
     private func dispatch(_ pending: OpenRequest, _ request: DirectoryRequest) {
         switch request {
         case .recovery(let step): dispatch(pending, step)
-        case .change(let change):
+        case .change(var change):
             guard let replica = coordinatingReplica(for: pending) else { return }
+            if case .registerKind(let name, _, _) = change.command, settings.taggedKinds.contains(name) {
+                change.isTagged = true
+            }
             guard !change.isTagged || formatFloor >= FormatVersion.atomicRequests else {
                 return reject(pending, RequestFailure(.invalid, .needsFinalize("a kind with tags")))
             }

@@ -152,7 +152,7 @@ extension ShardMachine {
         .sessionExpired,
         "the shard has forgotten this session and does not know whether the request took effect before; "
             + "it was not executed now: go on in a new session")
-    private static let forgotten = Failure(
+    static let forgotten = Failure(
         .sessionExpired,
         "the shard has forgotten keys since this command was first sent, and does not know whether it took effect; "
             + "it was not executed now")

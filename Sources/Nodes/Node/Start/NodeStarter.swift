@@ -257,6 +257,7 @@ struct NodeStarter: Sendable {
         watchdog.start(recorder)
         let entropy = EntropyPool()
         var settings = configuration.engine
+        settings.taggedKinds = configuration.taggedKinds
         if settings.entityMemoryBytes == nil {
             settings.entityMemoryBytes = EngineSettings.defaultEntityMemoryBytes(of: MachineMemory.bytes())
         }
