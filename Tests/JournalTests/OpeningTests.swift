@@ -91,7 +91,7 @@ import Testing
         #expect(
             try folder.rows("SELECT version, name FROM migrations") == [
                 "1|journal", "2|promises", "3|starts", "4|details", "5|versions", "6|schedules", "7|work",
-                "8|erasures",
+                "8|erasures", "9|runs",
             ])
         try file.close()
     }
@@ -150,8 +150,8 @@ import Testing
     @Test func `a file of a newer version is refused, with both versions named`() throws {
         let folder = Folder()
         try JournalFile.opened(folder).0.close()
-        try folder.sql("PRAGMA user_version = 9")
-        try expectRefusal(.newerVersion, folder, saying: "schema version 9; this binary knows versions up to 8")
+        try folder.sql("PRAGMA user_version = 10")
+        try expectRefusal(.newerVersion, folder, saying: "schema version 10; this binary knows versions up to 9")
     }
 
     @Test func `a newer version that only stands in the WAL is refused as well`() throws {
@@ -159,9 +159,9 @@ import Testing
         let (file, _) = try JournalFile.opened(folder)
         file.connection.close()
         file.lock.release()
-        try folder.sql("PRAGMA user_version = 9")
+        try folder.sql("PRAGMA user_version = 10")
         #expect(try #require(folder.bytes("journal.db-wal")).count > 0)
-        try expectRefusal(.newerVersion, folder, saying: "schema version 9")
+        try expectRefusal(.newerVersion, folder, saying: "schema version 10")
     }
 
     @Test func `a file of another cluster is refused, with both clusters named`() throws {

@@ -251,14 +251,14 @@ import Testing
         try await Network.run { network in
             let node = try await network.node(1)
             let raw = try await network.raw(to: node.address)
-            raw.write(hello(.peerMain, node: 2, start: 1, versions: 7...9))
+            raw.write(hello(.peerMain, node: 2, start: 1, versions: 97...99))
             try await raw.until { raw.isClosed }
             guard case .rejection(let rejection)? = try raw.messages().first else {
                 Issue.record("no rejection")
                 return
             }
             #expect(rejection.code == .version)
-            #expect(rejection.message.contains("7 to 9"))
+            #expect(rejection.message.contains("97 to 99"))
             #expect(network.log.warnings.count == 1)
         }
     }

@@ -53,7 +53,7 @@ import Testing
         #expect(answerToOlder == .welcome(Welcome(version: 2, identity: identity)))
 
         var other = ConnectionMachine.accepting()
-        let tooNew = Hello(role: .client, identity: .client(), versions: 7...9)
+        let tooNew = Hello(role: .client, identity: .client(), versions: 97...99)
         guard
             case .fail(let error, let answer?) = other.received(HandshakeMessage.hello(tooNew).encoded(), from: "there")
         else {
@@ -63,7 +63,7 @@ import Testing
         #expect(error.code == .rejected)
         #expect(answer.code == .version)
         #expect(
-            answer.message.contains("2 to \(WireVersion.supported.upperBound)") && answer.message.contains("7 to 9"))
+            answer.message.contains("2 to \(WireVersion.supported.upperBound)") && answer.message.contains("97 to 99"))
         #expect(other.isEnded)
     }
 

@@ -240,7 +240,7 @@ public struct Mutation: Sendable {
             "propose-before-all-decided", .proposeBeforeAllDecided, 1, "no command is logged if another one is refused",
             isAtomic: true),
         Mutation("key-on-first-only", .keyOnFirstOnly, 1, "every entity stores the request's key", isAtomic: true),
-        Mutation("ignore-tag", .ignoreTag, 1, "an id's tag chooses its shard", isAtomic: true),
+        Mutation("ignore-tag", .ignoreTag, 2, "an id's tag chooses its shard", isAtomic: true),
     ]
 
     private static let journal: [Mutation] = [
