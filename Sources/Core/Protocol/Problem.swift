@@ -122,7 +122,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     private static let keysAdvice =
         "Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with "
         + "a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first "
-        + "run `holdfast cluster finalize`, which raises the default bound and rules out a downgrade."
+        + "run `holdfast cluster finalize`, which raises the default limit and rules out a downgrade."
 
     private var texts: (summary: String, advice: String) {
         switch self {
@@ -148,7 +148,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .kindUnserved:
             (
                 "no reachable program can serve some shards of a kind",
-                "Start programs with that kind, in the version that `holdfast kinds` shows for the shards."
+                "Start nodes with that kind, in the version that `holdfast kinds` shows for the shards."
             )
         case .diskFull:
             (
@@ -158,7 +158,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .diskStalled:
             (
                 "disk writes are stalled",
-                "Check the machine's load: a node without processor time cannot write either. Otherwise end the "
+                "Check the machine's load: a node without CPU time cannot write either. Otherwise end the "
                     + "process that locks `journal.db`, or check the disk. If it is broken, replace the node."
             )
         case .backlogFull:
@@ -185,7 +185,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .tooFewCopies:
             (
                 "too few nodes run a kind, so the loss of one may stop it or lose its data",
-                "Restart the named nodes, one at a time, with a program that runs the kind; for ledgers, with "
+                "Restart the named nodes, one at a time, with a binary that runs the kind; for ledgers, with "
                     + "`--kinds counter,ledger`. The cluster then makes the missing copies by itself."
             )
         case .replicaBehind:
@@ -204,15 +204,15 @@ package enum ProblemType: String, CaseIterable, Sendable {
             (
                 "objects of the archive are missing or altered",
                 "Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. "
-                    + "If `holdfast archive status --from ADDRESS` then lacks moments that you need, put the objects back "
-                    + "from a copy. Otherwise let pruning pass them; or move all objects away, and run `holdfast archive "
+                    + "If `holdfast archive status --from ADDRESS` then lacks points in time that you need, put the objects back "
+                    + "from a copy. Otherwise wait until they are pruned, or move all objects away, and run `holdfast archive "
                     + "begin`. The new archive lacks what the nodes have trimmed."
             )
         case .archiveSecondWriter:
             (
                 "a copy of this cluster writes to its archive, so this cluster does not",
                 "Stop the copy, or give it another archive. Archiving resumes 20 minutes after the copy's last write. "
-                    + "Until then the archive's newest moment is the copy's."
+                    + "Until then, restoring the latest state gives you the copy's data."
             )
         case .archiveErasureOverdue:
             (
@@ -275,7 +275,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .formsDiffer:
             (
                 "programs store a kind in different forms under one version number",
-                "Raise the kind's `version` in the changed program, or run the previous program again."
+                "Raise the kind's `version` in the changed binary, or run the previous binary again."
             )
         case .quarantine:
             (

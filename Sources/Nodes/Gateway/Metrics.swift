@@ -35,12 +35,13 @@ extension Metric {
             "Pauses in accepting HTTP, for lack of file descriptors or memory.",
             concern: "growing: raise the limit of open files"
         ) { $0.http.accepting.pauses },
-        Metric("holdfast_http_requests_under_way", .gauge, "HTTP requests not yet answered.") {
+        Metric("holdfast_http_requests_under_way", .gauge, "HTTP requests in flight.") {
             $0.http.requests.used
         },
         Metric("holdfast_http_streams", .gauge, "Open event streams.") { $0.http.streams.count },
         Metric(
-            "holdfast_http_request_seconds", .histogram, ["route", "status"], "From a request's head to its answer.",
+            "holdfast_http_request_seconds", .histogram, ["route", "status"],
+            "Time from receiving a request's headers to sending the response.",
             concern: "many are 5xx"
         ) { $0.http.durations.samples },
     ]

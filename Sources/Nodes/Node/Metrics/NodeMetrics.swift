@@ -57,18 +57,22 @@ extension MetricDefinition<NodeMeasurements> {
             "holdfast_consumer_lag_entries", ofConsumers: true,
             "Log entries that a consumer has not acknowledged; only on the coordinator."
         ) { Int(clamping: $0.entries) },
-        Self("holdfast_consumer_lag_seconds", ofConsumers: true, "Age of its oldest unacknowledged event.") {
+        Self("holdfast_consumer_lag_seconds", ofConsumers: true, "Age of a consumer's oldest unacknowledged event.") {
             Int(clamping: $0.seconds)
         },
         Self(
-            "holdfast_read_model_lag_entries", ofConsumers: false, "Log entries that a read model written here lacks."
+            "holdfast_read_model_lag_entries", ofConsumers: false,
+            "Log entries that this node has not yet applied to a read model."
         ) { Int(clamping: $0.entries) },
-        Self("holdfast_read_model_lag_seconds", ofConsumers: false, "Age of the oldest event that it lacks.") {
+        Self(
+            "holdfast_read_model_lag_seconds", ofConsumers: false,
+            "Age of the oldest event that is not yet in a read model."
+        ) {
             Int(clamping: $0.seconds)
         },
         Self(
             "holdfast_commands_total", .counter, ["kind", "outcome"],
-            "Commands decided here: committed, refused, unchanged, repeated or rejected."
+            "Commands that this node decided, by outcome: committed, refused, unchanged, repeated or rejected."
         ) { node in
             node.kinds.flatMap { kind in
                 [
@@ -80,7 +84,7 @@ extension MetricDefinition<NodeMeasurements> {
                 ]
             }
         },
-        Self("holdfast_reads_total", .counter, ["kind"], "Reads answered here.") { node in
+        Self("holdfast_reads_total", .counter, ["kind"], "Reads that this node served.") { node in
             node.kinds.map { Sample($0.kind, value: $0.reads) }
         },
         Self(
@@ -100,11 +104,11 @@ extension MetricDefinition<NodeMeasurements> {
         ) { $0.engine.tally.overloaded },
         Self(
             "holdfast_entities_quarantined", .gauge,
-            "Entities requested here that this program cannot read, or that differ between replicas."
+            "Requested entities that this binary cannot read, or that differ between replicas."
         ) { $0.engine.tally.quarantined },
         Self(
             "holdfast_states_compared_total", .counter,
-            "States that this owner compared between replicas."
+            "Entity states that this node, as leader, compared between replicas."
         ) { $0.engine.tally.statesCompared },
         Self(
             "holdfast_states_differing_total", .counter, "Compared states that differed.",
@@ -115,26 +119,29 @@ extension MetricDefinition<NodeMeasurements> {
         },
         Self(
             "holdfast_leaderships_gained_total", .counter,
-            "Elections and transfers that made this node a shard's owner."
+            "Elections and transfers that made this node a shard's leader."
         ) { $0.engine.tally.leadershipsGained },
         Self(
-            "holdfast_leaderships_lost_total", .counter, "Shards that this node owned and lost.",
+            "holdfast_leaderships_lost_total", .counter, "Times that this node lost the leadership of a shard.",
             concern: "growing without restarts: a slow disk or network"
         ) { $0.engine.tally.leadershipsLost },
         Self(
-            "holdfast_commit_seconds", "From a command's arrival at its owner to its commit.",
+            "holdfast_commit_seconds", "Time from a command's arrival at the leader to its commit.",
             concern: "rising: compare `holdfast_journal_write_seconds`", per: 1e9
         ) { $0.engine.tally.commitLatency },
         Self("holdfast_batch_operations", "Operations per batch for the journal.", per: 1) {
             $0.engine.tally.batchOperations
         },
-        Self("holdfast_replicas", .gauge, "Groups with a replica here, including the directory.") {
+        Self(
+            "holdfast_replicas", .gauge,
+            "Raft groups with a replica on this node, including the cluster's metadata group."
+        ) {
             $0.engine.replicas
         },
-        Self("holdfast_shards_owned", .gauge, "Groups that this node leads.") { $0.engine.led },
+        Self("holdfast_shards_owned", .gauge, "Raft groups that this node leads.") { $0.engine.led },
         Self(
             "holdfast_requests_waiting", .gauge, ["for"],
-            "Accepted requests that wait for anything, commit, disk, leader or other_node."
+            "Requests in flight, by what they wait for: commit, disk, leader or other_node. The label anything is the total."
         ) { node in
             [
                 Sample("anything", value: node.engine.pending), Sample("commit", value: node.engine.uncommitted),
@@ -144,7 +151,7 @@ extension MetricDefinition<NodeMeasurements> {
         },
         Self(
             "holdfast_work_waiting",
-            work: "Pending messages, timers and effects of shards owned here.",
+            work: "Pending messages, timers and effects of shards that this node leads.",
             concern: "growing: a receiver or handler is too slow"
         ) { .whole($0.waiting) },
         Self(
@@ -157,7 +164,7 @@ extension MetricDefinition<NodeMeasurements> {
         ) { .fraction(Double($0.longest.milliseconds) / 1_000) },
         Self(
             "holdfast_backlog_ratio", .gauge, ["kind", "type", "target"],
-            "Share of its bound that the fullest shard owned here uses, for each receiver, handler, and for timers."
+            "The largest backlog among the shards that this node leads, as a fraction of its limit."
         ) { node in
             node.engine.backlogs.sorted { $0.key.lexicographicallyPrecedes($1.key) }
                 .map { Sample($0.key, .fraction($0.value)) }
@@ -178,7 +185,7 @@ extension MetricDefinition<NodeMeasurements> {
         Self("holdfast_coordinator", .gauge, "The coordinator's node number; 0 if this node reaches none.") {
             $0.engine.coordinator?.rawValue ?? 0
         },
-        Self("holdfast_starts_total", .counter, "Starts of a process on this node's journal.") {
+        Self("holdfast_starts_total", .counter, "Times that this node has been started.") {
             $0.engine.starts
         },
         Self(
@@ -186,36 +193,38 @@ extension MetricDefinition<NodeMeasurements> {
         ) { $0.engine.isDiskImpaired ? 1 : 0 },
         Self(
             "holdfast_replication_lag_entries", .gauge, ["peer"],
-            "Entries that a follower lacks in all shards owned here."
+            "Entries that a follower lacks in all shards that this node leads."
         ) { node in node.engine.lag.map { Sample($0.node.description, value: $0.total) } },
         Self(
-            "holdfast_replication_lag_largest_entries", .gauge, ["peer"], "The same in the shard where it lacks most."
+            "holdfast_replication_lag_largest_entries", .gauge, ["peer"],
+            "The most entries that a follower lacks in a single shard."
         ) { node in node.engine.lag.map { Sample($0.node.description, value: $0.largest) } },
         Self(
             "holdfast_archive_restorable_time_seconds", .gauge,
-            "A restore from the archive has every command answered before this Unix time. Only on the coordinator.",
+            "A restore from the archive has every command acknowledged before this Unix time. Only on the coordinator.",
             concern: "over three minutes ago: the archive is behind or damaged"
         ) { $0.engine.archiveRestorable.map { $0 / 1_000 } },
         Self("holdfast_wal_bytes", .gauge, "Bytes of SQLite's write-ahead log.") { $0.walBytes },
         Self(
             "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over."
         ) { $0.isWALHeld ? 1 : 0 },
-        Self("holdfast_wal_uncopied_bytes", .gauge, "Bytes of that log that are not in the database yet.") {
+        Self("holdfast_wal_uncopied_bytes", .gauge, "Bytes of the write-ahead log that are not in the database yet.") {
             $0.uncopiedWALBytes
         },
         Self(
             "holdfast_maintenance_debt", .gauge, ["task"],
-            "Background work that the journal owes: rows for checkpoint, trimming, keys and index; entities for erasure."
+            "Pending background maintenance of the journal: rows for checkpoint, trimming, keys and index; entities for erasure."
         ) { node in node.debts.map { Sample($0.job, value: $0.amount) } },
         Self(
-            "holdfast_maintenance_slows_commands", .gauge, "1 while commands are slowed so that this work keeps up.",
+            "holdfast_maintenance_slows_commands", .gauge,
+            "1 while commands are slowed so that background maintenance can keep up.",
             concern: "often 1: the disk is too slow for the load"
         ) { $0.isSlowed ? 1 : 0 },
         Self(
             "holdfast_disk_free_bytes", .gauge, "Free space on the journal's disk."
         ) { node in node.freeBytes == .max ? nil : node.freeBytes },
         Self(
-            "holdfast_journal_write_seconds", "From a batch's hand-over to the journal to its flush.",
+            "holdfast_journal_write_seconds", "Time to write a batch to the journal and flush it to disk.",
             concern: "rising: the disk is slow", per: 1e9
         ) { $0.journalLatency },
         Self("holdfast_clients_connected", .gauge, "Native clients connected.") {
