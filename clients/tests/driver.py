@@ -88,6 +88,12 @@ class Driver:
                     for each in call["commands"]
                 ] or self.prepared
                 return [self.describe(result) for result in await run(lambda: self.client.batch(self.prepared))]
+            case "atomic":
+                requests = [
+                    getattr(self.client.counter(each["id"]).prepare, each["call"])(each.get("body"), **each["options"])
+                    for each in call["commands"]
+                ]
+                return [self.describe(result) for result in await run(lambda: self.client.atomic(requests, **options))]
             case "together":
                 return await asyncio.gather(*map(self.outcome, call["commands"]))
             case "reserve":

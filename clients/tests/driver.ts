@@ -120,6 +120,13 @@ async function perform(call: Call): Promise<unknown> {
         prepared = call.commands.map((each) => client.counter(each.id).prepare.add(each.body, optionsOf(each)));
       }
       return (await client.batch(prepared)).map(describe);
+    case "atomic": {
+      const requests = call.commands.map((each) => {
+        const { prepare } = client.counter(each.id);
+        return each.call === "add" ? prepare.add(each.body, optionsOf(each)) : prepare.balance();
+      });
+      return (await client.atomic(requests, options)).map((each) => (typeof each === "number" ? each : describe(each)));
+    }
     case "together":
       return Promise.all(call.commands.map(outcome));
     case "reserve":
@@ -168,6 +175,18 @@ async function perform(call: Call): Promise<unknown> {
       return counted;
   }
   throw new Error(`there is no call ${call.call}`);
+}
+
+/** Only the compiler checks this: each result has the type of its own command. */
+export async function typedResults(): Promise<[number, boolean]> {
+  const { prepare } = client.ledger("a");
+  const [reserved, settled] = await client.atomic([
+    prepare.reserve({ hold: "h", by: 1 }),
+    prepare.settle({ hold: "h", by: 1 }),
+  ]);
+  // @ts-expect-error: only a reservation's reply has this field.
+  settled.reply.until;
+  return [reserved.reply.until, settled.reply.late];
 }
 
 async function outcome(call: Call): Promise<unknown> {

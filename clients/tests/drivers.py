@@ -116,6 +116,11 @@ def batch(*commands: Call) -> Call:
     return {"call": "batch", "commands": commands}
 
 
+def atomic(*commands: Call, **options: Any) -> Call:
+    """Sends calls of `add` or `balance` as one atomic request."""
+    return {"call": "atomic", "commands": commands, "options": options}
+
+
 def together(*calls: Call) -> Call:
     """Makes the calls at once, from as many threads or tasks."""
     return {"call": "together", "commands": calls}

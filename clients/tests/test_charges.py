@@ -109,15 +109,28 @@ CASES: dict[str, tuple[list[Call], list[Any], list[int]]] = {
 }
 
 
+# An atomic reservation has no special first ledger, so these cases have other results and balances.
+ATOMIC_RESULTS: dict[str, tuple[list[Any], list[int]]] = {
+    "an overlapping attempt adopts the first ledger": ([None, "settled", [900, "finished"]], [999, 900, 0]),
+    "the same first ledger means the same call": (["settled", "settled"], [905, 900, 100]),
+}
+BOTH_PATHS = pytest.mark.parametrize("is_atomic", [False, True], ids=["separate", "atomic"])
+
+
 class Ledgers:
-    def __init__(self, url: str) -> None:
-        self.prefix = uuid.uuid4().hex
+    def __init__(self, url: str, is_atomic: bool) -> None:
+        self.is_atomic = is_atomic
+        self.prefix = f"@{uuid.uuid4().hex}:" if is_atomic else uuid.uuid4().hex
         self.client = Client(url)
         self.each = [self.client.ledger(id.replace("@", self.prefix)) for id in IDS]
         self.client.batch(ledger.prepare.add({"by": 1_000}) for ledger in self.each[:2])
 
     def run(self, driver: Driver, *calls: Call) -> list[Any]:
-        return [driver.call(json.loads(json.dumps(call).replace("@", self.prefix))) for call in calls]
+        copies = json.loads(json.dumps(calls).replace("@", self.prefix))
+        for call in copies:
+            if "estimates" in call and self.is_atomic:
+                call["options"]["atomic"] = True
+        return [driver.call(call) for call in copies]
 
     def balances(self) -> list[int]:
         with self.client:
@@ -132,11 +145,14 @@ def connected(clients: Clients, url: str) -> None:
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_charge(clients: Clients, url: str, name: str) -> None:
+@BOTH_PATHS
+def test_charge(is_atomic: bool, clients: Clients, url: str, name: str) -> None:
     calls, results, balances = CASES[name]
+    if is_atomic:
+        results, balances = ATOMIC_RESULTS.get(name, (results, balances))
 
     def test(driver: Driver) -> None:
-        ledgers = Ledgers(url)
+        ledgers = Ledgers(url, is_atomic)
         assert (ledgers.run(driver, *calls), ledgers.balances()) == (results, balances)
 
     clients.each(test)
@@ -153,11 +169,12 @@ NOTES = {
 
 
 @pytest.mark.parametrize("name", NOTES)
-def test_a_note_never_prevents_a_charge(clients: Clients, url: str, name: str) -> None:
+@BOTH_PATHS
+def test_a_note_never_prevents_a_charge(is_atomic: bool, clients: Clients, url: str, name: str) -> None:
     note, stored = NOTES[name]
 
     def test(driver: Driver) -> None:
-        ledgers = Ledgers(url)
+        ledgers = Ledgers(url, is_atomic)
         assert ledgers.run(driver, block(AB, hold("assign", note=note)), block(AB, note=note)) == ["settled"] * 2
         assert [each["data"]["note"] for each in ledgers.each[0].events() if each["type"] == "settled"] == [stored] * 2
         assert ledgers.balances() == [800, 800, 0]
@@ -167,7 +184,7 @@ def test_a_note_never_prevents_a_charge(clients: Clients, url: str, name: str) -
 
 def test_a_payment_by_an_older_client_is_found_in_a_long_history(clients: Clients, url: str) -> None:
     def test(driver: Driver) -> None:
-        ledgers = Ledgers(url)
+        ledgers = Ledgers(url, is_atomic=False)
         a, b, _ = ledgers.each
         ledgers.client.batch(each.prepare.reserve({"hold": "h", "by": -1}) for each in (a, b))
         other = B.replace("@", ledgers.prefix)
@@ -180,7 +197,7 @@ def test_a_payment_by_an_older_client_is_found_in_a_long_history(clients: Client
 
 def test_an_erased_payment_does_not_make_another_call_free(clients: Clients, url: str) -> None:
     def test(driver: Driver) -> None:
-        ledgers = Ledgers(url)
+        ledgers = Ledgers(url, is_atomic=False)
         ledgers.run(driver, keyed({C: QUOTA}))
         ledgers.each[2].erase()
         assert ledgers.run(driver, keyed({A: CREDIT, C: QUOTA})) == ["HoldfastError 409 request-id-conflict"]
@@ -190,8 +207,11 @@ def test_an_erased_payment_does_not_make_another_call_free(clients: Clients, url
 
 
 @pytest.mark.parametrize("reverser", ["python", "asyncio", "typescript"] * 3)
-def test_simultaneous_attempts_in_different_orders_count_once(clients: Clients, url: str, reverser: str) -> None:
-    ledgers = Ledgers(url)
+@BOTH_PATHS
+def test_simultaneous_attempts_in_different_orders_count_once(
+    is_atomic: bool, clients: Clients, url: str, reverser: str
+) -> None:
+    ledgers = Ledgers(url, is_atomic)
     together = threading.Barrier(len(clients.drivers), timeout=120)
 
     def attempt(driver: Driver) -> Any:
@@ -204,3 +224,27 @@ def test_simultaneous_attempts_in_different_orders_count_once(clients: Clients, 
 
     assert sorted(clients.each(attempt).values()) == ["duplicate", "duplicate", "settled"]
     assert ledgers.balances() == [900, 900, 1]
+
+
+def test_a_refused_atomic_reservation_never_holds_anything(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        assert ledgers.run(driver, keyed({A: CREDIT, C: CREDIT})) == ["Refused 422 0"]
+        assert [event["type"] for event in ledgers.each[0].events()] == ["added"]
+        assert ledgers.balances() == [1000, 1000, 0]
+
+    clients.each(test)
+
+
+def test_an_atomic_settlement_needs_every_hold(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        ledgers.run(driver, reserve(A, B, key="call", strict=True))
+        [first], [second] = (ledger.holds({})["holds"] for ledger in ledgers.each[:2])
+        assert first == second
+        ledgers.each[1].release({"hold": second["hold"]})
+        assert ledgers.run(driver, hold("settle")) == ["Refused 422 1000"]
+        assert ledgers.balances() == [1000, 1000, 0]
+        assert (ledgers.run(driver, keyed(BA)), ledgers.balances()) == (["settled"], [900, 900, 0])
+
+    clients.each(test)

@@ -12,10 +12,11 @@ from pathlib import Path
 import pytest
 from drivers import APPLICATION
 from holdfast import AsyncClient, Client, HoldfastError, LedgerEstimate, Refused
+from holdfast.testing import LocalNode
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
-SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+ATOMIC_SERVICE, SERVICE, MOVE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
 
 
@@ -134,7 +135,7 @@ def test_typescript_does_the_same(url: str) -> None:
     program = f"""
         import {{ Client }} from "holdfast";
         const client = new Client("{url}");
-        await client.ledger("credit:acme").add({{ by: 1000 }});
+        await client.ledger("credit:@acme").add({{ by: 1000 }});
         {TYPESCRIPT}
         const estimates = {{ "ts:credit": {{ by: -100, min: -1000 }}, "ts:quota": {{ by: 100, max: 150 }} }};
         const describe = (error) => error.details?.id ?? error.name;
@@ -161,7 +162,32 @@ def test_typescript_does_the_same(url: str) -> None:
     assert output.split() == expected.split()
     with Client(url) as client:
         assert figures(client, "ts") == [-37, 0, 37, 0]
-        assert client.ledger("credit:acme").balance()["available"] == 963
+        assert client.ledger("credit:@acme").balance()["available"] == 963
+
+
+def test_the_atomic_service_charges_a_repeated_call_once(url: str) -> None:
+    calls = """
+async def main():
+    async with client:
+        await client.ledger("credit:@guide").add({"by": 100})
+        for _ in range(2):
+            assert await chat("guide", "ann", "1", date(2026, 12, 31), "hello") == "HELLO"
+asyncio.run(main())"""
+    subprocess.check_call([sys.executable, "-c", ATOMIC_SERVICE + calls], env=os.environ | {"HOLDFAST_URLS": url})
+    with Client(url) as client:
+        ids = ["credit:@guide", "quota:@guide:2026-12", "quota:@guide:ann:2026-12"]
+        assert [client.ledger(id).balance()["available"] for id in ids] == [95, 5, 5]
+
+
+@pytest.mark.holdfast(arguments=["--kinds", "counter,ledger", "--tagged-kinds", "ledger", "--shards", "2"])
+def test_the_move_to_tags_can_be_repeated(holdfast_node: LocalNode) -> None:
+    with Client(holdfast_node.url) as client:
+        client.ledger("credit:a").add({"by": -7})
+        client.ledger("quota:a:2026-12").add({"by": 5})
+        for _ in range(2):
+            subprocess.check_call([sys.executable, "-c", MOVE], env=os.environ | {"HOLDFAST_URLS": holdfast_node.url})
+        balances = {each["id"]: client.ledger(each["id"]).balance()["balance"] for each in client.ledger.entities()}
+    assert balances == {"credit:a": 0, "credit:@a": -7, "quota:a:2026-12": 0, "quota:@a:2026-12": 5}
 
 
 def test_the_alert_comes_once(url: str) -> None:

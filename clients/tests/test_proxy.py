@@ -12,7 +12,8 @@ from holdfast.testing import LocalCluster, LocalProxy
 @pytest.fixture(scope="module")
 def proxy(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Iterator[LocalProxy]:
     program = pytestconfig.getoption("--holdfast-program")
-    with LocalCluster(tmp_path_factory.mktemp("proxy"), nodes=1, program=program, arguments=["--shards", "1"]) as nodes:
+    arguments = ["--shards", "1", "--tagged-kinds", "counter"]
+    with LocalCluster(tmp_path_factory.mktemp("proxy"), nodes=1, program=program, arguments=arguments) as nodes:
         yield nodes.nodes[0].proxy
 
 
@@ -52,6 +53,16 @@ def test_retries_fail_until_the_proxy_heals(proxy: LocalProxy, status: Literal[5
         patient.counter(name).add({"by": 1}, key="k")
         assert patient.counter(name).balance() == 11
         assert next(event for event in patient.counter.follow() if event["id"] == str(name))
+
+
+def test_an_atomic_request_fails_only_if_it_has_commands(proxy: LocalProxy) -> None:
+    proxy.drop_next_answer()
+    before = proxy.failures
+    with Client(proxy.urls) as client:
+        counter = client.counter("a:@atomic").prepare
+        assert (client.atomic([counter.balance()]), proxy.failures) == ((0,), before)
+        [receipt] = client.atomic([counter.add({"by": 1})])
+    assert (receipt.reply, receipt.replayed, proxy.failures) == (1, True, before + 1)
 
 
 def test_503_after_a_commit_is_refused(proxy: LocalProxy) -> None:

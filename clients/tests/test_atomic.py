@@ -1,0 +1,107 @@
+"""Tables of atomic requests, for which all clients must do the same."""
+
+import json
+import uuid
+from typing import Any, assert_type
+
+import mocks
+import pytest
+from conftest import Clients
+from drivers import ERROR_KEY, NO_KEY, Call, Driver, add, atomic, client, entity, hold, javascript, reserve
+from holdfast import Client, LedgerAddReply, LedgerReserveReply, Refused
+from mocks import LATER, Answer, error
+from test_reservations import DELAY, DOWN, perform
+
+A, B = add({"by": 1}, "a:@"), add({"by": 2, "max": 3}, "b:@")
+READ = atomic(entity("balance", "a:@"), entity("balance", "b:@"))
+CASES: dict[str, tuple[list[Call], list[Any]]] = {
+    "all or none": ([atomic(A, B, wait=5), atomic(A, B), READ], [[1, 2], "Refused 422 2", [1, 2]]),
+    "a retry in another order": (
+        [atomic(A, B, key="k"), atomic(B, A, key="k")],
+        [[1, 2], ["replayed 2", "replayed 1"]],
+    ),
+    "other commands under a key": (
+        [atomic(A, B, key="k"), atomic(A, key="k")],
+        [[1, 2], "HoldfastError 409 request-id-conflict"],
+    ),
+    "no key": ([atomic(A, key=NO_KEY)] * 2, [[1], [2]]),
+    "a revision": ([atomic(B, add(id="a:@", if_revision=7)), READ], ["HoldfastError 412 revision-mismatch", [0, 0]]),
+    "a command's own key is not dropped": ([atomic(add(id="a:@", key="k"))], ["invalid"]),
+    "too few or too many": ([atomic(), atomic(*[A] * 101)], ["invalid"] * 2),
+}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_request(clients: Clients, url: str, name: str) -> None:
+    calls, results = CASES[name]
+
+    def test(driver: Driver) -> None:
+        driver.call(client(url))
+        tagged = json.loads(json.dumps(calls).replace("@", f"@{uuid.uuid4()}"))
+        assert [driver.call(call) for call in tagged] == results
+
+    clients.each(test)
+
+
+def accepted(exchange: mocks.Exchange) -> None:
+    exchange.send(200, {"results": [mocks.RECEIPT for _ in exchange.seen.body["commands"]]})
+
+
+UNKNOWN = error(504, "outcome-unknown", LATER)
+
+
+def test_an_unknown_outcome_lasts_until_its_key_gets_a_result(clients: Clients) -> None:
+    def test(driver: Driver) -> None:
+        again = atomic(B, A, key=ERROR_KEY)
+        found, seen = perform(driver, [UNKNOWN, DOWN, mocks.hang_up, accepted], [atomic(A, B), again, again])
+        assert found == ["OutcomeUnknown 504 outcome-unknown", "OutcomeUnknown 503 no-majority", [1, 1]]
+        assert seen[0].key and [each.key for each in seen] == [seen[0].key] * 4
+
+    clients.each(test)
+
+
+OPEN = reserve("a", "b", atomic=True, strict=True)
+# The calls, the node's responses, and the command of each request with a new key.
+RESERVATIONS: dict[str, tuple[list[Call], list[Answer], list[str]]] = {
+    "settled": ([OPEN, hold("settle")], [accepted], ["reserve", "settle"]),
+    "settled again": ([OPEN, hold("settle"), hold("settle")], [accepted, UNKNOWN, accepted], ["reserve", "settle"]),
+    "released": ([OPEN, hold("release")], [accepted], ["reserve", "release"]),
+    "refused": ([OPEN], [error(422, "refused")], ["reserve"]),
+    "unknown": ([OPEN], [UNKNOWN, accepted], ["reserve", "release"]),
+    "late": ([reserve("a", "b", atomic=True, release_in=1)], [*DELAY, accepted], ["reserve", "reserve"]),
+}
+
+
+@pytest.mark.parametrize("name", RESERVATIONS)
+def test_each_step_of_a_reservation_is_one_request(clients: Clients, name: str) -> None:
+    calls, answers, commands = RESERVATIONS[name]
+
+    def test(driver: Driver) -> None:
+        requests = {each.key: each.body["commands"] for each in perform(driver, answers, calls)[1]}.values()
+        assert [[part["command"] for part in parts] for parts in requests] == [[each] * 2 for each in commands]
+        assert all(part["payload"]["strict"] for parts in requests for part in parts if part["command"] == "settle")
+
+    clients.each(test)
+
+
+def test_python_types_each_result_and_names_the_refusing_command(url: str) -> None:
+    with Client(url) as own:
+        a, b = (own.ledger(f"{name}:@typed").prepare for name in "ab")
+        added, reserved = own.atomic((a.add({"by": 2**60 + 1}), b.reserve({"hold": "h", "by": 2})))
+        assert assert_type(added.reply, LedgerAddReply)["balance"] == 2**60 + 1
+        assert assert_type(reserved.reply, LedgerReserveReply)["held"] == 2
+        with pytest.raises(Refused) as refused:
+            own.atomic([a.add({"by": 1}), b.add({"by": 1, "max": 2})])
+        assert (refused.value.details["id"], refused.value.details["index"]) == ("b:@typed", 1)
+        with pytest.raises(ValueError, match="one kind"):
+            own.atomic((a.balance(), own.counter("c:@typed").prepare.balance()))
+
+
+def test_javascript_sends_large_integers_exactly_and_rejects_two_kinds(url: str) -> None:
+    program = """
+        const large = client.counter("a:@large").prepare.add({ by: 2n ** 60n + 1n });
+        await assert.rejects(client.atomic([large, client.ledger("b:@large").prepare.add({ by: 1 })]), /one kind/);
+        await client.atomic([large]);"""
+    javascript(program, url)
+    with Client(url) as own:
+        assert own.counter("a:@large").balance() == 2**60 + 1
