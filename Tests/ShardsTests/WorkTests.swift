@@ -105,6 +105,7 @@ import Testing
         let drop = try leader.replica.machine.settlementRecord(
             .drop, of: 1, named: "it", wall: .zero, at: .zero, salt: .zero)
         leader.log.append(.record, drop)
+        try leader.commit()
         var follower = try Replica(KindRuntime(Till.self))
         try follower.follow(leader.log)
         try follower.checkpoint()
