@@ -29,7 +29,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'no reachable program can serve some shards of a kind'
-          runbook: 'Start programs with that kind, in the version that `holdfast kinds` shows for the shards.'
+          runbook: 'Start nodes with that kind, in the version that `holdfast kinds` shows for the shards.'
       - alert: HoldfastDiskFull
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="disk-full"})'
         for: 15s
@@ -43,7 +43,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'disk writes are stalled'
-          runbook: 'Check the machine''s load: a node without processor time cannot write either. Otherwise end the process that locks `journal.db`, or check the disk. If it is broken, replace the node.'
+          runbook: 'Check the machine''s load: a node without CPU time cannot write either. Otherwise end the process that locks `journal.db`, or check the disk. If it is broken, replace the node.'
       - alert: HoldfastBacklogFull
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="backlog-full"})'
         for: 15s
@@ -57,7 +57,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'a shard has no room for more idempotency keys, and refuses commands with new ones'
-          runbook: 'Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first run `holdfast cluster finalize`, which raises the default bound and rules out a downgrade.'
+          runbook: 'Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first run `holdfast cluster finalize`, which raises the default limit and rules out a downgrade.'
       - alert: HoldfastOpenFiles
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="open-files"})'
         for: 15s
@@ -78,7 +78,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'too few nodes run a kind, so the loss of one may stop it or lose its data'
-          runbook: 'Restart the named nodes, one at a time, with a program that runs the kind; for ledgers, with `--kinds counter,ledger`. The cluster then makes the missing copies by itself.'
+          runbook: 'Restart the named nodes, one at a time, with a binary that runs the kind; for ledgers, with `--kinds counter,ledger`. The cluster then makes the missing copies by itself.'
       - alert: HoldfastReplicaBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="replica-behind"})'
         for: 2m
@@ -92,14 +92,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'objects of the archive are missing or altered'
-          runbook: 'Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. If `holdfast archive status --from ADDRESS` then lacks moments that you need, put the objects back from a copy. Otherwise let pruning pass them; or move all objects away, and run `holdfast archive begin`. The new archive lacks what the nodes have trimmed.'
+          runbook: 'Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. If `holdfast archive status --from ADDRESS` then lacks points in time that you need, put the objects back from a copy. Otherwise wait until they are pruned, or move all objects away, and run `holdfast archive begin`. The new archive lacks what the nodes have trimmed.'
       - alert: HoldfastArchiveSecondWriter
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-second-writer"})'
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: 'a copy of this cluster writes to its archive, so this cluster does not'
-          runbook: 'Stop the copy, or give it another archive. Archiving resumes 20 minutes after the copy''s last write. Until then the archive''s newest moment is the copy''s.'
+          runbook: 'Stop the copy, or give it another archive. Archiving resumes 20 minutes after the copy''s last write. Until then, restoring the latest state gives you the copy''s data.'
       - alert: HoldfastArchiveBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-behind"})'
         for: 2m
@@ -134,7 +134,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'a shard uses half of its room for idempotency keys'
-          runbook: 'Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first run `holdfast cluster finalize`, which raises the default bound and rules out a downgrade.'
+          runbook: 'Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first run `holdfast cluster finalize`, which raises the default limit and rules out a downgrade.'
       - alert: HoldfastWalHeld
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="wal-held"})'
         for: 2m
@@ -190,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'programs store a kind in different forms under one version number'
-          runbook: 'Raise the kind''s `version` in the changed program, or run the previous program again.'
+          runbook: 'Raise the kind''s `version` in the changed binary, or run the previous binary again.'
       - alert: HoldfastQuarantine
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="quarantine"})'
         for: 2m
