@@ -22,12 +22,14 @@ struct CrashTestCommand: AsyncParsableCommand {
             If a check fails, it keeps all files and prints the seed and the directory.
 
             With --test, it tests your own service. Faults go on until the test command ends, which it must do by \
-            itself and with exit code 0. --serve runs your server beside it, and --check judges the result. All get \
-            the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is \
-            1 if one of them or the journals fail, if no command or no fault happened, or if a fault that you name \
-            did not. It is 69 if the crash test itself fails.
+            itself and with exit code 0. --serve runs your server beside it, and --check judges the result. All three \
+            commands get the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, separated by commas. The \
+            exit code is 1 if one of these commands fails, if the journals fail their checks, if the cluster received \
+            no command, if no fault was injected, or if a fault that you named never occurred. It is 69 if the crash \
+            test itself fails.
 
-            --run is for a load without an end: it is stopped after the faults, and then not judged.
+            Use --run for a load generator that does not exit by itself. It is stopped after the faults, and its exit \
+            code is then ignored.
 
             Faults (`all` is those from kill to loop, without netns):
               kill       kill -9 of up to a minority
@@ -60,19 +62,26 @@ struct CrashTestCommand: AsyncParsableCommand {
               reads      repeated reads get 503 through all retries, for 35 s
             """)
 
-    @Option(number: "How many nodes. Default: 3.", in: 1...9)
+    @Option(number: "The number of nodes. Default: 3.", in: 1...9)
     var nodes = 3
 
     @Option(
         help:
-            "How long faults go on; with --run, from the first request on. Default: 30. With --test: the time limit of the test, and above 60 also of --check. Default: 1800."
+            """
+            How many seconds to inject faults (default: 30). With --run, the time starts at the first request. \
+            With --test, this is the test's time limit (default: 1800), and a value above 60 is also the time \
+            limit of --check.
+            """
     )
     var seconds: Seconds?
 
     @Option(
         name: .customLong("faults"),
         help: ArgumentHelp(
-            "Which faults. Default: kill,killall, and with --run also pause,answers. With --test: errors,lag,killall,kill,withhold,away,reads, and with --serve also workload.",
+            """
+            The faults to inject. Default: kill,killall, and with --run also pause,answers. With --test: \
+            errors,lag,killall,kill,withhold,away,reads, and with --serve also workload.
+            """,
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
 
@@ -84,7 +93,7 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "A shell command that tests your service, and must end by itself with 0.", valueName: "command"))
+            "A shell command that tests your service, and must exit by itself with code 0.", valueName: "command"))
     var test: String?
 
     @Option(
@@ -94,7 +103,8 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         name: .customLong("run"),
-        help: ArgumentHelp("A shell command that loads the cluster, and need not end.", valueName: "command"))
+        help: ArgumentHelp(
+            "A shell command that generates load on the cluster, and does not have to exit.", valueName: "command"))
     var load: String?
 
     /// What takes the place of the built-in callers.
@@ -108,14 +118,17 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "With --run: how long the command may go on after the faults, before it gets SIGTERM. Above 60, also the time of --check. Default: 10.",
+            """
+            With --run: how long the command may go on after the faults, before it gets SIGTERM. A value above 60 \
+            is also the time limit of --check. Default: 10.
+            """,
             valueName: "seconds"))
     var grace: Seconds?
 
     @Option(
         name: .customLong("setting"),
         help: ArgumentHelp(
-            "With --test or --run: a setting of all nodes, as in shards=3. May be given several times.",
+            "With --test or --run: a setting for all nodes, as in shards=3.",
             valueName: "key=value"))
     var nodeSettings: [String] = []
 
@@ -124,19 +137,22 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         number:
-            "Decides the faults' order, lengths and nodes; without --test, some go to the node that owns most shards then. Default: a new one for each run."
+            """
+            The random seed that determines the order, duration and target of the faults. Without --test, some \
+            faults target the node that leads the most shards at that time. Default: a new one for each run.
+            """
     )
     var seed: UInt64?
 
     @Option(
-        number: "Divides the pause between faults. Default: 1.",
+        number: "Inject faults more often, by dividing the pause between them by this number. Default: 1.",
         in: 1...100)
     var pace: Int64 = 1
 
-    @Option(number: "Concurrent callers. Default: 24.", in: 1...10_000)
+    @Option(number: "The number of concurrent callers. Default: 24.", in: 1...10_000)
     var callers: Int?
 
-    @Option(number: "Counters. Default: 200.", in: 1...1_000_000)
+    @Option(number: "The number of counters. Default: 200.", in: 1...1_000_000)
     var entities: Int?
 
     @Option(
@@ -147,7 +163,10 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "An earlier version of this binary: the nodes begin with it, go on with either, and end with this one.",
+            """
+            An earlier version of this binary, for testing upgrades. The nodes start on that version, switch \
+            between the two, and finish on this one.
+            """,
             valueName: "program"))
     var earlier: String?
 

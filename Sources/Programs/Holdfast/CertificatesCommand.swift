@@ -37,7 +37,7 @@ struct CertificatesAuthority: ParsableCommand {
         commandName: "ca", abstract: "Create a certificate authority: ca.pem and its key, ca.key.",
         discussion: "Replacing the CA invalidates all certificates that it has issued.")
 
-    @Option(number: "How long it is valid. Default: 3650.", valueName: "days")
+    @Option(number: "How many days the certificate is valid. Default: 3650.", valueName: "days")
     var days = 3_650
 
     @Option(help: ArgumentHelp("The CA's name.", valueName: "name"))
@@ -55,13 +55,15 @@ struct CertificatesNode: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "node", abstract: "Create a node's certificate: NAME.pem and its key, NAME.key.")
 
-    @Argument(help: "The name of the files.")
+    @Argument(help: "The base name of the certificate and key files.")
     var name: String
 
-    @Option(help: ArgumentHelp("The host of --advertise or --listen. May be given several times.", valueName: "host"))
+    @Option(
+        help: ArgumentHelp(
+            "A host name or IP address of the node, as in its --advertise or --listen.", valueName: "host"))
     var host: [String]
 
-    @Option(number: "How long it is valid. Default: 365.", valueName: "days")
+    @Option(number: "How many days the certificate is valid. Default: 365.", valueName: "days")
     var days = 365
 
     @OptionGroup var options: CertificateOptions
@@ -75,12 +77,12 @@ struct CertificatesNode: ParsableCommand {
 struct CertificatesClient: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "client", abstract: "Create a client's certificate: NAME.pem and its key, NAME.key.",
-        discussion: "Its holder has full access to the cluster.")
+        discussion: "Anybody who has this certificate and its key has full access to the cluster.")
 
-    @Argument(help: "The name of the files.")
+    @Argument(help: "The base name of the certificate and key files.")
     var name: String
 
-    @Option(number: "How long it is valid. Default: 365.", valueName: "days")
+    @Option(number: "How many days the certificate is valid. Default: 365.", valueName: "days")
     var days = 365
 
     @OptionGroup var options: CertificateOptions

@@ -10,7 +10,10 @@ extension HTTPOperation {
     /// Needs only the role of a query, because the body says whether the request has commands.
     static let atomic = HTTPOperation(
         .post, "/v1/atomic", id: "atomic",
-        "Send up to \(Limits.atomicCommandsMax) commands that all take effect or none, or as many queries for one instant",
+        """
+        Send up to \(Limits.atomicCommandsMax) commands atomically, or as many queries that read at one point in \
+        time
+        """,
         role: .read, scope: .entities, label: "atomic", parameters: [.flowLimit, .idempotencyKey],
         body: .required(.record(["kind": .name, "commands": commandsSchema]).closed), responses: atomicResponses,
         isLimitedByShard: false, firstStep: AtomicOperation.firstStep)
@@ -34,18 +37,26 @@ private let resultsSchema = JSONValue.record(["results": .list(of: resultSchema)
 private let atomicResponses = Responses.common.errors(413, 415)
     .adding(200, "All commands are durable on a majority of the shard's replicas", resultsSchema)
     .adding(
-        202, "Durable, but a message or effect is still open, or was refused or dropped: `unfinished` says which",
+        202,
+        """
+        The request is durable, but a message or effect is still pending, or was refused or dropped. The field \
+        `unfinished` has the details.
+        """,
         resultsSchema
     )
-    .adding(409, "The key was used for other commands, or the cluster's upgrade is not finalized")
+    .adding(409, "The idempotency key was already used for other commands, or the cluster's upgrade is not finalized")
     .adding(410, "An entity was erased after the request with this key")
     .adding(412, "An entity is not at the revision in its `ifRevision`")
     .adding(
-        422, "The command at `index` was refused, so none took effect; with Retry-After if an expiry is pending",
+        422,
+        """
+        The command at `index` was refused, so none took effect. The response has a Retry-After header if an \
+        expiry is pending
+        """,
         .error(["refusal": [:], "id": .entityID, "index": .count])
     )
-    .adding(500, "An entity's code made something that cannot be stored")
-    .adding(504, "It may have happened: retry under the same key to find out")
+    .adding(500, "An entity's code produced a value that cannot be stored")
+    .adding(504, "The outcome is unknown. Retry with the same idempotency key to find out.")
 
 /// Handles `POST /v1/atomic`. Like a single command, it needs no task unless it waits for messages.
 private struct AtomicOperation: Sendable {

@@ -17,7 +17,7 @@ extension HTTPOperation {
             role: .read, label: "cluster", responses: .read(overviewSchema.named("Cluster"))
         ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
         HTTPOperation(
-            .get, "/v1/cluster/log", id: "clusterLog", "List what operators did, oldest first",
+            .get, "/v1/cluster/log", id: "clusterLog", "List the audit log of operators' actions, oldest first",
             role: .operate, label: "cluster", responses: .read(.record(["acts": .objects]))
         ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) },
         HTTPOperation(
@@ -42,10 +42,10 @@ extension HTTPOperation {
     /// The node that answers: its probes, metrics, description and dashboard.
     static let node: [HTTPOperation] = [
         HTTPOperation(
-            .get, "/healthz", id: "alive", "Whether the process should keep running",
+            .get, "/healthz", id: "alive", "Report whether the process should keep running",
             role: nil, label: "health", responses: .read(Health.schema.named("Health")), handler: liveness),
         HTTPOperation(
-            .get, "/readyz", id: "ready", "Whether the node should get requests; if not, why",
+            .get, "/readyz", id: "ready", "Report whether the node is ready for requests, and the reason if it is not",
             role: nil, label: "readiness",
             responses: Responses().errors(400).adding(200, "Ready", Health.schema.named("Health"))
                 .adding(503, "Not ready", Health.schema.named("Health")),

@@ -35,11 +35,17 @@ extension Parameter {
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
     static let flowLimit = Parameter(
         "wait",
-        "Seconds to wait for the end of the command's messages and effects, and of the commands that follow them.",
+        """
+        How many seconds to wait for the command's messages and effects to finish, including the commands that \
+        they trigger.
+        """,
         .integer(in: 0...60))
     static let ifMatch = Parameter(
         "If-Match", in: .header,
-        "Nothing happens unless the entity is at one of these revisions: the ETag of its state. Weak tags never match.",
+        """
+        The request is applied only if the entity is at one of these revisions. Use the ETag from reading its \
+        state. Weak tags never match.
+        """,
         .matching(#"((W/)?"[0-9]{1,19}"(, ?(W/)?"[0-9]{1,19}")*|\*)"#))
 }
 
@@ -52,17 +58,24 @@ extension JSONValue {
 private let commandResult = JSONValue.record(
     ["reply": "{reply}", "receipt": .receipt], optional: ["unfinished": .text, "ignored": .list(of: .text)])
 private let commandResponses = Responses.common.errors(413, 415)
-    .adding(200, "Durable on a majority of the shard's replicas", commandResult)
+    .adding(200, "The command is durable on a majority of the shard's replicas", commandResult)
     .adding(
-        202, "Durable, but a message or effect is still open, or was refused or dropped: `unfinished` says which",
+        202,
+        """
+        The request is durable, but a message or effect is still pending, or was refused or dropped. The field \
+        `unfinished` has the details.
+        """,
         commandResult
     )
-    .adding(409, "The key was used for another command")
+    .adding(409, "The idempotency key was already used for another command")
     .adding(410, "The entity was erased after the command with this key")
-    .adding(412, "The entity's revision does not fit If-Match or If-None-Match")
-    .adding(422, "The entity refused; with Retry-After if an expiry is pending", .error(["refusal": "{refusal}"]))
-    .adding(500, "The entity's code made something that cannot be stored")
-    .adding(504, "It may have happened: retry under the same key to find out")
+    .adding(412, "The entity's revision does not satisfy If-Match or If-None-Match")
+    .adding(
+        422, "The entity refused the command. The response has a Retry-After header if an expiry is pending",
+        .error(["refusal": "{refusal}"])
+    )
+    .adding(500, "The entity's code produced a value that cannot be stored")
+    .adding(504, "The outcome is unknown. Retry with the same idempotency key to find out.")
 
 private func command(_ request: APIRequest) throws -> AnswerStep {
     let target = request.target
@@ -271,7 +284,8 @@ extension [UInt8] {
 
 extension Parameter {
     fileprivate static let members = Parameter(
-        "members", in: .restOfQuery, "The query's fields by name, each read as its type.",
+        "members", in: .restOfQuery,
+        "Each field of the query is a parameter of the same name, and is parsed as the field's type.",
         ["type": "object", "additionalProperties": .text])
 }
 

@@ -15,19 +15,25 @@ extension HTTPOperation {
             parameters: listParameters.map(Parameter.init) + [.limit, .after],
             responses: .read(
                 .record(["entities": .list(of: listedEntity), "next": .nullable(.text)], optional: ["note": .text]),
-                "A page; next is null on the last one. With select, each state is the selected value instead"),
+                """
+                A page of entities. The field `next` is null on the last one. With select, each state is the \
+                selected value instead
+                """),
             handler: list),
         HTTPOperation(
-            .delete, "/v1/entities/{kind}", id: "{kind}-erase-many", "Erase the entities that match, after a count",
+            .delete, "/v1/entities/{kind}", id: "{kind}-erase-many",
+            "Erase the entities that match, if their number is as expected",
             role: .operate, scope: .erasure, label: "list",
             parameters: ListParameter.filters.map(Parameter.init) + [.count, .idempotencyKey],
-            responses: .read(erasureReport, "All are erased")
-                .adding(202, "Not all are erased: count again, and repeat the request", erasureReport)
-                .adding(409, "Another number of entities match; nothing was erased"),
+            responses: .read(erasureReport, "All matching entities were erased")
+                .adding(
+                    202, "Some matching entities were not erased. Count again, and repeat the request", erasureReport
+                )
+                .adding(409, "The number of matching entities differs from `count`, so nothing was erased"),
             handler: eraseMany),
         HTTPOperation(
             .get, "/v1/aggregates/{kind}", id: "{kind}-aggregate",
-            "Count the entities that match, and get a sum, minimum or maximum, also by groups",
+            "Count the entities that match, and get a sum, minimum or maximum, optionally for each group",
             role: .read, scope: .entities, label: "list", parameters: aggregateParameters.map(Parameter.init),
             responses: .read(
                 .record(
@@ -43,16 +49,18 @@ extension HTTPOperation {
             .get, "/v1/entities/{kind}/{id}", id: "{kind}-state", "Read an entity's current or earlier state",
             role: .read, scope: .entities, label: "state", parameters: [.consistency, .revision, .at],
             responses: .read(.record(["state": "{state}", "revision": .count]))
-                .adding(304, "If-None-Match names its revision", .null)
+                .adding(304, "If-None-Match names the entity's current revision", .null)
                 .adding(409, "The state at that time is not known, because a clock was ahead")
-                .adding(412, "If-Match does not name its revision"),
+                .adding(412, "If-Match does not name the entity's current revision"),
             isLimitedByShard: true, firstStep: state),
         HTTPOperation(
             .delete, "/v1/entities/{kind}/{id}", id: "{kind}-erase", "Erase an entity on all nodes",
             role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey, .ifMatch],
-            responses: .read(.reference("Any"), "The nodes that have erased it, and those that have not yet")
-                .adding(409, "Its shard is too busy").adding(504, "It may have been erased: retry with the same key")
-                .adding(412, "The entity's revision does not fit If-Match"),
+            responses: .read(.reference("Any"), "The nodes that have erased the entity, and those that have not yet")
+                .adding(409, "The entity's shard is too busy").adding(
+                    504, "The entity may have been erased. Retry with the same idempotency key."
+                )
+                .adding(412, "The entity's revision does not satisfy If-Match"),
             handler: erase),
     ]
 }
@@ -137,9 +145,13 @@ private func aggregate(_ request: APIRequest) async throws -> Answer {
 // MARK: States
 
 extension Parameter {
-    fileprivate static let revision = Parameter("revision", "The state after that many events.", .revision)
+    fileprivate static let revision = Parameter("revision", "Return the state after this many events.", .revision)
     fileprivate static let at = Parameter(
-        "at", "The state after the events that were recorded up to this time. Not together with revision.",
+        "at",
+        """
+        Return the state after the events that were recorded up to this time. This cannot be combined with \
+        `revision`.
+        """,
         ["type": "string", "format": "date-time"])
 }
 

@@ -13,13 +13,13 @@ extension HTTPOperation {
             "List an entity's events, oldest first; follow them with `Accept: text/event-stream`",
             role: .read, scope: .entities, label: "events", parameters: [.consistency, .after, .limit],
             responses: .read(.record(["events": .list(of: eventSchema), "more": .flag]))
-                .adding(409, "The entity has no such revision, as after a restore"),
+                .adding(409, "The entity has no such revision, for example after a restore"),
             handler: listEvents)
     ]
 }
 
 extension Parameter {
-    fileprivate static let after = Parameter("after", "Only events with a higher revision.", .revision)
+    fileprivate static let after = Parameter("after", "Include only events with a higher revision.", .revision)
 }
 
 private let eventSchema = JSONValue.record(

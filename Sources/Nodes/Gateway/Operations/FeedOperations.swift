@@ -45,7 +45,7 @@ extension HTTPOperation {
 extension Parameter {
     fileprivate static let after = Parameter(
         "after", "Start after this `position` of an earlier response, or at `now`.")
-    fileprivate static let type = Parameter("type", "Only events with these names, separated by commas.")
+    fileprivate static let type = Parameter("type", "Include only events with these names, separated by commas.")
 }
 
 private let eventSchema = JSONValue.record(
@@ -56,7 +56,7 @@ private let feedResponses = Responses.read(
     .record(["events": .list(of: eventSchema), "position": .text, "more": .flag]).named("{kind}-feed-page"),
     "Events, and the position after them"
 )
-.errors(413, 415).adding(409, "The position is of another cluster or kind, or from before a restore")
+.errors(413, 415).adding(409, "The position is from another cluster or kind, or from before a restore")
 
 private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Answer {
     guard query.types.count <= EventSelection.typesMax else {

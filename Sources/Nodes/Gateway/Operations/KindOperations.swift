@@ -11,7 +11,7 @@ extension HTTPOperation {
     /// The kinds' settings, the versions of their code, and rebuilding states with it.
     static let kinds: [HTTPOperation] = [
         HTTPOperation(
-            .get, "/v1/kinds", id: "kinds", "Show which code versions run and serve where",
+            .get, "/v1/kinds", id: "kinds", "Show each kind's code version on every node and shard",
             role: .read, scope: .entities, label: "cluster", responses: .read(), handler: listKinds),
         HTTPOperation(
             .post, "/v1/kinds/activate", id: "activateKind", "Activate a code version before most nodes run it",

@@ -14,7 +14,8 @@ extension HTTPOperation {
             role: .read, scope: .entities, label: "outbox", parameters: [.kind, .parked],
             responses: .read(.record(["items": .objects]).named("Outbox")), handler: outbox),
         HTTPOperation(
-            .post, "/v1/outbox/retry", id: "retryWork", "Retry parked items: one, all, or a kind's or handler's",
+            .post, "/v1/outbox/retry", id: "retryWork",
+            "Retry parked items: one item, all items, or those of a kind or a handler",
             role: .operate,
             body: .required(selectionSchema),
             handler: retry),
@@ -53,9 +54,9 @@ extension HTTPOperation {
 // MARK: The outbox
 
 extension Parameter {
-    fileprivate static let kind = Parameter("kind", "Only those of this kind's entities.")
+    fileprivate static let kind = Parameter("kind", "Include only items from entities of this kind.")
     fileprivate static let parked = Parameter(
-        "parked", "Only those that wait for an operator.", .oneOf(["true", "false"]))
+        "parked", "Include only parked items, which wait for an operator.", .oneOf(["true", "false"]))
 }
 
 /// Lists at most one full page.

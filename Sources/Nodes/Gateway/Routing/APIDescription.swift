@@ -206,7 +206,7 @@ struct Responses: Sendable {
         403: "The token does not allow this, or a page of another site sent it",
         404: "Something that the request names does not exist",
         409: "The cluster refuses",
-        410: "The history is trimmed or erased",
+        410: "The requested history has been trimmed or erased",
         413: "The body is too large",
         415: "The body is not JSON",
         500: "The entity cannot be read",

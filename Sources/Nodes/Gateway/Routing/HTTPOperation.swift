@@ -130,10 +130,13 @@ struct Parameter: Sendable {
 
     static let consistency = Parameter(
         "consistency",
-        "linearizable: includes every acknowledged command (the default). local: what one replica has applied.",
+        """
+        A linearizable read (the default) includes every acknowledged command. A local read uses one replica, \
+        which may be stale.
+        """,
         .oneOf(["linearizable", "local"]))
     static let limit = Parameter(
-        "limit", "The most items on a page; \(pageSize) by default.", .integer(in: 1...Int64(pageSizeMax)))
+        "limit", "The maximum number of items on a page; \(pageSize) by default.", .integer(in: 1...Int64(pageSizeMax)))
     static let pageSize = 100
     static let pageSizeMax = Int(EntityHistory.limitMax)
 }

@@ -25,21 +25,25 @@ struct ArchiveRun: AsyncParsableCommand {
         abstract: "Archive a running cluster until this command is ended.",
         discussion: """
             Every acknowledged command is archived within 15 s, and commands do not wait for the archive. One archiver \
-            runs at a time; others wait to take over. Nodes do the same with their setting `archive`.
+            runs at a time; others wait to take over. Nodes can also run the archiver themselves, with the setting \
+            `archive`.
 
-            From the first run on, nodes with --retain trim only what is archived, also while no archiver runs, until \
-            `holdfast archive stop`.
+            From the first run on, nodes with --retain trim only what is archived, even while no archiver is running, \
+            until you run `holdfast archive stop`.
             """)
 
     @Option(help: .archive, completion: .directory)
     var to: String
 
     @Option(
-        help: ArgumentHelp("How far back restores must reach, as in 30d. Default: forever.", valueName: "time"),
+        help: ArgumentHelp(
+            """
+            The retention period: how far into the past you must be able to restore, as in 30d. Default: forever.
+            """, valueName: "time"),
         transform: duration)
     var reach: Duration?
 
-    @Flag(help: "Delete what no restore within --reach needs. Those events are then gone for good.")
+    @Flag(help: "Permanently delete archived data that is not needed to restore to a time within --reach.")
     var prune = false
 
     @Option(
@@ -160,11 +164,12 @@ struct ArchiveFetch: AsyncParsableCommand {
         commandName: "fetch",
         abstract: "Write an archive's events into one SQLite file.",
         discussion: """
-            It needs no cluster. The file has a journal's views; `events` shows each event once, also those that the \
-            nodes have trimmed, and none of an erased entity. It has no states.
+            This command needs no cluster. The file has the same SQL views as a journal. The `events` view shows each \
+            event once, including events that the nodes have trimmed, but not those of erased entities. The file \
+            contains no entity states.
 
-            With --since or --until, it refuses if the archive may lack events of that time. If the range goes past \
-            the archive's end and its cluster can be reached, it first does what `holdfast archive wait` does.
+            With --since or --until, the command fails if the archive may lack events in that range. If the range goes \
+            past the archive's end and its cluster can be reached, it first does what `holdfast archive wait` does.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -173,25 +178,30 @@ struct ArchiveFetch: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The file to create; it must not exist.", valueName: "file"), completion: .file())
     var to: String
 
-    @Option(help: ArgumentHelp("Only this kind.", valueName: "kind"))
+    @Option(help: ArgumentHelp("Fetch only events of this kind.", valueName: "kind"))
     var kind: String?
 
-    @Option(help: ArgumentHelp("Only entities with this id.", valueName: "id"))
+    @Option(help: ArgumentHelp("Include only entities with this id.", valueName: "id"))
     var entity: String?
 
     @Option(
         help: ArgumentHelp(
-            "Only what was recorded then or later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago.", valueName: "time"
+            "Fetch only events recorded at or after this time: 2026-03-01T12:00:00Z, or 10m for ten minutes ago.",
+            valueName: "time"
         ),
         transform: { try PastMoment($0, now: Date()).time })
     var since: WallTime?
 
     @Option(
-        help: ArgumentHelp("Only what was recorded then or earlier.", valueName: "time"),
+        help: ArgumentHelp("Fetch only events recorded at or before this time.", valueName: "time"),
         transform: { try PastMoment($0, now: Date()).time })
     var until: WallTime?
 
-    @Flag(help: "Fetch what there is, and name the gaps, if the archive is damaged or lacks events of that time.")
+    @Flag(
+        help: """
+            If the archive is damaged or lacks events in the time range, fetch the available events and report the \
+            gaps.
+            """)
     var partial = false
 
     @OptionGroup var store: StoreOptions
@@ -244,9 +254,10 @@ struct ArchiveErase: AsyncParsableCommand {
         commandName: "erase",
         abstract: "Remove erased entities from an archive that is no longer written.",
         discussion: """
-            It needs no cluster, only the list from `holdfast cluster erasures`. The list may be from a cluster that \
-            was restored from this archive, also with more shards. It reads the whole archive twice, and can be \
-            repeated. The entities are then gone for good, also for restores to earlier points in time.
+            This command needs no cluster, only the list from `holdfast cluster erasures`. The list may be from a \
+            cluster that was restored from this archive, even with more shards. The command reads the whole archive \
+            twice, and is safe to run again. The entities are removed permanently, even from restores to earlier \
+            points in time.
             """)
 
     @Option(help: .archive, completion: .directory)

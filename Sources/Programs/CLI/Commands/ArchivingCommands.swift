@@ -43,14 +43,14 @@ struct ArchiveWait: AsyncParsableCommand {
 struct ArchiveBegin: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "begin",
-        abstract: "Begin a new archive while the nodes run, as after the old one was lost.",
+        abstract: "Begin a new archive while the nodes run, for example after the old one was lost.",
         discussion: """
-            The archiver begins it at its own address, which must be empty or have an earlier archive of this cluster. \
-            So first replace the disk, move the old objects away, or restart the archivers with another address. Check \
-            that a disk is mounted there.
+            The archiver creates the new archive at its configured address, which must be empty or contain an earlier \
+            archive of this cluster. So first replace the disk, move the old objects away, or restart the archivers \
+            with another address. Check that a disk is mounted there.
 
-            Nodes with --retain trim nothing in between. The new archive gets all that they still have; older events \
-            are only in the old one, which later erasures do not reach.
+            Nodes with --retain trim no entries during the switch. The new archive receives all entries that the nodes \
+            still have. Older events remain only in the old archive, to which later erasures are not applied.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -84,7 +84,7 @@ struct ArchiveStop: AsyncParsableCommand {
         abstract: "Stop archiving for good, so that --retain no longer waits for the archive.",
         discussion: """
             First end `holdfast archive run`, and restart all nodes without the setting `archive`. The archive stays \
-            as it is and can still be restored; later erasures do not reach it.
+            as it is and can still be restored; later erasures are not applied to it.
             """)
 
     @OptionGroup var cluster: ClusterOptions

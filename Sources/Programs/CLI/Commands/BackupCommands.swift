@@ -138,7 +138,7 @@ struct JournalRestore: AsyncParsableCommand {
 
             Revisions, times and request ids are preserved. With --until, each shard is restored up to its last entry \
             recorded by that time, according to its leaders' clocks. For a backup, the command first prints how much \
-            is left out. From an archive it needs room for twice the result.
+            is left out. Restoring from an archive needs free disk space of twice the restored journal's size.
             """)
 
     @Option(
@@ -156,7 +156,10 @@ struct JournalRestore: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Leave out what was recorded later: 2026-03-01T12:00:00Z, or 10m for ten minutes ago (s, m, h, d).",
+            """
+            Restore only entries that were recorded up to this time: 2026-03-01T12:00:00Z, or 10m for ten minutes \
+            ago (s, m, h, d).
+            """,
             valueName: "time"),
         transform: { try PastMoment($0, now: Date()).time })
     var until: WallTime?
@@ -168,17 +171,20 @@ struct JournalRestore: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Give a kind a multiple of its number of shards: counter=40. Repeat it for further kinds.",
+            "Increase a kind's number of shards to a multiple of the current number, as in counter=40.",
             valueName: "kind=count"))
     var shards: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Give these kinds tags, for atomic requests: counter,ledger. No stored id may have a tag yet.",
+            """
+            Enable tags, which atomic requests need, for these kinds, as in counter,ledger. None of their existing \
+            ids may contain a tag.
+            """,
             valueName: "names"))
     var taggedKinds: String?
 
-    @Flag(help: "Restore even if a backup lacks shards, which then start empty, or some shards' newest entries.")
+    @Flag(help: "Restore even if the backup lacks whole shards or their newest entries. Missing shards start empty.")
     var partial = false
 
     @Flag(help: "Check the backup and show what would be restored, without creating the directory.")

@@ -19,10 +19,12 @@ struct BenchCommand: AsyncParsableCommand {
               bench --kind account --command transfer --payload '{"to":"\(BenchWork.other)","cents":1}'
             """)
 
-    @Option(number: "Concurrent requests. Default: 256.", in: 1...100_000)
+    @Option(number: "The number of concurrent requests. Default: 256.", in: 1...100_000)
     var callers = 256
 
-    @Option(number: "Entities: bench-0, bench-1 and so on. Default: 1000.", in: 1...10_000_000)
+    @Option(
+        number: "The number of entities, which are named bench-0, bench-1 and so on. Default: 1000.", in: 1...10_000_000
+    )
     var entities = 1_000
 
     @Option(help: "How long to run.")
@@ -34,13 +36,13 @@ struct BenchCommand: AsyncParsableCommand {
     @Flag(help: "Use each entity once, in order, and then stop.")
     var once = false
 
-    @Option(help: ArgumentHelp("The entities' kind. Default: counter.", valueName: "name"))
+    @Option(help: ArgumentHelp("The entities' kind.", valueName: "name"))
     var kind = Counter.kind
 
-    @Option(help: ArgumentHelp("The command to send. Default: increment.", valueName: "name"))
+    @Option(help: ArgumentHelp("The command to send.", valueName: "name"))
     var command = "increment"
 
-    @Option(help: ArgumentHelp("The command as JSON. Default: {\"by\":1}.", valueName: "json"))
+    @Option(help: ArgumentHelp("The command's fields as a JSON object.", valueName: "json"))
     var payload = #"{"by":1}"#
 
     @OptionGroup var cluster: ClusterOptions

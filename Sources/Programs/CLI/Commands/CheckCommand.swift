@@ -11,11 +11,12 @@ struct CheckCommand: AsyncParsableCommand {
         abstract: "Check before a rollout that this binary can read all existing data.",
         discussion: """
             Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a temporary \
-            backup). It compares the fields of states and events with the recorded schema, reads every event, \
-            and rebuilds every stored state. A stored field that no code reads and no upcast removes fails the check.
+            backup). It compares the fields of states and events with the recorded schema, reads every event, and \
+            rebuilds every stored state. A stored field that no code reads and no upcast removes fails the check.
 
-            Exits with 0 if all data is readable and states only change in kinds with a raised version, with 1 \
-            otherwise, and with 74 if the file is damaged.
+            Exits with 0 if all data is readable and every rebuilt state equals the stored one. States may differ only \
+            in a kind whose version number you have increased. Otherwise the exit code is 1, or 74 if the file is \
+            damaged.
             """)
 
     @OptionGroup var source: SourceOptions

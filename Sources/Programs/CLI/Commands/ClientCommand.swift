@@ -6,9 +6,9 @@ struct ClientCommand: ShowingCommand {
         commandName: "client",
         abstract: "Generate a Python or TypeScript client for this binary's entities.",
         discussion: """
-            One file without dependencies, for Python 3.11 or newer, or for Node.js 20 or newer and browsers. The \
-            client uses HTTP (--http), retries commands under one idempotency key, and follows feeds. Generate it \
-            again when your kinds change.
+            The client is one file without dependencies, for Python 3.11 or newer, or for Node.js 20 or newer and \
+            browsers. The client uses HTTP (--http), retries commands under one idempotency key, and follows feeds. \
+            Generate it again when your kinds change.
             """)
 
     @Argument(help: "The language.")

@@ -25,8 +25,8 @@ struct ClusterStatusCommand: AsyncParsableCommand, ShowingCommand {
         commandName: "status",
         abstract: "Show the cluster's problems, nodes and shard leaders.",
         discussion: """
-            Each problem comes with its start, its nodes and what to do. A node that reaches no coordinator shows \
-            what it knows, and the command exits with 69.
+            Each problem is listed with its start time, the affected nodes and a remedy. If the node cannot reach the \
+            cluster's coordinator, the command shows that node's own view, which may be stale, and exits with 69.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -60,7 +60,8 @@ struct ClusterShards: AsyncParsableCommand, ShowingCommand {
         abstract: "List the shards: their leaders, their replicas, and which of them are behind.",
         discussion: """
             In REPLICAS, `1 2 3` are the nodes with a replica, `+4` is being added, and `-2` is being removed. The \
-            directory is listed as a shard; nodes in parentheses follow it without a vote.
+            cluster's metadata group is listed as the shard `directory`; nodes in parentheses are its non-voting \
+            replicas.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -114,7 +115,7 @@ struct ClusterMove: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The shard, as in counter/7.", valueName: "shard"))
     var shard: String
 
-    @Argument(help: ArgumentHelp("The node's number or name, or any.", valueName: "node"))
+    @Argument(help: ArgumentHelp("The node's number or name, or `any` to let the cluster choose.", valueName: "node"))
     var node: String
 
     @OptionGroup var cluster: ClusterOptions
@@ -270,8 +271,8 @@ struct ClusterErasures: AsyncParsableCommand {
             An older backup still contains entities that were erased later. Keep a recent list with your backups, and \
             pass it to `journal restore --erasures`.
 
-            The file has keyed hashes of the ids, and the keys. As that is enough to test guessed ids, only its owner \
-            may read it.
+            The file contains keyed hashes of the erased ids, and the hash keys. Anybody who has it can test whether \
+            an id was erased, so it is readable only by its owner.
             """)
 
     @Option(help: ArgumentHelp("The file to write or replace.", valueName: "file"), completion: .file())
@@ -298,7 +299,7 @@ struct ClusterErasures: AsyncParsableCommand {
 struct ClusterLog: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "log",
-        abstract: "List what operators did, oldest first.",
+        abstract: "List the audit log of operators' actions, oldest first.",
         discussion: """
             CALLER is the name in the certificate or token. SOURCE is `http`, `--heal`, or the user and host that the \
             command line stated. The cluster keeps \(DirectoryState.actsMax) audit records, without entities' ids.

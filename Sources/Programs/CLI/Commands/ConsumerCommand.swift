@@ -40,7 +40,7 @@ struct ConsumerReset: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reset",
         abstract: "Move a consumer to another position in its feed.",
-        discussion: "A running reader stops with an error. Start it again.")
+        discussion: "If the consumer has a running reader, that reader stops with an error, and you must restart it.")
 
     @Argument(help: "The consumer's name.")
     var name: String

@@ -16,15 +16,15 @@ struct CounterIncrement: AsyncParsableCommand {
         commandName: "increment",
         abstract: "Add to a counter and print its new value.",
         discussion: """
-            A step that would cross --min or --max is refused with exit code 65, and changes nothing. For 100 calls a \
-            minute: counter increment alice --max 100 --expires-in 60
+            An increment that would cross --min or --max is refused with exit code 65, and changes nothing. For \
+            example, to allow 100 calls a minute: counter increment alice --max 100 --expires-in 60
 
-            An increment that is repeated with the same --request-id counts once, and prints its first result. Ids \
-            are remembered for at least ten minutes or as long as `kinds set` says, and while they are among the last \
-            100,000 of their shard.
+            An increment that is repeated with the same --request-id counts once, and prints its first result. A \
+            request id is remembered for ten minutes, or for the period set with `kinds set`, and beyond that while it \
+            is among the newest 100,000 of its shard.
             """)
 
-    @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The counter's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
     @Option(
@@ -35,13 +35,13 @@ struct CounterIncrement: AsyncParsableCommand {
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Refuse a negative amount if the value would end below this.", valueName: "n"),
+        help: ArgumentHelp("Refuse a negative amount if the value would end up below this limit.", valueName: "n"),
         transform: WholeNumber.option)
     var min: Int64?
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Refuse a positive amount if the value would end above this.", valueName: "n"),
+        help: ArgumentHelp("Refuse a positive amount if the value would end up above this limit.", valueName: "n"),
         transform: WholeNumber.option)
     var max: Int64?
 
@@ -68,14 +68,16 @@ struct CounterIncrement: AsyncParsableCommand {
 struct CounterSet: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "set",
-        abstract: "Set a counter and print its value before.",
-        discussion: "It cancels an expiry.")
+        abstract: "Set a counter and print its previous value.",
+        discussion: "Setting a counter cancels its pending expiry.")
 
-    @Argument(help: ArgumentHelp("The counter: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The counter's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
     /// A list, as the parser would otherwise take a negative number for an option.
-    @Argument(parsing: .allUnrecognized, help: ArgumentHelp("The new value; may be negative.", valueName: "n"))
+    @Argument(
+        parsing: .allUnrecognized,
+        help: ArgumentHelp("The new value: exactly one integer, which may be negative.", valueName: "n"))
     var words: [String]
 
     @OptionGroup var sender: CounterSender
@@ -122,11 +124,11 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
         commandName: "get",
         abstract: "Print the values of counters.",
         discussion: """
-            A counter without events is 0. For several counters, each line has id and value, separated by a tab; they \
-            are not read at one point in time.
+            A counter without events has the value 0. For several counters, each line contains an id and a value, \
+            separated by a tab. The counters are not read at a single point in time.
             """)
 
-    @Argument(help: ArgumentHelp("The counters, each 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The ids of the counters, each 1 to 512 bytes of UTF-8.", valueName: "id"))
     var ids: [String]
 
     @OptionGroup var options: ReadOptions

@@ -15,7 +15,7 @@ struct DevCommand: AsyncParsableCommand {
 
     private static let nodesMax = 9
 
-    @Option(number: "How many nodes, 1 to \(nodesMax).", valueName: "nodes", in: 1...nodesMax)
+    @Option(number: "The number of nodes, 1 to \(nodesMax).", valueName: "nodes", in: 1...nodesMax)
     var nodes = 3
 
     @Option(

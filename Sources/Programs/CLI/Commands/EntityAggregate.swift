@@ -9,9 +9,10 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
         commandName: "aggregate",
         abstract: "Count entities, or print the sum, minimum or maximum of a value.",
         discussion: """
-            Prints what is asked for, in the order count, sum, min, max and separated by tabs; by default the count. A \
-            value is a field of the state or an SQLite expression. The result is exact and from all shards, or the \
-            command fails. With --group-by, it prints a line for each group, which begins with its key. For example:
+            Prints the requested results in the order count, sum, min, max, separated by tabs. By default, it prints \
+            only the count. A value is a field of the state or an SQLite expression. The result is exact and covers \
+            all shards; otherwise the command fails. With --group-by, it prints a line for each group, which begins \
+            with its key. For example:
               entity aggregate counter --sum balance --prefix acme:2026-12
               entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"
             """)
@@ -22,13 +23,16 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
     @Flag(help: "Print the number of entities that have events and match.")
     var count = false
 
-    @Option(help: ArgumentHelp("Print the sum of this value, an integer for each entity.", valueName: "value"))
+    @Option(
+        help: ArgumentHelp(
+            "Print the sum of this field or SQLite expression, which must be an integer for each entity.",
+            valueName: "value"))
     var sum: String?
 
-    @Option(help: ArgumentHelp("Print the minimum of this value.", valueName: "value"))
+    @Option(help: ArgumentHelp("Print the minimum of this field or SQLite expression.", valueName: "value"))
     var min: String?
 
-    @Option(help: ArgumentHelp("Print the maximum of this value.", valueName: "value"))
+    @Option(help: ArgumentHelp("Print the maximum of this field or SQLite expression.", valueName: "value"))
     var max: String?
 
     @OptionGroup var grouping: GroupOptions
@@ -50,7 +54,10 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
 }
 
 struct GroupOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Aggregate separately for each value of this; at most 100,000.", valueName: "value"))
+    @Option(
+        help: ArgumentHelp(
+            "Group the entities by this field or SQLite expression. At most 100,000 groups are allowed.",
+            valueName: "value"))
     var groupBy: String?
 }
 

@@ -20,7 +20,7 @@ struct EntityAtomic: AsyncParsableCommand {
             The kind must have tags (see `node --tagged-kinds`), and all ids must have the same tag, here @acme. With \
             "query" instead of "command" in every item, the entities are read at one instant.
 
-            Prints each id and its reply, separated by a tab. If an entity refuses, the exit code is 65.
+            Prints each id and its reply, separated by a tab. If an entity refuses its command, the exit code is 65.
             """)
 
     @Argument(help: ArgumentHelp("The request as JSON, or - for standard input.", valueName: "file"))

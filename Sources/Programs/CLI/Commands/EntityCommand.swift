@@ -27,8 +27,9 @@ struct EntitySend: AsyncParsableCommand {
         discussion: """
             For example: entity send counter alice increment '{"by": 10}'
 
-            A command that is repeated with the same --request-id takes effect once, and prints its first reply. Ids \
-            are remembered for at least ten minutes, and as long as they are among the last 100,000 of their shard.
+            A command that is repeated with the same --request-id takes effect once, and prints its first reply. A \
+            request id is remembered for ten minutes, or for the period set with `kinds set`, and beyond that while it \
+            is among the newest 100,000 of its shard.
             """)
 
     @OptionGroup var entity: EntityArguments
@@ -36,7 +37,7 @@ struct EntitySend: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The command's name.", valueName: "command"))
     var name: String
 
-    @Argument(help: ArgumentHelp("The command as JSON.", valueName: "json"))
+    @Argument(help: ArgumentHelp("The command's fields as a JSON object.", valueName: "json"))
     var payload = "{}"
 
     @OptionGroup var options: SendOptions
@@ -66,7 +67,7 @@ struct EntityAsk: AsyncParsableCommand, ShowingCommand {
     @Argument(help: ArgumentHelp("The query's name.", valueName: "query"))
     var name: String
 
-    @Argument(help: ArgumentHelp("The query as JSON.", valueName: "json"))
+    @Argument(help: ArgumentHelp("The query's fields as a JSON object.", valueName: "json"))
     var payload = "{}"
 
     @OptionGroup var options: ReadOptions
@@ -136,7 +137,8 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     var orderBy: String?
 
     @Option(
-        help: ArgumentHelp("The most entities to list. Default: all.", valueName: "n"), transform: WholeNumber.option)
+        help: ArgumentHelp("The maximum number of entities to list. Default: all.", valueName: "n"),
+        transform: WholeNumber.option)
     var limit: Int?
 
     @Option(help: ArgumentHelp("Continue from the cursor that a list with --limit printed.", valueName: "cursor"))
@@ -255,15 +257,16 @@ struct EntityRebuild: AsyncParsableCommand {
         commandName: "rebuild",
         abstract: "Rebuild the states of a kind, or of one entity, from their events.",
         discussion: """
-            Runs on every node. Use it when states are wrong but their events are right; it also ends a quarantine \
-            that a state has caused. Events are not changed. An entity whose events are trimmed keeps its state.
+            The rebuild runs on every node. Use it when states are wrong but their events are right; it also ends the \
+            quarantine of an entity if its stored state was the cause. Events are not changed. An entity whose events \
+            are trimmed keeps its state.
             """,
         aliases: ["remake"])
 
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity. Default: all of the kind.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's id. Default: all entities of the kind.", valueName: "id"))
     var id: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -284,7 +287,7 @@ struct EntityArguments: ParsableArguments {
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
     /// Connects to the cluster, and runs `body` with the entity.
@@ -294,7 +297,12 @@ struct EntityArguments: ParsableArguments {
 }
 
 struct SendOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("An id of 1 to 255 bytes for safe retries. Default: a random one.", valueName: "id"))
+    @Option(
+        help: ArgumentHelp(
+            """
+            An idempotency key of 1 to 255 bytes. A retry with the same key takes effect only once. Default: a random \
+            one.
+            """, valueName: "id"))
     var requestID: String?
 
     @Option(
@@ -310,27 +318,31 @@ struct SendOptions: ParsableArguments {
 }
 
 struct ReadOptions: ParsableArguments {
-    @Option(help: "linearizable: sees all acknowledged commands; local: reads one replica, which may be stale.")
+    @Option(
+        help: "A linearizable read sees all acknowledged commands. A local read uses one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
 }
 
 struct PastOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "As it was at this time: 2026-12-22T00:00:00Z, or how long ago: 10m, 3d.", valueName: "time"),
+            """
+            Read the state as of a past time: a timestamp such as 2026-12-22T00:00:00Z, or an age such as 10m or \
+            3d.
+            """, valueName: "time"),
         transform: { Moment(try PastMoment($0, now: Date()).time) })
     var at: Moment?
 }
 
 /// Selects some entities of a kind.
 struct FilterOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Only ids that begin with this.", valueName: "text"))
+    @Option(help: ArgumentHelp("Include only entities whose ids begin with this prefix.", valueName: "text"))
     var prefix: String?
 
     @Option(
         name: .customLong("where"),
         help: ArgumentHelp(
-            "Only entities that match this SQLite expression over id, revision, state and its fields.",
+            "Include only entities that match this SQLite expression over id, revision, state and its fields.",
             valueName: "expression"))
     var condition: String?
 

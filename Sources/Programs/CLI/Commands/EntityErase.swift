@@ -11,37 +11,44 @@ struct EntityErase: AsyncParsableCommand {
         commandName: "erase",
         abstract: "Erase the state, events and id of an entity, or of many, on all nodes.",
         discussion: """
-            The entity returns to its initial state, but its revisions continue. Events of other entities that \
-            mention it, and older backups, are not changed. Nodes that are down erase it when they return; the output \
-            lists them.
+            The entity returns to its initial state, but its revision number is not reset. Events of other entities \
+            that mention it, and older backups, are not changed. Nodes that are down erase it when they return; the \
+            output lists them.
 
-            With --prefix or --where it first counts the entities that match, and shows some; without --yes that is \
-            all. It erases only those, and leaves any that change after the count. It is safe to interrupt and to run \
-            again. Ids whose commands were all refused are erased too, unless --where reads more than the id.
+            With --prefix or --where, the command first counts the matching entities and shows some of them. Without \
+            --yes, it stops there. It erases only the entities that it counted, and skips any that have changed since. \
+            It is safe to interrupt and to run again. Ids whose commands were all refused are erased too, unless \
+            --where reads more than the id.
             """)
 
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity, unless --prefix or --where is given.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's id, unless --prefix or --where is given.", valueName: "id"))
     var id: String?
 
     @OptionGroup var filter: FilterOptions
 
     @Option(
-        help: ArgumentHelp("Erase nothing unless exactly so many entities match.", valueName: "n"),
+        help: ArgumentHelp("Erase nothing unless exactly this many entities match.", valueName: "n"),
         transform: WholeNumber.option)
     var count: Int?
 
-    @Flag(help: "Confirm; this cannot be undone.")
+    @Flag(help: "Confirm the operation, which cannot be undone.")
     var yes = false
 
-    @Flag(help: "Wait until every node has erased it; for many, all that was erased of the kind.")
+    @Flag(
+        help: """
+            Wait until every node has erased the entity. With --prefix or --where, wait for all erasures of the kind.
+            """)
     var wait = false
 
     @Option(
         help: ArgumentHelp(
-            "An id of 1 to 255 bytes, so that a retry does not erase what was written since. Default: a random one.",
+            """
+            An idempotency key of 1 to 255 bytes, so that a retry does not erase what was written since. Default: \
+            a random one.
+            """,
             valueName: "id"))
     var requestID: String?
 

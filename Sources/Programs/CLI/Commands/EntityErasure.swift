@@ -7,19 +7,19 @@ import HoldfastProtocol
 struct EntityErasure: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "erasure",
-        abstract: "Show or wait until an erased entity has left all journals.",
+        abstract: "Show whether an erased entity has been removed from all journals.",
         discussion: """
-            It erases nothing, so it is safe after the id was used again. Without an id it covers all erasures of the \
-            kind.
+            This command erases nothing, so it is safe even if the id has been reused. Without an id it covers all \
+            erasures of the kind.
             """)
 
     @Argument(help: "The entity's kind, as in counter.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The erased entity. Default: all of the kind.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The erased entity's id. Default: all entities of the kind.", valueName: "id"))
     var id: String?
 
-    @Flag(help: "Wait until no node is pending.")
+    @Flag(help: "Wait until every node has completed the erasure.")
     var wait = false
 
     @OptionGroup var cluster: ClusterOptions

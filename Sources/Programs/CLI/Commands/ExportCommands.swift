@@ -11,8 +11,8 @@ struct JournalExport: ParsableCommand {
         commandName: "export",
         abstract: "Export a journal or a backup as JSON lines.",
         discussion: """
-            One entry a line, with its shard, index and time; `docs/reference/journal-format.md` describes the lines. \
-            `holdfast journal import` creates a new cluster from the export.
+            Each line contains one log entry, with its shard, index and time; `docs/reference/journal-format.md` \
+            describes the lines. `holdfast journal import` creates a new cluster from the export.
 
             The export of a running node is a consistent snapshot. The node's write-ahead log grows until the export \
             ends, so export a backup instead if the node is busy and its journal is large.
@@ -78,7 +78,8 @@ struct JournalImport: ParsableCommand {
     @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
     var data: String
 
-    @Flag(help: "Import even if the export lacks entries, so that messages between entities may be lost or doubled.")
+    @Flag(
+        help: "Import even if the export lacks entries. Messages between entities may then be lost or delivered twice.")
     var partial = false
 
     @OptionGroup var output: OutputOptions

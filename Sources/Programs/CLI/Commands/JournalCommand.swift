@@ -36,8 +36,11 @@ struct JournalOption: ParsableArguments {
 struct JournalStatusCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show whose journal it is, whether its views are complete, and the extent of each shard's log.",
-        discussion: "The views show events up to COMMITTED; entities are stored as of CHECKPOINT.")
+        abstract: "Show a journal's node, whether its SQL views are complete, and the range of each shard's log.",
+        discussion: """
+            COMMITTED is the index of the last log entry that the journal records as committed; the SQL views show \
+            events up to that entry. CHECKPOINT is the index at which the entities' states were last saved.
+            """)
 
     @OptionGroup var journal: JournalOption
     @OptionGroup var output: OutputOptions
@@ -113,10 +116,12 @@ struct JournalEvents: ShowingCommand {
         abstract: "List the committed events, in the order in which this node wrote them.",
         discussion: "Prints time, entity, revision and event. The cluster's own events appear as `directory`.")
 
-    @Option(help: ArgumentHelp("Only this entity's events: its id, or KIND/ID.", valueName: "entity"))
+    @Option(help: ArgumentHelp("List only the events of this entity. Give its id, or KIND/ID.", valueName: "entity"))
     var entity: String?
 
-    @Flag(help: "With --entity: print its rows' positions, for SELECT … FROM events WHERE position IN (…).")
+    @Flag(
+        help: "With --entity: print the positions of the entity's rows, for SELECT … FROM events WHERE position IN (…)."
+    )
     var positions = false
 
     @OptionGroup var journal: JournalOption
@@ -175,10 +180,10 @@ struct JournalRetention: ShowingCommand {
         commandName: "retention",
         abstract: "Show how much history each shard has, and how much --retain would delete.",
         discussion: """
-            By default a node keeps the whole history. `holdfast node --retain N` keeps the newest N entries of \
-            each shard. Older entries are deleted once a majority of the shard's replicas has a \
-            checkpoint that includes them. Entities' states, request ids and revisions stay, their older events do \
-            not. `holdfast journal compact` then makes the file smaller.
+            By default a node keeps the whole history. `holdfast node --retain N` keeps the newest N entries of each \
+            shard. Older entries are deleted once a majority of the shard's replicas has a checkpoint that includes \
+            them. Entities' states, request ids and revisions are kept, but their older events are deleted. `holdfast \
+            journal compact` then makes the file smaller.
             """)
 
     @Option(number: "Count the entries that --retain N would delete.")
@@ -236,9 +241,9 @@ struct JournalCompact: ParsableCommand {
         commandName: "compact",
         abstract: "Rewrite a stopped node's journal without the space of deleted rows.",
         discussion: """
-            The new file is verified before it replaces the old one, so the disk needs room for both. Use it to \
-            return space to the file system after trimming (`holdfast node --retain`) or after many shards have moved \
-            away. A node reuses that space without it.
+            The new file is verified before it replaces the old one, so the disk needs room for both. Use it to return \
+            space to the file system after trimming (`holdfast node --retain`) or after many shards have moved away. A \
+            node reuses that space even without compaction.
             """)
 
     @OptionGroup var journal: JournalOption
@@ -287,8 +292,8 @@ struct JournalVerify: AsyncParsableCommand {
             differing entry is reported, as are entities with different states. Comparing states appends an entry to \
             each shard.
 
-            Exits with 74 for damage (1 with --connect), and with 69 if a node could not be checked. `holdfast node \
-            repair` replaces a damaged node from its peers.
+            Exits with 74 if it finds damage (1 with --connect), and with 69 if a node could not be checked. `holdfast \
+            node repair` replaces a damaged node from its peers.
             """)
 
     @Flag(help: "With --connect: only compare the last checksums, without reading older entries.")

@@ -8,7 +8,7 @@ import HoldfastProtocol
 struct KindsCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "kinds",
-        abstract: "Show and change entity kinds: their versions, and how long they remember keys.",
+        abstract: "Show and change entity kinds: their versions, and how long they remember idempotency keys.",
         subcommands: [KindsList.self, KindsSet.self, KindsActivate.self], defaultSubcommand: KindsList.self)
 }
 
@@ -116,7 +116,9 @@ struct KindsSet: AsyncParsableCommand {
     var kind: String
 
     @Option(
-        help: ArgumentHelp("How long, as in 90s, 10m, 2h or 35d; at most 3650d.", valueName: "time"), transform: window)
+        help: ArgumentHelp(
+            "How long to remember idempotency keys, as in 90s, 10m, 2h or 35d; at most 3650d.", valueName: "time"),
+        transform: window)
     var rememberKeys: Period
 
     @OptionGroup var cluster: ClusterOptions
@@ -149,7 +151,7 @@ struct KindsActivate: AsyncParsableCommand {
     @Argument(help: "The kind, as in order.")
     var kind: String
 
-    @Argument(help: "The version, as kinds shows it.", transform: WholeNumber.option)
+    @Argument(help: "The version number, as `kinds list` shows it.", transform: WholeNumber.option)
     var version: UInt32
 
     @OptionGroup var cluster: ClusterOptions

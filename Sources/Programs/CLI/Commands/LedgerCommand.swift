@@ -11,9 +11,9 @@ struct LedgerCommand: AsyncParsableCommand {
         commandName: "ledger",
         abstract: "Change and read the built-in ledgers: balances with holds.",
         discussion: """
-            The nodes need --kinds counter,ledger. Amounts are signed: credits go down to a --min, and quotas up to a \
-            --max. A refusal has exit code 65, and changes nothing. For sums and files, use `entity aggregate ledger` \
-            and `entity load ledger`.
+            The nodes need --kinds counter,ledger. Amounts are signed: spend credits with negative amounts down to \
+            --min, or use a quota with positive amounts up to --max. A refusal has exit code 65, and changes nothing. \
+            To sum balances or load a file, use `entity aggregate ledger` and `entity load ledger`.
             """,
         subcommands: [
             LedgerAdd.self, LedgerReserve.self, LedgerSettle.self, LedgerRelease.self, LedgerBalance.self,
@@ -51,21 +51,22 @@ struct LedgerAdd: AsyncParsableCommand {
 struct LedgerReserve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reserve",
-        abstract: "Set an amount aside, or extend an open hold with the same amount.")
+        abstract: "Reserve an amount with a hold, or extend an open hold of the same amount.")
 
     @OptionGroup var ledger: LedgerArgument
     @OptionGroup var hold: HoldArgument
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("The estimate: negative for credits, positive for a quota.", valueName: "n"),
+        help: ArgumentHelp(
+            "The estimated amount to reserve: negative for credits, positive for a quota.", valueName: "n"),
         transform: WholeNumber.option)
     var by: Int64
 
     @OptionGroup var limits: LedgerLimits
 
     @Option(
-        number: "The hold counts no more after this many seconds. Default: \(Ledger.Limit.defaultReleaseIn).",
+        number: "The hold expires after this many seconds. Default: \(Ledger.Limit.defaultReleaseIn).",
         in: Ledger.Limit.releaseIn)
     var releaseIn: Int64?
 
@@ -84,20 +85,24 @@ struct LedgerReserve: AsyncParsableCommand {
 struct LedgerSettle: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "settle",
-        abstract: "End a hold, and add the real amount.",
+        abstract: "Close a hold, and add the actual amount to the balance.",
         discussion:
-            "Without --strict, it also charges above the estimate, and up to a day after the hold ran out, and says so."
+            """
+            Without --strict, the amount is charged even if it exceeds the reserved amount, or if the hold expired \
+            up to a day ago. The output reports both cases.
+            """
     )
 
     @OptionGroup var ledger: LedgerArgument
     @OptionGroup var hold: HoldArgument
 
     @Option(
-        parsing: .unconditional, help: ArgumentHelp("The real amount, with the sign of the estimate.", valueName: "n"),
+        parsing: .unconditional,
+        help: ArgumentHelp("The actual amount, which must have the same sign as the reserved amount.", valueName: "n"),
         transform: WholeNumber.option)
     var by: Int64
 
-    @Flag(help: "Refuse a hold that has run out, and an amount above the estimate.")
+    @Flag(help: "Refuse the command if the hold has expired, or if the amount exceeds the reserved amount.")
     var strict = false
 
     @OptionGroup var reason: LedgerNote
@@ -116,7 +121,8 @@ struct LedgerSettle: AsyncParsableCommand {
 }
 
 struct LedgerRelease: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "release", abstract: "End a hold without a charge.")
+    static let configuration = CommandConfiguration(
+        commandName: "release", abstract: "Close a hold without changing the balance.")
 
     @OptionGroup var ledger: LedgerArgument
     @OptionGroup var hold: HoldArgument
@@ -128,7 +134,7 @@ struct LedgerRelease: AsyncParsableCommand {
 // MARK: Shared options
 
 struct LedgerArgument: ParsableArguments {
-    @Argument(help: ArgumentHelp("The ledger: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The ledger's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 }
 
@@ -140,27 +146,38 @@ struct HoldArgument: ParsableArguments {
 struct LedgerLimits: ParsableArguments {
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Refuse a negative amount that would end below this, with the open holds.", valueName: "n"),
+        help: ArgumentHelp(
+            "Refuse a negative amount if the balance, including open holds, would end up below this limit.",
+            valueName: "n"),
         transform: WholeNumber.option)
     var min: Int64?
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Refuse a positive amount that would end above this, with the open holds.", valueName: "n"),
+        help: ArgumentHelp(
+            "Refuse a positive amount if the balance, including open holds, would end up above this limit.",
+            valueName: "n"),
         transform: WholeNumber.option)
     var max: Int64?
 }
 
 struct LedgerNote: ParsableArguments {
-    @Option(help: ArgumentHelp("Why; up to \(Ledger.Limit.noteBytes) bytes.", valueName: "text"))
+    @Option(
+        help: ArgumentHelp(
+            """
+            A description of the change, which appears in the ledger's statement. It can have up to \
+            \(Ledger.Limit.noteBytes) bytes.
+            """, valueName: "text"))
     var note: String?
 }
 
 struct LedgerChanges: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A further change, with id, by, and perhaps hold or kind. Repeatable. The command waits for them, and exits "
-                + "with 1 if a receiver refuses.", valueName: "json"),
+            """
+            A change to another ledger or counter, as a JSON object with the fields id and by, and optionally hold \
+            or kind. The command waits for these changes, and exits with 1 if a receiver refuses one.
+            """, valueName: "json"),
         transform: { text in
             do { return try JSON.decode(Ledger.Change.self, from: Array(text.utf8), isWhole: true) } catch {
                 throw ValidationError("\(error). Write a change as in " + #"{"id": "zeta", "by": 50}."#)

@@ -10,7 +10,10 @@ struct LedgerBalance: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "balance",
         abstract: "Print a ledger's balance, and what is held and available.",
-        discussion: "A ledger without events is 0. It also names the changes that other entities have refused it.")
+        discussion: """
+            A ledger without events has the balance 0. The output also lists changes that this ledger sent with \
+            --also and that their receivers refused.
+            """)
 
     @OptionGroup var ledger: LedgerArgument
     @OptionGroup var options: ReadOptions
@@ -89,7 +92,8 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var ledger: LedgerArgument
 
     @Option(
-        help: ArgumentHelp("Only events after this revision.", valueName: "revision"), transform: WholeNumber.option)
+        help: ArgumentHelp("Include only events after this revision.", valueName: "revision"),
+        transform: WholeNumber.option)
     var after: UInt64 = 0
 
     @OptionGroup var cluster: ClusterOptions

@@ -8,10 +8,10 @@ import Synchronization
 struct EntityLoad: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "load",
-        abstract: "Send a command for each line of a file, once.",
+        abstract: "Send a command exactly once for each line of a file.",
         discussion: """
-            The file has the columns id, one for each field of the command, and optionally key. Each entity gets its \
-            lines in their order. For example: entity load account deposit deposits.csv
+            The file has the columns id, one for each field of the command, and optionally key. Each entity receives \
+            its commands in the order of the file. For example: entity load account deposit deposits.csv
 
             \(LoadOptions.discussion)
             """)
@@ -30,7 +30,7 @@ struct EntityLoad: AsyncParsableCommand {
 struct CounterLoading: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "load",
-        abstract: "Increment a counter for each line of a file, once.",
+        abstract: "Increment a counter exactly once for each line of a file.",
         discussion: "The file has the columns id, by, and optionally key.\n\n\(LoadOptions.discussion)")
 
     @OptionGroup var options: LoadOptions
@@ -41,31 +41,41 @@ struct CounterLoading: AsyncParsableCommand {
 struct LoadOptions: ParsableArguments, Sendable {
     static let discussion = """
         All lines are checked before the first is sent. The cluster records the load, so loading the same file again \
-        only completes what is missing. Lines that different files share count again, unless they have keys. \
-        A file that may disagree with an earlier load gets a warning, and on a terminal you are asked to confirm it. \
-        The exit code is 65 if lines were refused.
+        only completes what is missing. A line that appears in several files is applied each time, unless it has an \
+        idempotency key. A file that may disagree with an earlier load gets a warning, and on a terminal you are asked \
+        to confirm it. The exit code is 65 if lines were refused. You can repeat --column, --ignore, --decimals, \
+        --skip-line and --key-from.
         """
 
     @Argument(
-        help: ArgumentHelp("CSV with a header, or JSON lines; - for standard input.", valueName: "file"),
+        help: ArgumentHelp(
+            "A CSV file with a header, or a file of JSON lines. Use - for standard input.", valueName: "file"),
         completion: .file())
     var path: String
 
     @Option(
         name: .customLong("column"),
-        help: ArgumentHelp("Read a value from another column, as in id=customer. Repeatable.", valueName: "name=header")
+        help: ArgumentHelp(
+            """
+            Map a field to a column with a different name. For example, id=customer reads the id from the column \
+            customer.
+            """, valueName: "name=header")
     )
     var columns: [String] = []
 
-    @Option(help: ArgumentHelp("Treat a column as if the file did not have it. Repeatable.", valueName: "header"))
+    @Option(help: ArgumentHelp("Treat a column as if the file did not have it.", valueName: "header"))
     var ignore: [String] = []
 
     @Option(
-        help: ArgumentHelp("Count in a smaller unit: with by=2, 27.50 is 2750. Repeatable.", valueName: "name=places"))
+        help: ArgumentHelp(
+            """
+            Convert a field's decimal numbers to integers by shifting this many places. For example, by=2 loads \
+            27.50 as 2750.
+            """, valueName: "name=places"))
     var decimals: [String] = []
 
     @Option(
-        help: ArgumentHelp("What begins a fraction: point or comma.", valueName: "mark"),
+        help: ArgumentHelp("The decimal separator that the file uses: point or comma.", valueName: "mark"),
         transform: { text in
             let marks: [String: Character] = ["point": ".", ".": ".", "comma": ",", ",": ","]
             guard let mark = marks[text] else { throw ValidationError("it must be point or comma.") }
@@ -73,7 +83,7 @@ struct LoadOptions: ParsableArguments, Sendable {
         })
     var decimalMark: Character?
 
-    @Option(help: ArgumentHelp("Skip a line, such as a total: its number, or last. Repeatable.", valueName: "line"))
+    @Option(help: ArgumentHelp("Skip one line, such as a total. Give its line number, or `last`.", valueName: "line"))
     var skipLine: [String] = []
 
     @Flag(help: "Skip lines whose id or a required value is empty.")
@@ -85,43 +95,75 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Flag(help: "Read quotes as ordinary characters.")
     var noQuotes = false
 
-    @Flag(help: "Load lines that only look like a mistake, with a note.")
+    @Flag(
+        help: """
+            Load suspicious lines, such as apparent totals, literally. The command prints a note instead of rejecting \
+            the file.
+            """)
     var asWritten = false
 
     @Option(
         help: ArgumentHelp(
-            "For files that overlap: make each line's key from this column. Repeatable.", valueName: "header"))
+            """
+            Derive each line's idempotency key from this column, so that a line that appears in several files is \
+            applied once.
+            """, valueName: "header"))
     var keyFrom: [String] = []
 
-    @Flag(help: "Make the key from all columns, if rows never change. Equal lines within one file all count.")
+    @Flag(
+        help: """
+            Derive each line's idempotency key from all of its columns. Use this only if rows never change between \
+            files. Identical lines within one file are all applied.
+            """)
     var keyFromLine = false
 
-    @Flag(help: "Allow keys from other columns than in earlier loads, as for a new source.")
+    @Flag(
+        help: """
+            Allow idempotency keys to be derived from different columns than in earlier loads, for example for a new \
+            data source.
+            """)
     var newColumns = false
 
     @Option(
-        help: ArgumentHelp("With such keys: the file shares no line with older loads, as in 7d.", valueName: "time"),
+        help: ArgumentHelp(
+            """
+            With --key-from or --key-from-line, declare that no line of this file was first loaded longer ago than \
+            this, such as 7d. By default, the file may overlap with any earlier load.
+            """, valueName: "time"),
         transform: { text in
             guard let period = Period(text) else { throw ValidationError("it must be a time, as in 12h or 7d.") }
             return Duration.seconds(period.seconds)
         })
     var overlap: Duration?
 
-    @Option(help: ArgumentHelp("Write refused lines here, with the reasons.", valueName: "file"), completion: .file())
+    @Option(
+        help: ArgumentHelp("Write the refused lines to this file, with the reasons.", valueName: "file"),
+        completion: .file())
     var refused: String?
 
     @Option(
         help: ArgumentHelp(
-            "Tells this load from others with the same lines, which then count again: a date, say.", valueName: "text"))
+            """
+            A label, such as a date, that marks this as a new load, so that it is applied even if an earlier load \
+            had the same lines.
+            """, valueName: "text"))
     var label: String?
 
-    @Flag(help: "The file was loaded when it was shorter: send only its new lines.")
+    @Flag(help: "Send only the lines that were appended since this file was last loaded.")
     var grown = false
 
-    @Flag(help: "Compare the file with earlier ones by its commands alone, as unused cells have changed.")
+    @Flag(
+        help: """
+            Ignore unused columns when comparing this file with earlier loads. Use this if only those columns have \
+            changed.
+            """)
     var ignoreUnused = false
 
-    @Flag(help: "Treat lines as refused if the cluster no longer knows whether they have counted.")
+    @Flag(
+        help: """
+            When resuming a load, skip lines that may already have been applied but whose idempotency keys have \
+            expired. Requires --refused, whose file lists them.
+            """)
     var skipDoubtful = false
 
     @Flag(

@@ -46,7 +46,10 @@ struct ProjectionSkip: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "skip",
         abstract: "Skip the changes that block a read model.",
-        discussion: "Prints them. Later changes are applied within ten seconds; a rebuild tries them again.")
+        discussion: """
+            Prints the skipped changes. Later changes are applied within ten seconds. A rebuild tries the skipped \
+            changes again.
+            """)
 
     @Argument(help: "The projection's name, from `projection list`.")
     var name: String

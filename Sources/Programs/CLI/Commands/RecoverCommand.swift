@@ -11,8 +11,8 @@ struct ClusterRecover: AsyncParsableCommand {
         abstract: "Make the remaining nodes serve again after a majority is lost for good.",
         discussion: """
             This may lose acknowledged commands: bring a node back instead if you can. Without --yes it only reports, \
-            shard by shard, what is kept and what may be lost. Every node must respond or be named. The named nodes \
-            can never return. If it is interrupted, run it again.
+            shard by shard, what is kept and what may be lost. Every node must either respond or be named as lost. The \
+            named nodes can never rejoin the cluster. If it is interrupted, run it again.
             """)
 
     @Argument(help: ArgumentHelp("The lost nodes, by number or name.", valueName: "node"))

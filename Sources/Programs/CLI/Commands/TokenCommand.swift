@@ -11,8 +11,8 @@ struct TokenCommand: ParsableCommand {
         commandName: "token",
         abstract: "Create, list and revoke HTTP tokens.",
         discussion: """
-            The file holds names, roles and hashes; a token itself is shown once, when it is made. A node that was \
-            started with --http-tokens FILE reloads a changed file within seconds.
+            The token file contains names, roles and hashes; a token itself is shown once, when it is made. A node \
+            that was started with --http-tokens FILE reloads a changed file within seconds.
             """,
         subcommands: [TokenCreate.self, TokenList.self, TokenRevoke.self])
 }
@@ -28,36 +28,46 @@ struct TokenCreate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create a token, print it, and store its hash.",
         discussion: """
-            read: states, events, the cluster, metrics. write: commands to entities as well. operate: changes to the \
-            cluster as well.
+            The role read can read states, events, the cluster's status and metrics. The role write can also send \
+            commands to entities. The role operate can also change the cluster.
 
             --kind, --command and --prefix limit a token to some entities, each repeated as needed. Lists, feeds and \
             the outbox then omit other entities, and the cluster's state, metrics and operations are refused.
 
-            With --subtract-from or --add-to, the built-in ledgers take only the amounts that these allow, and nothing \
-            can be erased. A token with --subtract-from credit: --add-to quota: can charge, but cannot make credit.
+            With --subtract-from or --add-to, the built-in ledgers accept only the amounts that these options allow, \
+            and the token cannot erase entities. A token with --subtract-from credit: --add-to quota: can spend \
+            credits and use quotas, but cannot grant credits.
             """)
 
-    @Argument(help: "A name for it, by which it can be revoked.")
+    @Argument(help: "A name for the token, by which it can be revoked.")
     var name: String
 
-    @Option(help: ArgumentHelp("read, write or operate.", valueName: "role"), transform: Self.parseRole)
+    @Option(
+        help: ArgumentHelp("The token's role: read, write or operate.", valueName: "role"), transform: Self.parseRole)
     var role: AccessRole
 
-    @Option(name: .customLong("kind"), help: ArgumentHelp("Only entities of this kind.", valueName: "kind"))
+    @Option(
+        name: .customLong("kind"), help: ArgumentHelp("Limit the token to entities of this kind.", valueName: "kind"))
     var kinds: [String] = []
 
-    @Option(name: .customLong("command"), help: ArgumentHelp("Only this command, and reads.", valueName: "command"))
+    @Option(
+        name: .customLong("command"),
+        help: ArgumentHelp("Limit the token to this command. Reads are still allowed.", valueName: "command"))
     var commands: [String] = []
 
     @Option(
-        name: .customLong("prefix"), help: ArgumentHelp("Only entities whose ids begin with this.", valueName: "text"))
+        name: .customLong("prefix"),
+        help: ArgumentHelp("Limit the token to entities whose ids begin with this prefix.", valueName: "text"))
     var prefixes: [String] = []
 
-    @Option(help: ArgumentHelp("Negative amounts only for ledgers whose ids begin with this.", valueName: "text"))
+    @Option(
+        help: ArgumentHelp(
+            "Allow negative amounts only for ledgers whose ids begin with this prefix.", valueName: "text"))
     var subtractFrom: [String] = []
 
-    @Option(help: ArgumentHelp("Positive amounts only for ledgers whose ids begin with this.", valueName: "text"))
+    @Option(
+        help: ArgumentHelp(
+            "Allow positive amounts only for ledgers whose ids begin with this prefix.", valueName: "text"))
     var addTo: [String] = []
 
     @OptionGroup var options: TokenOptions
@@ -114,7 +124,8 @@ struct TokenCreate: ParsableCommand {
 }
 
 struct TokenList: ShowingCommand {
-    static let configuration = CommandConfiguration(commandName: "list", abstract: "Show names, roles and limits.")
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the tokens with their names, roles and limits.")
 
     @OptionGroup var options: TokenOptions
 

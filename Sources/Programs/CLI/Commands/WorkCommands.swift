@@ -18,15 +18,16 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
         discussion: """
             Prints id, entity, message or effect, failed attempts, the reason if it is parked, and the last error, \
             separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
-            webhook-id, begins with its id.
+            webhook-id, begins with the id in this list.
 
             If a shard does not respond, the command lists the others and then fails.
             """)
 
-    @Flag(help: "Only parked items, which need outbox retry or drop.")
+    @Flag(
+        help: "List only parked items, which are no longer retried automatically and need outbox retry or outbox drop.")
     var parked = false
 
-    @Option(help: ArgumentHelp("Only items from entities of this kind.", valueName: "kind"))
+    @Option(help: ArgumentHelp("Include only items from entities of this kind.", valueName: "kind"))
     var kind: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -76,13 +77,14 @@ struct OutboxRetry: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
     var id: String?
 
-    @Flag(help: "All parked items.")
+    @Flag(help: "Retry all parked items.")
     var all = false
 
-    @Option(help: ArgumentHelp("Parked items from entities of this kind.", valueName: "kind"))
+    @Option(help: ArgumentHelp("Retry the parked items from entities of this kind.", valueName: "kind"))
     var kind: String?
 
-    @Option(help: ArgumentHelp("Only effects of this handler, as effects list shows it.", valueName: "handler"))
+    @Option(
+        help: ArgumentHelp("Retry only the effects of this handler, as effects list shows it.", valueName: "handler"))
     var handler: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -117,12 +119,15 @@ struct OutboxDrop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop",
         abstract: "Delete a message or an effect without delivering it.",
-        discussion: "Its sender gets neither a reply nor a refusal. An amount that it carries is lost.")
+        discussion: """
+            The sending entity gets neither a reply nor a refusal. If the message transfers an amount, that amount \
+            is lost.
+            """)
 
     @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
     var id: String
 
-    @Flag(help: "Confirm; this cannot be undone.")
+    @Flag(help: "Confirm the operation, which cannot be undone.")
     var yes = false
 
     @OptionGroup var cluster: ClusterOptions
@@ -157,7 +162,7 @@ struct EffectsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the handlers: where they run, how many effects wait, and which are paused.",
-        discussion: "A handler runs on the nodes that own shards. outbox list shows the effects themselves.")
+        discussion: "A handler runs on the nodes that lead shards. outbox list shows the effects themselves.")
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
@@ -178,8 +183,11 @@ struct EffectsList: AsyncParsableCommand, ShowingCommand {
 struct EffectsPause: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "pause",
-        abstract: "Pause a handler on all nodes, also across restarts.",
-        discussion: "Nothing is lost or parked. Running effects finish.")
+        abstract: "Pause a handler on all nodes until it is resumed, even across restarts.",
+        discussion: """
+            New effects wait in the outbox, and are neither lost nor parked. Effects that are already running \
+            finish.
+            """)
 
     @OptionGroup var handler: HandlerName
     @OptionGroup var cluster: ClusterOptions

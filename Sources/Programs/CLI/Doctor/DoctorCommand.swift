@@ -13,9 +13,10 @@ struct DoctorCommand: AsyncParsableCommand {
         commandName: "doctor",
         abstract: "Check this machine, a node's data directory and configuration, or a cluster.",
         discussion: """
-            Checks the machine and whatever the options name; the node may be running. Changes nothing, except for a \
-            temporary file that measures flushes. Reads the same variables as `node`. Without options, it also checks \
-            the cluster at \(ClusterOptions.defaultAddress), if there is one.
+            Checks this machine, and the data directory, configuration or cluster that the options name. The node may \
+            be running. Changes nothing, except for a temporary file with which it measures the disk's flush latency. \
+            Reads the same environment variables as `node`. Without options, it also checks the cluster at \
+            \(ClusterOptions.defaultAddress), if there is one.
 
             Prints one line for each check: `ok`, `note`, or `problem` with advice. Exits with 1 if there is a \
             problem.

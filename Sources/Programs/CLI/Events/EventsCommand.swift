@@ -22,10 +22,10 @@ struct EventsList: AsyncParsableCommand, ShowingCommand {
 
     @OptionGroup var entity: EntityArguments
 
-    @Option(number: "Only events after this revision.", valueName: "revision")
+    @Option(number: "Include only events after this revision.", valueName: "revision")
     var after: UInt64 = 0
 
-    @Option(number: "The most events to list.", in: 1...Int.max)
+    @Option(number: "The maximum number of events to list.", in: 1...Int.max)
     var limit: Int?
 
     @OptionGroup var cluster: ClusterOptions

@@ -14,16 +14,16 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         commandName: "follow",
         abstract: "Print the events of a kind, or of one entity, and wait for new ones.",
         discussion: """
-            Events are ordered within a shard, but not across shards. If the cluster is unreachable, the command \
-            waits for it. Ctrl-C prints a position from which --after continues without gaps or duplicates. With \
-            --json, the last event of each batch of a kind includes that position.
+            Events are ordered within a shard, but not across shards. If the cluster is unreachable, the command waits \
+            for it. Ctrl-C prints a position from which --after continues without gaps or duplicates. With --json, the \
+            last event of each batch of a kind includes that position.
 
             With --consumer, the cluster stores the position, and the next reader with that name continues after the \
             last processed event. A new reader replaces the previous one, which exits with 65. With --shared, the \
             readers divide the kind's shards instead.
 
-            With --exec, your command gets batches of events on standard input, one a line. Exit code 0 acknowledges \
-            the batch; after any other, the command gets the same batch again.
+            With --exec, your command gets batches of events on standard input, one per line. Exit code 0 acknowledges \
+            the batch; after any other exit code, the command gets the same batch again.
 
             Without --exec, an event counts as processed when it is printed or, in a pipe, when the next one is read. \
             A worker that reads ahead, with threads or through another pipe, loses events if it crashes: use --exec \
@@ -33,21 +33,24 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     @Argument(help: "The entities' kind, as in counter.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("Only this entity.", valueName: "id"))
+    @Argument(help: ArgumentHelp("Follow only the entity with this id.", valueName: "id"))
     var id: String?
 
     @Option(
         help: ArgumentHelp(
-            "Start after this feed position, or now; with an id, after this revision.",
+            """
+            Start after this feed position, or use `now` for new events only. If you give an entity's id, this is \
+            a revision.
+            """,
             valueName: "position"))
     var after: String?
 
-    @Option(help: ArgumentHelp("Only events of this name; may be given several times.", valueName: "name"))
+    @Option(help: ArgumentHelp("Include only events with this name.", valueName: "name"))
     var type: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Continue from this consumer's position; --after only applies to a new one.",
+            "Continue from this consumer's position; --after only applies to a new consumer.",
             valueName: "name"))
     var consumer: String?
 
@@ -57,7 +60,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     @Option(help: ArgumentHelp("Pass the consumer's events to this shell command.", valueName: "command"))
     var exec: String?
 
-    @Option(number: "The most events for one run of --exec.", in: 1...4_096)
+    @Option(number: "The maximum number of events for one run of --exec.", in: 1...4_096)
     var batch = 100
 
     @OptionGroup var cluster: ClusterOptions

@@ -13,11 +13,17 @@ struct ClusterOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "Nodes of the cluster; one is enough. Default: HOLDFAST_CONNECT, or \(defaultAddress).",
+            """
+            The addresses of the cluster's nodes. One reachable node is enough. Default: HOLDFAST_CONNECT, or \
+            \(defaultAddress).
+            """,
             valueName: "host:port[,host:port…]"))
     var connect: [String] = []
 
-    @Option(help: ArgumentHelp("How long to try. Default: 10, or 60 for long operations.", valueName: "seconds"))
+    @Option(
+        help: ArgumentHelp(
+            "How many seconds to keep trying before the command fails. Default: 10, or 60 for long operations.",
+            valueName: "seconds"))
     var timeout: Seconds?
 
     @OptionGroup var tls: TLSOptions
@@ -97,14 +103,18 @@ struct SourceOptions: ParsableArguments {
 
 /// The certificate with which a command connects to a cluster with TLS.
 struct TLSOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("The cluster's CA, in PEM. Default: HOLDFAST_TLS_CA.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp(
+            "The PEM file with the cluster's CA certificate. Default: HOLDFAST_TLS_CA.", valueName: "file"))
     var tlsCa: String?
 
     @Option(
         help: ArgumentHelp("The client's certificate, in PEM. Default: HOLDFAST_TLS_CERTIFICATE.", valueName: "file"))
     var tlsCertificate: String?
 
-    @Option(help: ArgumentHelp("The key of the certificate, in PEM. Default: HOLDFAST_TLS_KEY.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp(
+            "The PEM file with the certificate's private key. Default: HOLDFAST_TLS_KEY.", valueName: "file"))
     var tlsKey: String?
 
     /// Nil without TLS.

@@ -17,20 +17,26 @@ struct StoreOptions: ParsableArguments {
             "The bucket's region. Default: HOLDFAST_S3_REGION, AWS_REGION, or us-east-1.", valueName: "name"))
     var region: String?
 
-    @Flag(name: .customLong("s3-path-style"), help: "Name the bucket in the path instead of the host name.")
+    @Flag(name: .customLong("s3-path-style"), help: "Name the bucket in the URL's path instead of the host name.")
     var isPathStyle = false
 
     @Option(
         name: .customLong("s3-credentials"),
         help: ArgumentHelp(
-            "Keys, in the format of ~/.aws/credentials. Default: HOLDFAST_S3_CREDENTIALS, or the AWS_* variables.",
+            """
+            A file with the S3 access keys, in the format of ~/.aws/credentials. Default: HOLDFAST_S3_CREDENTIALS, \
+            or the AWS_* variables.
+            """,
             valueName: "file"), completion: .file())
     var credentialsFile: String?
 
     @Option(
         name: .customLong("s3-credentials-command"),
         help: ArgumentHelp(
-            "Prints keys as for AWS's credential_process. Default: HOLDFAST_S3_CREDENTIALS_COMMAND.",
+            """
+            A shell command that prints the S3 access keys in the format of AWS's credential_process. Default: \
+            HOLDFAST_S3_CREDENTIALS_COMMAND.
+            """,
             valueName: "command"))
     var credentialsCommand: String?
 

@@ -8,8 +8,9 @@ struct ManualCommand: ShowingCommand {
         commandName: "manual",
         abstract: "Print the manual page, or a page of the reference.",
         discussion: """
-            The manual page is in mdoc(7), made of the same words as --help: `holdfast manual | man -l -` shows it, and \
-            `holdfast manual > /usr/local/share/man/man1/holdfast.1` installs it. Pages of the reference are in Markdown.
+            The manual page is in mdoc(7), and has the same text as --help: `holdfast manual | man -l -` shows it, and \
+            `holdfast manual > /usr/local/share/man/man1/holdfast.1` installs it. Pages of the reference are in \
+            Markdown.
             """)
 
     @Argument(help: "A page of the reference.")

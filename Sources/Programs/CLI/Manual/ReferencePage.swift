@@ -49,10 +49,10 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
         [
             "# Settings of a node",
             """
-            A setting comes from the option `--SETTING`, else from the variable `HOLDFAST_SETTING` (capitals, and `_` for \
-            `-`), else from the file that `--config` names: JSON or YAML, with these names as keys. \
-            `node --print-config` shows each value and its source. The option of a list has no `s` and is given once \
-            for each item (`--seed`); in a variable, commas separate the items.
+            A setting comes from the option `--SETTING`, else from the variable `HOLDFAST_SETTING` (capitals, and `_` \
+            for `-`), else from the file that `--config` names: JSON or YAML, with these names as keys. `node \
+            --print-config` shows each value and its source. For a list, the option's name is singular and you repeat \
+            it for each item (`--seed` for `seeds`). In an environment variable, commas separate the items.
             """,
             list(
                 Setting.all.map {
@@ -171,7 +171,7 @@ extension CommandHelp.Argument {
                 sentences.append("Values: `\(allValues.joined(separator: "`, `"))`.")
             }
             if let defaultValue, !defaultValue.isEmpty { sentences.append("The default is `\(defaultValue)`.") }
-            if isRepeating { sentences.append("It can be repeated.") }
+            if isRepeating { sentences.append("You can give more than one.") }
         }
         return sentences.filter { !$0.isEmpty }.joined(separator: " ")
     }

@@ -13,18 +13,19 @@ struct NodeCommand: AsyncParsableCommand {
         CommandConfiguration(
             commandName: "node",
             abstract: Program.current.isBuiltIn
-                ? "Run a node with counters, and with --kinds also ledgers."
+                ? "Run a node that serves counters, and also ledgers if --kinds includes them."
                 : "Run a node with the entities of this program.",
             discussion: """
                 On an empty data directory, the node creates a new cluster, or joins the cluster of its --seed nodes, \
                 waiting for them if necessary. With --found, nodes that name each other as seeds create a cluster \
                 together. A node with data finds its cluster by itself.
 
-                Options override variables (HOLDFAST_LISTEN for --listen), which override the file of --config. \
-                --print-config shows the result.
+                Options override environment variables (HOLDFAST_LISTEN for --listen), which override the \
+                configuration file. --print-config shows the result.
 
-                Prints `ready` on standard output once it serves, and logs to standard error. On SIGTERM or SIGINT it \
-                hands over its shards, flushes, and exits with 0. A second signal ends it at once.
+                Prints `ready` on standard output once the node serves requests, and logs to standard error. On \
+                SIGTERM or SIGINT it hands over its shards, flushes, and exits with 0. A second signal ends it at \
+                once.
                 """,
             subcommands: [NodeRepair.self])
     }

@@ -73,35 +73,49 @@ extension Setting {
             "The data directory, which contains the node's journal; created if missing."),
         Setting(
             "listen", \.listen, .text, "host:port", sets: \.node.listenAddress,
-            "Where to listen for nodes and clients; port 0 takes a free one."),
+            "The address on which to listen for nodes and clients. Port 0 selects a free port."),
         Setting(
             "advertise", \.advertise, .text, "host:port",
-            "The address that others connect to, if not --listen. Detected if the node listens on 0.0.0.0."
+            """
+            The address that other nodes and clients connect to, if it differs from --listen. It is detected \
+            automatically if the node listens on 0.0.0.0.
+            """
         ) { $0.node.advertisedAddress = $1 },
         Setting(
             "http", \.http, .text, "host:port", sets: \.gateway.address,
-            "Where to serve HTTP, as in 127.0.0.1:7480; port 0 takes a free one. Without it, no HTTP."),
+            """
+            The address on which to serve HTTP, as in 127.0.0.1:7480. Port 0 selects a free port. If this is not \
+            set, HTTP is disabled.
+            """),
         Setting(
             "http-tokens", \.httpTokens, .text, "file",
             "The file of HTTP tokens, from `holdfast token create`. Without it, HTTP needs no token."
         ) { $0.gateway.tokensFile = $1 },
         Setting(
             "http-origins", \.httpOrigins, .list, "site",
-            "A site whose pages may use HTTP from a browser, as in https://shop.example."
+            "An origin whose pages may call the HTTP API from a browser (CORS), as in https://shop.example."
         ) { $0.gateway.origins = Set($1) },
         Setting(
             "http-requests-max", \.httpRequestsMax, .number(1...1 << 20), "n", sets: \.gateway.requestsMax,
-            "The most concurrent HTTP requests; further ones get 503."),
+            "The maximum number of concurrent HTTP requests. Further requests get status 503."),
         Setting(
             "insecure", \.insecure, .flag, sets: \.isInsecureAllowed,
-            "Listen beyond loopback without TLS, and serve HTTP there without TLS or tokens."),
-        Setting("tls-ca", \.tlsCA, .text, "file", "The cluster's CA, in PEM."),
+            """
+            Allow the node to listen on non-loopback addresses without TLS, and to serve HTTP on them without TLS \
+            or tokens.
+            """),
+        Setting("tls-ca", \.tlsCA, .text, "file", "The PEM file with the cluster's CA certificate."),
         Setting("tls-certificate", \.tlsCertificate, .text, "file", "The node's certificate, in PEM."),
-        Setting("tls-key", \.tlsKey, .text, "file", "The key of the certificate, in PEM."),
-        Setting("seeds", \.seeds, .list, "host:port", sets: \.node.seeds, "A node of the cluster to join."),
+        Setting("tls-key", \.tlsKey, .text, "file", "The PEM file with the certificate's private key."),
+        Setting(
+            "seeds", \.seeds, .list, "host:port", sets: \.node.seeds,
+            "The address of a node in the cluster that this node should join."),
         Setting(
             "found", \.found, .flag, sets: \.node.foundsAsFirstSeed,
-            "Set on all nodes of a new cluster: the first seed creates it once all seeds run on empty data directories."
+            """
+            Set this on all nodes of a new cluster. The first seed creates the cluster once all seeds are running \
+            with empty data directories.
+            """
         ),
         Setting(
             "heal", \.heal, .flag, defaultText: "false",
@@ -112,43 +126,58 @@ extension Setting {
         ) { $0.node.engine.zone = $1 },
         Setting(
             "preferred-zone", \.preferredZone, .text, "name",
-            "The zone whose nodes lead the shards while they are up; the same on every node."
+            "The zone whose nodes lead the shards while they are up. Use the same value on every node."
         ) { $0.node.engine.preferredZone = $1 },
         Setting(
             "copy-bytes-per-second", \.copyBytesPerSecond, .number(1 << 16...1 << 40), "bytes",
-            sets: \.node.engine.copyBytesPerSecondMax, "The most that the node sends to new replicas of its shards."),
+            sets: \.node.engine.copyBytesPerSecondMax,
+            "The maximum number of bytes per second that the node sends to new replicas of its shards."),
         Setting(
             "kinds", \.kinds, .text, "names",
-            "The kinds to run, with commas between: counter,ledger adds ledgers. Without it, counters, or all kinds of "
-                + "an application."),
+            """
+            The entity kinds to run, separated by commas, as in counter,ledger. By default, the standard binary \
+            runs only counters, and an application runs all of its kinds.
+            """),
         Setting(
             "tagged-kinds", \.taggedKinds, .text, "names",
-            "The kinds to create with tags, separated by commas. Atomic requests need them. An existing kind gets tags only "
-                + "through `journal restore --tagged-kinds`."
+            """
+            The kinds to create with tags, separated by commas. Ids with the same tag, such as a:@acme and \
+            b:@acme, share a shard, which atomic requests require. An existing kind gets tags only through \
+            `journal restore --tagged-kinds`.
+            """
         ) { $0.node.taggedKinds = Set(NodeSettings.names(in: $1)) },
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
-            "Shards of each new kind. Only `journal restore --shards` changes them later, and the earlier number "
-                + "stays valid here."),
+            """
+            The number of shards for each new kind. Only `journal restore --shards` can change it later, and you \
+            need not update this setting after such a restore.
+            """),
         Setting(
             "retain", \.retain, .number(0...1 << 40), "entries",
-            "Keep this many of each shard's newest entries, and all after its checkpoint. Without it, the whole "
-                + "history is kept."
+            """
+            Keep this many of each shard's newest log entries, and all entries after its checkpoint. Without it, \
+            the whole history is kept.
+            """
         ) { $0.node.engine.retainedEntries = $1 },
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
             "With --retain, keep up to this many more entries for consumers that have not acknowledged them."),
         Setting(
             "archive", \.archive, .text, "dir|url",
-            "Archive the cluster to a shared directory or s3://BUCKET/PREFIX, one node at a time. With it, --retain "
-                + "deletes only what is archived."),
+            """
+            Archive the cluster to a shared directory or s3://BUCKET/PREFIX. One node at a time writes the \
+            archive. If this is set, --retain deletes only what is archived.
+            """),
         Setting(
             "archive-reach", \.archiveReach, .text, "time",
-            "How far back restores from the archive must reach, as in 35d. Without it, to the beginning."),
+            """
+            The archive's retention period: how far into the past you must be able to restore, as in 35d. By \
+            default, it is unlimited.
+            """),
         Setting(
             "archive-prune", \.archivePrune, .flag, defaultText: "false",
-            "Delete from the archive what no restore within --archive-reach needs."),
+            "Delete archived data that is not needed to restore to a time within --archive-reach."),
         Setting(
             "archive-erase-within", \.archiveEraseWithin, .text, "time",
             defaultText: "\(Period(seconds: ArchiveSettings().eraseWithin.components.seconds))",
@@ -157,13 +186,19 @@ extension Setting {
         Setting("s3-region", \.s3Region, .text, "name", "The region of the archive's bucket."),
         Setting(
             "s3-path-style", \.s3PathStyle, .flag, defaultText: "false",
-            "Name the archive's bucket in the path instead of the host name."),
+            "Name the archive's bucket in the URL's path instead of the host name."),
         Setting(
             "s3-credentials", \.s3Credentials, .text, "file",
-            "The bucket's keys, in the format of ~/.aws/credentials. Without it, the AWS_* variables."),
+            """
+            A file with the bucket's access keys, in the format of ~/.aws/credentials. By default, the AWS_* \
+            environment variables are used.
+            """),
         Setting(
             "s3-credentials-command", \.s3CredentialsCommand, .text, "command",
-            "A shell command that prints the bucket's keys as for AWS's credential_process, in place of that file."),
+            """
+            A shell command that prints the bucket's access keys in the format of AWS's credential_process. Use it \
+            instead of --s3-credentials.
+            """),
         Setting(
             "checkpoint-entries", \.checkpointEntries, .number(1...1 << 30), "entries",
             sets: \.node.engine.checkpointEntries,
@@ -171,21 +206,33 @@ extension Setting {
         Setting(
             "entity-memory-bytes", \.entityMemoryBytes, .number(1 << 20...1 << 40), "bytes",
             defaultText: "1/8 of the memory, up to 1 GiB",
-            "The memory for entities; the node reads those that do not fit from disk when it needs them."
+            """
+            The amount of memory for caching entities. The node reads entities that do not fit from disk when it \
+            needs them.
+            """
         ) { $0.node.engine.entityMemoryBytes = $1 },
         Setting(
             "state-bytes-max", \.stateBytesMax, .number(1 << 10...1 << 29), "bytes",
             sets: \.node.engine.shard.stateBytesMax,
-            "Commands that grow a state's JSON beyond this fail; the value of the shard's leader applies."),
+            """
+            The maximum size of an entity's state as JSON. A command that would grow a state beyond it fails. The \
+            setting of the shard's leader applies.
+            """),
         Setting(
             "keys-max", \.keysMax, .number(1 << 18...1 << 32), "n", sets: \.node.engine.shard.keysMax,
-            "The most idempotency keys that a shard remembers; further ones get 503. The leader's value applies."),
+            """
+            The maximum number of idempotency keys that a shard remembers. Commands with further keys get status \
+            503. The setting of the shard's leader applies.
+            """),
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
             defaultText: Logger.Level.info.rawValue, "The lowest level that is logged."),
         Setting(
             "start-timeout-seconds", \.startTimeoutSeconds, time, "seconds",
-            "How long a start waits for a full disk or a locked journal. Without it, as long as it takes."
+            """
+            How long a starting node waits if its disk is full or its journal is locked. By default, it waits \
+            indefinitely.
+            """
         ) { $0.node.startTimeout = .seconds($1) },
         Setting(
             "join-timeout-seconds", \.joinTimeoutSeconds, time, "seconds", sets: \.node.joinTimeout.wholeSeconds,
@@ -201,15 +248,18 @@ extension Setting {
         Setting(
             "election-timeout-milliseconds", \.electionTimeoutMilliseconds, time, "ms",
             sets: \.node.engine.raft.electionTimeout.wholeMilliseconds,
-            "Replicas that hear nothing from their shard's leader for this long, or up to twice as long, elect another."
+            """
+            Replicas that hear nothing from their shard's leader for this long, or up to twice as long, elect a \
+            new leader.
+            """
         ),
         Setting(
             "down-after-seconds", \.downAfterSeconds, time, "seconds", sets: \.node.engine.plan.downAfter.wholeSeconds,
-            "A node that is silent for this long is `down`."),
+            "A node that is unreachable for this long is marked as `down`."),
         Setting(
             "replace-after-seconds", \.replaceAfterSeconds, time, "seconds",
             sets: \.node.engine.plan.replaceAfter.wholeSeconds,
-            "A node that is silent for this long is replaced by a spare one, if there is any."),
+            "A node that is unreachable for this long is replaced by a spare node, if there is one."),
     ]
 
     /// Far beyond any use, and far from overflow in nanoseconds.
@@ -222,7 +272,7 @@ extension Setting {
         ("HOLDFAST_CONFIG", "The configuration file of a node, if --config is not given."),
         ("HOLDFAST_CONNECT", "The nodes that commands connect to, if --connect is not given."),
         ("HOLDFAST_URLS", "The nodes' HTTP addresses, which `crash-test` sets for the commands that it runs."),
-        ("HOLDFAST_HISTORY", "Where `shell` keeps its history; empty: nowhere."),
+        ("HOLDFAST_HISTORY", "The file in which `shell` keeps its history. An empty value disables the file."),
         ("NO_COLOR", "Turns colours off if set."),
     ]
 

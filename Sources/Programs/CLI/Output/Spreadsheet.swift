@@ -3,7 +3,11 @@ import HoldfastJSON
 import HoldfastNode
 
 struct CSVOptions: ParsableArguments {
-    @Flag(help: "Print CSV with a header, for a spreadsheet. A string that it would change is written as =\"007\".")
+    @Flag(
+        help: """
+            Print CSV with a header, for a spreadsheet. A string that a spreadsheet would alter, such as 007, is \
+            written as =\"007\".
+            """)
     var csv = false
 
     func check(beside output: OutputOptions) throws {

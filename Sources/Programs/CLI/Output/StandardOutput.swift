@@ -7,7 +7,7 @@ import HoldfastProcesses
 import Synchronization
 
 package struct OutputOptions: ParsableArguments, Sendable {
-    @Flag(help: "Print JSON: one object, or one a line. Errors too, on standard error.")
+    @Flag(help: "Print one JSON object, or one object per line. Errors are printed as JSON on standard error.")
     package var json = false
 
     package init() {}

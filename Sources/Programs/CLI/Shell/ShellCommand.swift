@@ -11,9 +11,9 @@ struct ShellCommand: AsyncParsableCommand {
         commandName: "shell",
         abstract: "Open an interactive prompt for a cluster.",
         discussion: """
-            `help` lists its commands. Arrow keys, Ctrl-A/E/K/U/W and Tab edit; the history is kept in \
-            ~/.holdfast_history, or in the file that HOLDFAST_HISTORY names (empty: nowhere). Lines may also be piped \
-            in; then the exit code is that of the last one that failed.
+            Type `help` to list the shell's commands. Edit a line with the arrow keys, Ctrl-A/E/K/U/W and Tab. The \
+            history is kept in ~/.holdfast_history, or in the file that HOLDFAST_HISTORY names. An empty value \
+            disables the file. Lines may also be piped in; then the exit code is that of the last one that failed.
             """)
 
     @OptionGroup var cluster: ClusterOptions

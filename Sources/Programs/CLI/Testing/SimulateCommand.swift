@@ -8,30 +8,31 @@ import HoldfastSimulator
 struct SimulateCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "simulate",
-        abstract: "Run whole clusters in one thread, with every fault there is, and check every rule after every step.",
+        abstract: "Simulate whole clusters with injected faults, and check all invariants after every step.",
         discussion: """
-            Each seed is one run: a cluster of three to seven nodes on the production core, with simulated disks, network, clocks and \
-            callers. The same seed gives the same run, on every machine. Exit code 0 if every rule held; otherwise the seed is \
-            printed, with the command that runs it again.
+            Each seed is one run: a cluster of three to seven nodes on the production core, with simulated disks, \
+            network, clocks and callers. The same seed gives the same run, on every machine. The exit code is 0 if \
+            every invariant held; otherwise the seed is printed, with the command that runs it again.
 
               holdfast simulate --seeds 2000        two thousand runs, and how often each hazard occurred
               holdfast simulate --seed 17 --verbose one run, step by step
               holdfast simulate --exhaustive        every state of a small group
             """)
 
-    @Option(number: "Run this seed.")
+    @Option(number: "Run one simulation with this random seed.")
     var seed: UInt64?
 
     @Option(number: "Run this many seeds. Default: 100.", in: 1...100_000_000)
     var seeds: Int?
 
-    @Option(number: "The first of these seeds. Default: 1.")
+    @Option(number: "The first seed that --seeds runs. Default: 1.")
     var from: UInt64 = 1
 
-    @Flag(help: "Instead: visit every state of a small group of three nodes, breadth first.")
+    @Flag(help: "Instead of running seeds, visit every state of a small group of three nodes, breadth first.")
     var exhaustive = false
 
-    @Option(number: "With --exhaustive: steps from the first election. Default: 8.", in: 1...30)
+    @Option(
+        number: "With --exhaustive: the number of steps to explore from the first election. Default: 8.", in: 1...30)
     var depth = 8
 
     @Flag(help: "Print each step of the run.")
