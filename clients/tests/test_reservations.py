@@ -355,6 +355,26 @@ def test_javascript_does_not_charge_the_estimate_for_an_unread_stream() -> None:
     assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [*[-100] * 5, -5]
 
 
+def test_javascript_charges_for_a_result_that_may_have_been_read() -> None:
+    program = """
+        const { PassThrough, Readable } = await import("node:stream");
+        const call = async (result) => assert.equal(await client.reserve({ a: { by: -100 } }, () => result), result);
+        async function* words() { yield "a"; }
+        for (const stream of [words(), (function* () {})(), new Response("a").body, Readable.from([])]) {
+          for await (const _ of stream);
+          await call(stream);
+        }
+        const [begun, locked] = [words(), new ReadableStream()];
+        await begun.next();
+        locked.getReader();
+        const page = { data: ["a"], [Symbol.asyncIterator]: words };
+        for (const result of [begun, locked, page, new PassThrough().end("a")]) await call(result);"""
+    script = mocks.Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        javascript(program, url)
+    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100] * 8
+
+
 def test_a_shortened_note_and_a_late_cost_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     program = """
         const hold = await client.reserve({ a: { by: -1 } }, (hold) => Object.assign(hold, { note: "x".repeat(257) }));

@@ -109,15 +109,24 @@ function plainCopy(change: object): object {
   return change?.constructor === Object ? { ...change } : change;
 }
 
-/** A generator or an asynchronous iterable does its work only when it is read. */
-function isUnreadStream(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  if (Object.prototype.toString.call(value) === "[object Generator]") return true;
-  // Web streams and those of Node.js say whether they have a reader.
-  const stream = value as { locked?: boolean; readableDidRead?: boolean; readableFlowing?: boolean };
-  return (
-    globalThis.Symbol.asyncIterator in value && !(stream.locked || stream.readableDidRead || stream.readableFlowing)
-  );
+/** Whether nothing can have been read from the work's result. In doubt it is false, as finished work must be paid. */
+function isUnreadStream(work: unknown, result: unknown): boolean {
+  // A generator does not say whether it has started, so that is known only if the work itself is the generator.
+  if (Object.prototype.toString.call(work).endsWith("GeneratorFunction]")) return true;
+  if (globalThis.ReadableStream && result instanceof globalThis.ReadableStream) {
+    try {
+      // This is the only standard test: a response rejects a stream that is locked, or was read or cancelled.
+      return !new globalThis.Response(result).bodyUsed;
+    } catch {
+      return false;
+    }
+  }
+  // If a stream of Node.js is also writable, writing to it may have been the work.
+  if (typeof result !== "object" || result === null || !("readableDidRead" in result) || "write" in result) {
+    return false;
+  }
+  const stream = result as { readable?: boolean; readableDidRead?: boolean; readableFlowing?: boolean | null };
+  return stream.readable === true && !stream.readableDidRead && stream.readableFlowing === null;
 }
 
 /** A view, as the caller may use its own object again. It may also empty a list for that. */
@@ -292,7 +301,7 @@ export class LedgerReservation {
   async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
     this._isInBlock = true;
     const result = await this._releaseIfFails(() => work(this));
-    if (this._state === "open" && this._cost === undefined && isUnreadStream(result)) {
+    if (this._state === "open" && this._cost === undefined && isUnreadStream(work, result)) {
       await Promise.allSettled([this._beginReleasing()]);
       this._warn(unreadStream);
       throw new TypeError(unreadStream);
