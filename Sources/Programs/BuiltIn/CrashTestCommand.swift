@@ -128,7 +128,7 @@ struct CrashTestCommand: AsyncParsableCommand {
     @Option(
         name: .customLong("setting"),
         help: ArgumentHelp(
-            "With --test or --run: a setting for all nodes, as in shards=3.",
+            "With --test or --run: a setting for all nodes, as in shards=3. You can repeat this option.",
             valueName: "key=value"))
     var nodeSettings: [String] = []
 

@@ -60,7 +60,8 @@ struct CertificatesNode: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "A host name or IP address of the node, as in its --advertise or --listen.", valueName: "host"))
+            "A host name or IP address of the node, as in its --advertise or --listen. You can repeat this option.",
+            valueName: "host"))
     var host: [String]
 
     @Option(number: "How many days the certificate is valid. Default: 365.", valueName: "days")

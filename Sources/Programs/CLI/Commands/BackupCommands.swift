@@ -171,7 +171,7 @@ struct JournalRestore: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Increase a kind's number of shards to a multiple of the current number, as in counter=40.",
+            "Increase a kind's number of shards to a multiple of the current number, as in counter=40. You can repeat this option.",
             valueName: "kind=count"))
     var shards: [String] = []
 

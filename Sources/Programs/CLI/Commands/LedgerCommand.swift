@@ -176,7 +176,8 @@ struct LedgerChanges: ParsableArguments {
         help: ArgumentHelp(
             """
             A change to another ledger or counter, as a JSON object with the fields id and by, and optionally hold \
-            or kind. The command waits for these changes, and exits with 1 if a receiver refuses one.
+            or kind. The command waits for these changes, and exits with 1 if a receiver refuses one. \
+            You can repeat this option.
             """, valueName: "json"),
         transform: { text in
             do { return try JSON.decode(Ledger.Change.self, from: Array(text.utf8), isWhole: true) } catch {

@@ -58,19 +58,23 @@ struct LoadOptions: ParsableArguments, Sendable {
         help: ArgumentHelp(
             """
             Map a field to a column with a different name. For example, id=customer reads the id from the column \
-            customer.
+            customer. \
+            You can repeat this option.
             """, valueName: "name=header")
     )
     var columns: [String] = []
 
-    @Option(help: ArgumentHelp("Treat a column as if the file did not have it.", valueName: "header"))
+    @Option(
+        help: ArgumentHelp(
+            "Treat a column as if the file did not have it. You can repeat this option.", valueName: "header"))
     var ignore: [String] = []
 
     @Option(
         help: ArgumentHelp(
             """
             Convert a field's decimal numbers to integers by shifting this many places. For example, by=2 loads \
-            27.50 as 2750.
+            27.50 as 2750. \
+            You can repeat this option.
             """, valueName: "name=places"))
     var decimals: [String] = []
 
@@ -83,7 +87,10 @@ struct LoadOptions: ParsableArguments, Sendable {
         })
     var decimalMark: Character?
 
-    @Option(help: ArgumentHelp("Skip one line, such as a total. Give its line number, or `last`.", valueName: "line"))
+    @Option(
+        help: ArgumentHelp(
+            "Skip one line, such as a total. Give its line number, or `last`. You can repeat this option.",
+            valueName: "line"))
     var skipLine: [String] = []
 
     @Flag(help: "Skip lines whose id or a required value is empty.")
@@ -106,7 +113,8 @@ struct LoadOptions: ParsableArguments, Sendable {
         help: ArgumentHelp(
             """
             Derive each line's idempotency key from this column, so that a line that appears in several files is \
-            applied once.
+            applied once. \
+            You can repeat this option.
             """, valueName: "header"))
     var keyFrom: [String] = []
 

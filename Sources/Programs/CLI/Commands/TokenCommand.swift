@@ -47,27 +47,34 @@ struct TokenCreate: ParsableCommand {
     var role: AccessRole
 
     @Option(
-        name: .customLong("kind"), help: ArgumentHelp("Limit the token to entities of this kind.", valueName: "kind"))
+        name: .customLong("kind"),
+        help: ArgumentHelp("Limit the token to entities of this kind. You can repeat this option.", valueName: "kind"))
     var kinds: [String] = []
 
     @Option(
         name: .customLong("command"),
-        help: ArgumentHelp("Limit the token to this command. Reads are still allowed.", valueName: "command"))
+        help: ArgumentHelp(
+            "Limit the token to this command. Reads are still allowed. You can repeat this option.",
+            valueName: "command"))
     var commands: [String] = []
 
     @Option(
         name: .customLong("prefix"),
-        help: ArgumentHelp("Limit the token to entities whose ids begin with this prefix.", valueName: "text"))
+        help: ArgumentHelp(
+            "Limit the token to entities whose ids begin with this prefix. You can repeat this option.",
+            valueName: "text"))
     var prefixes: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Allow negative amounts only for ledgers whose ids begin with this prefix.", valueName: "text"))
+            "Allow negative amounts only for ledgers whose ids begin with this prefix. You can repeat this option.",
+            valueName: "text"))
     var subtractFrom: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Allow positive amounts only for ledgers whose ids begin with this prefix.", valueName: "text"))
+            "Allow positive amounts only for ledgers whose ids begin with this prefix. You can repeat this option.",
+            valueName: "text"))
     var addTo: [String] = []
 
     @OptionGroup var options: TokenOptions

@@ -45,7 +45,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             valueName: "position"))
     var after: String?
 
-    @Option(help: ArgumentHelp("Include only events with this name.", valueName: "name"))
+    @Option(help: ArgumentHelp("Include only events with this name. You can repeat this option.", valueName: "name"))
     var type: [String] = []
 
     @Option(

@@ -15,7 +15,8 @@ struct ClusterOptions: ParsableArguments {
         help: ArgumentHelp(
             """
             The addresses of the cluster's nodes. One reachable node is enough. Default: HOLDFAST_CONNECT, or \
-            \(defaultAddress).
+            \(defaultAddress). \
+            You can repeat this option.
             """,
             valueName: "host:port[,host:port…]"))
     var connect: [String] = []

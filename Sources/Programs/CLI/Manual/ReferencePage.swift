@@ -171,7 +171,7 @@ extension CommandHelp.Argument {
                 sentences.append("Values: `\(allValues.joined(separator: "`, `"))`.")
             }
             if let defaultValue, !defaultValue.isEmpty { sentences.append("The default is `\(defaultValue)`.") }
-            if isRepeating { sentences.append("You can give more than one.") }
+
         }
         return sentences.filter { !$0.isEmpty }.joined(separator: " ")
     }
