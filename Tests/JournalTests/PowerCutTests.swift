@@ -40,7 +40,9 @@ import Testing
                 try file.write(batch { $0.hardState(group1, term: Term(1), vote: nil) })
             }
             var log = LogMaker(last: recovery.groups.first?.log.entries.last.map { LogPoint($0) } ?? .zero)
-            let shown = try folder.rows("SELECT 1 FROM events").count
+            // The views call JSON functions, which a node's own connection does not allow there.
+            try file.connection.execute("PRAGMA trusted_schema = ON")
+            let shown = try #require(try file.connection.integer("SELECT count(*) FROM events"))
             #expect(
                 log.last.index >= acknowledged && log.last.index.rawValue % 7 == 0 && shown % 7 == 0, "seed \(seed)")
             disk.fail(at: .random(in: 1...60, using: &generator), of: .changes, isLasting: true, .dead)

@@ -102,7 +102,10 @@ extension Engine {
             dispatch(pending, inquiry)
         case .status:
             guard let replica = coordinatingReplica(for: pending) else { return }
-            guard let status = clusterStatus() else { return reject(pending, .noOwner) }
+            // Until the founding commits, a status would report the oldest format.
+            guard replica.directory!.committed.isFounded, let status = clusterStatus() else {
+                return reject(pending, .noOwner)
+            }
             respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
         case .directory(let json):
             do throws(JSONError) { dispatch(pending, try DirectoryRequest(json: json)) } catch {
@@ -121,7 +124,7 @@ extension Engine {
             if case .registerKind(let name, _, _) = change.command, settings.taggedKinds.contains(name) {
                 change.isTagged = true
             }
-            guard !change.isTagged || formatFloor >= FormatVersion.atomicRequests else {
+            guard !change.isTagged || replica.directory!.newest.formatFloor >= FormatVersion.atomicRequests else {
                 return reject(pending, RequestFailure(.invalid, .needsFinalize("a kind with tags")))
             }
             decide(
