@@ -107,7 +107,7 @@ private enum Dropping: UpcastList { static let upcasts: Upcasts = [.dropField("d
 private enum Moving: UpcastList {
     static let upcasts: Upcasts = [
         .change("deposited", in: 2) { fields in
-            fields["gratuity"] = fields["tip"]
+            if let tip = fields["tip"] { fields["gratuity"] = tip }
             fields["tip"] = nil
         }
     ]

@@ -299,7 +299,8 @@ import Testing
         #expect(found[till] == 0 && found[payer] == -10 && found[other] == 0)
     }
 
-    @Test func `an erasure waits for the messages on their way to its entity`() async throws {
+    @Test(arguments: [false, true])
+    func `an erasure waits for the messages on their way to its entity`(isCancelled: Bool) async throws {
         let (node, ledgers) = try await start("one")
         try await ledgers[till].send(Ledger.Add(by: 1))
         let changes = [Ledger.Change](repeating: Ledger.Change(id: till, by: 1), count: 16)
@@ -307,7 +308,10 @@ import Testing
             for _ in 0..<20 { group.addTask { try await ledgers["credit"].send(Ledger.Add(by: -16, also: changes)) } }
             try await group.waitForAll()
         }
-        #expect(try await ledgers[till].erase() == 1 + 20 * 16 + 1)
+        let receiver = ledgers[till]
+        let erasure = Task { try await receiver.erase() }
+        if isCancelled { erasure.cancel() }
+        #expect(try await erasure.value == 1 + 20 * 16 + 1)
         try await drain(node)
         #expect(try await ledgers[till].state().state.balance == 0)
         await node.stop()

@@ -154,7 +154,15 @@ public struct EntityReference<E: Entity>: Sendable {
     ///   `outcome-unknown` if it may have been erased.
     @discardableResult
     public func erase() async throws(Failure) -> UInt64 {
-        let questions = try await channel.ignoringCancellation.questions(about: E.kind, timeout: timeout)
+        // In a task of its own, so that its reads, waits and retries go on if the caller is cancelled.
+        let erasure = Task { () -> Result<UInt64, Failure> in
+            do throws(Failure) { return .success(try await eraseAfterMessages()) } catch { return .failure(error) }
+        }
+        return try await erasure.value.get()
+    }
+
+    private func eraseAfterMessages() async throws(Failure) -> UInt64 {
+        let questions = try await channel.questions(about: E.kind, timeout: timeout)
         let id = String(decoding: bytes, as: UTF8.self)
         try await questions.awaitMessages(to: id)
         return try await questions.erase(id).receipt.revision
