@@ -83,6 +83,15 @@ import Testing
         }
     }
 
+    @Test func `an optional body can be null, as generated clients send it`() async throws {
+        try await GatewayStage.runNode { address in
+            for path in ["/v1/entities/counter/a/balance", "/v1/events/counter"] {
+                let response = try await HTTPAnswer.to("POST", path, body: "null\n", at: address)
+                #expect(response.status == 200, "\(response)")
+            }
+        }
+    }
+
     /// Blanks the values that depend on the cluster or the time.
     private static func stable(_ value: JSONValue) -> JSONValue {
         let varying: Set = [

@@ -115,12 +115,7 @@ private struct AtomicOperation: Sendable {
         self.http = http
         self.kind = kind
         self.key = key
-        ignored = try request.parts.map { part in
-            let command = EntityCommand(
-                kind: request.kind, entity: part.entity, name: part.message.name, payload: part.message.payload,
-                request: key, expectedRevision: part.expectedRevision)
-            return IgnoredFields.mayExist(in: command) ? try IgnoredFields.of(command, kind) : []
-        }
+        ignored = try IgnoredFields.of(request, key: key, code: kind.code)
         guard let limits = http.caller?.limits, !limits.isEmpty else {
             self.request = request
             return

@@ -312,7 +312,15 @@ private func queryFromURL(_ request: APIRequest) throws -> AnswerStep {
 private func queryFromBody(_ request: APIRequest) throws -> AnswerStep {
     try request.withBody { body in
         guard body.first != urlPayloadPrefix else { throw GatewayError.malformed("the body is not JSON") }
-        return .call(try request.query(request.target.name, payload: body)) { .answer(try QueryResult($0).answer) }
+        return .call(try request.query(request.target.name, payload: body)) { response in
+            // Generated clients send `null` for an omitted body. It is tried first, as a query's decoder may accept it.
+            guard case .failed(let failed) = response, failed.failure.code == .malformed,
+                (try? JSONValue.parse(body))?.isNull == true
+            else {
+                return .answer(try QueryResult(response).answer)
+            }
+            return .call(try request.query(request.target.name, payload: [])) { .answer(try QueryResult($0).answer) }
+        }
     }
 }
 

@@ -104,6 +104,8 @@ private struct FeedQuery {
         do throws(JSONError) { value = try JSONValue.parse(body) } catch {
             throw .malformed("the body is not JSON: \(error)")
         }
+        // Generated clients send `null` for an omitted body.
+        if value.isNull { return }
         guard let members = value.object?.members else {
             throw .malformed("the body must be an object with after, limit, type")
         }

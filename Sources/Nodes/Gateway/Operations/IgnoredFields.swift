@@ -1,12 +1,12 @@
-internal import HoldfastEntities
+package import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastPrimitives
+package import HoldfastProtocol
 
 /// Finds the unknown fields of a counter's `increment`, which accepts them because callers of release 0.1 may send some.
 ///
-/// The command itself rejects the fields of `add`. Those of a batch item exist only in HTTP, and are rejected here.
-enum IgnoredFields {
+/// The command itself rejects the fields of `add`. Those of a batch item are unknown to it, and are rejected here.
+package enum IgnoredFields {
     /// A check that is cheap enough for every command: an object with a second field contains a comma.
     static func mayExist(in command: borrowing EntityCommand) -> Bool {
         command.name == "increment" && command.payload.contains(UInt8(ascii: ","))
@@ -32,6 +32,17 @@ enum IgnoredFields {
                     + "revision in If-Match, or beside the payload in an atomic request")
         }
         return ignored.map(\.key)
+    }
+
+    /// The same for each command of an atomic request.
+    /// - Parameter code: the type of the request's kind, if it is known.
+    package static func of(_ request: AtomicRequest, key: RequestID?, code: (any Entity.Type)?) throws -> [[String]] {
+        try request.parts.map { part in
+            let command = EntityCommand(
+                kind: request.kind, entity: part.entity, name: part.message.name, payload: part.message.payload,
+                request: key, expectedRevision: part.expectedRevision)
+            return mayExist(in: command) ? try of(command, KindNames.Names(code: code)) : []
+        }
     }
 
     private static let batchFields = Dictionary(uniqueKeysWithValues: Batch.itemFields.map { ($0.lowercased(), $0) })

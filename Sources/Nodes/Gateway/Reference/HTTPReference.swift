@@ -83,6 +83,8 @@ extension HTTPOperation {
     fileprivate var requiredToken: String {
         guard let role else { return "It needs no token." }
         return switch scope {
+        case .entities where body != nil && role == .read && !path.contains("{kind}"):
+            "A token needs the role `write` for commands, and `read` for queries."
         case .entities, .command: "A token needs the role `\(role.rawValue)`."
         case .erasure: "A token needs the role `\(role.rawValue)`, and must not be limited to certain commands."
         case .cluster: "A token needs the role `\(role.rawValue)`, and must have no limits."

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Foundation
 import HoldfastEntities
+import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
@@ -20,7 +21,8 @@ struct EntityAtomic: AsyncParsableCommand {
             The kind must have tags (see `node --tagged-kinds`), and all ids must have the same tag, here @acme. With \
             "query" instead of "command" in every item, the entities are read at one instant.
 
-            Prints each id and its reply, separated by a tab. If an entity refuses its command, the exit code is 65.
+            Prints each id and its reply, separated by a tab. If an entity refuses its command, the exit code is 65. \
+            It does not wait for the messages and effects of the commands.
             """)
 
     @Argument(help: ArgumentHelp("The request as JSON, or - for standard input.", valueName: "file"))
@@ -64,6 +66,9 @@ struct EntityAtomic: AsyncParsableCommand {
     private func send(_ request: AtomicRequest, _ connection: Cluster) async throws -> [EntityReport] {
         let key = requestID ?? UniqueID.random().description
         let command = request.command(key: try RequestID(key: key))
+        let code = Program.current.kinds.first { $0.kind == request.kind }
+        // This rejects a condition or a key inside the payload of `increment`, where it would have no effect.
+        _ = try IgnoredFields.of(request, key: command.request, code: code)
         switch AtomicResponse(await connection.perform(.command(command), timeout: cluster.limit), to: request) {
         case .succeeded(let responses):
             return try zip(request.parts, responses).map { part, response in
