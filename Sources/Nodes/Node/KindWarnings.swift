@@ -31,7 +31,9 @@ final class KindWarnings: Sendable {
         logger.warning(
             "a stored \(field.source.rawValue) has a field that no code reads, so its value is ignored",
             metadata: [
-                "kind": "\(kind.kind)", "field": "\(field.path)", "advice": "\(field.advice(for: kind.version))",
+                "kind": "\(kind.kind)", "field": "\(field.path)",
+                "advice":
+                    "\(field.advice(for: kind.version)). Then raise `version`, so that the stored states are rebuilt",
             ])
     }
 }
