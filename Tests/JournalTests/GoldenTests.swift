@@ -152,7 +152,7 @@ import Testing
         #expect(recovery.tombstones == [Tombstone(group: GroupID(2), term: Term(9), vote: nil, promised: promised)])
         #expect(try folder.rows("PRAGMA user_version") == [version < 7 ? "3" : "\(version)"])
         #expect(found.shard.work.map(\.id) == (version < 7 ? [] : [1, 2]))
-        #expect(found.shard.tombstones.count == (version < 8 ? 0 : 1))
+        #expect(try folder.rows("SELECT count(*) FROM erasures") == [version < 8 ? "0" : "1"])
         #expect(recovery.peers == (version < 3 ? [] : [Self.peer]))
         #expect(recovery.identity.starts.count == 2)
         // Earlier versions counted their starts but did not store the processes.

@@ -129,14 +129,13 @@ extension ShardCheckpoint {
         reader.close()
         try file.close()
 
-        let recovery: Recovery
-        (file, recovery) = try JournalFile.opened(folder, options)
-        #expect(recovery.groups[0].shard.tombstones == state.tombstones)
+        (file, _) = try JournalFile.opened(folder, options)
         while file.wipe.isPending { if try !file.reclaim() { try file.copyWAL(isIdle: true) } }
         expectNothing(in: folder)
         #expect(try folder.rows("SELECT count(*) FROM scrubs") == ["0"])
         reader = try JournalReader(path: file.path, index: file.index)
         #expect(try reader.verify(replaying: []).problems == [])
+        #expect(try reader.checkpoint(of: group1)?.state.tombstones == state.tombstones)
         #expect(try JournalStatus(ofFile: folder.file).erasuresUnderWay == 0)
         reader.close()
         try file.close()

@@ -88,11 +88,12 @@ import Testing
             _ = try leader.run(command("back"))
             try leader.erase("a", key: key)
             try leader.commit()
-            let revision = leader.replica.machine.origin(of: entity)
+            let revision = leader.replica.machine.unsavedOrigin(of: entity)
             receipts.append(ErasureEntry(index: leader.log.last, term: leader.log.term, revision: revision))
         }
         try leader.replica.checkpoint()
         try leader.replica.restart()
+        _ = try leader.replica.state("a")
         let found = ["first", "second", "third"].map {
             leader.replica.machine.erasure(answering: entity, begun: .zero, key: Array($0.utf8))
         }
@@ -103,9 +104,9 @@ import Testing
         func checkpoint(floor: UInt32) throws -> ShardCheckpoint {
             _ = leader.replica.machine.beginCheckpoint(floor: floor)
             let checkpoint = try #require(try leader.replica.finishCheckpoint())
-            let before = leader.replica.machine.erasures(from: 0)
+            let before = leader.replica.erasures
             try leader.replica.restart()
-            #expect(leader.replica.machine.erasures(from: 0) == before)
+            #expect(leader.replica.erasures == before)
             return checkpoint
         }
         for number in 1...50 {
@@ -123,13 +124,12 @@ import Testing
         try leader.commit()
         #expect(try checkpoint(floor: 3).tombstones.map(\.requests.keys.count) == [1])
         #expect(try leader.send(command("back", key: "k")).code == .erased)
-        // The shard forgets the key, which rewrites that row alone.
+        // The shard forgets the key, and the journal removes it from that row.
         for second in Int64(1)...6 {
             _ = try leader.run(command("back", on: "b", key: "\(second)"), wall: WallTime(milliseconds: second * 2_000))
         }
-        #expect(try checkpoint(floor: 4).tombstones.map(\.requests.keys.count) == [0])
-        leader.replica.journal.tombstones[all.tombstones[0].entity] = nil
-        #expect(throws: MalformedBytes.self) { try leader.replica.restart() }
+        #expect(try checkpoint(floor: 4).tombstones.isEmpty)
+        #expect(leader.replica.erasures.erased.allSatisfy { $0.keys.isEmpty })
     }
 
     @Test mutating func `a repeated erasure covers the entries before the last one, and costs no search for them`()
@@ -191,14 +191,15 @@ import Testing
         #expect(failure.message.contains("cluster finalize") && parts.count == 2)
         for payload in parts + [record.payload] {
             #expect(payload.count < Limits.payloadBytesMax)
-            #expect(!leader.replica.machine.tombstones.hasKey(keys[0], of: entity))
+            #expect(leader.replica.erasures.erased.isEmpty)
             leader.log.append(.record, payload)
             try leader.commit()
             try leader.replica.checkpoint()
             try leader.replica.restart()
         }
-        let tombstones = leader.replica.machine.tombstones
-        #expect(keys.allSatisfy { tombstones.hasKey($0, of: entity) })
+        _ = try leader.replica.state("a")
+        let hashes = keys.map { Erasure.hash(entity, key: $0, UniqueID(high: 1, low: 2)) }
+        #expect(leader.replica.machine.tombstone(of: entity)?.requests.keys == hashes.sorted())
     }
 }
 
@@ -220,7 +221,7 @@ import Testing
     }
 
     private var eraser: LogEraser {
-        let page = leader.replica.machine.erasures(from: 0)
+        let page = leader.replica.erasures
         return LogEraser(page.erased, pepper: page.pepper)
     }
 
@@ -259,7 +260,7 @@ import Testing
         var eraser = eraser
         let (replica, log) = try restore(saved, with: &eraser)
         #expect(eraser.count == 1 && log.entries.count { BlankRecord($0.payload) != nil } == 2)
-        #expect(replica.machine.erasures(from: 0).erased.map(\.revision) == [name == "back" ? 4 : 2])
+        #expect(replica.erasures.erased.map(\.revision) == [name == "back" ? 4 : 2])
     }
 
     @Test mutating func `an entity that has lived on in another history is kept and reported`() throws {

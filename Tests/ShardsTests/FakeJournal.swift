@@ -39,15 +39,18 @@ struct FakeJournal: Equatable {
             tombstones[row.entity] = try? TombstoneRow(
                 entity: row.entity, revision: row.revision, index: row.index, requestIDs: row.requestIDs)
         }
+        tombstones = tombstones.mapValues { $0.forgettingKeys(through: checkpoint.keysForgottenThrough) }
     }
 
     mutating func answer(_ request: LoadRequest) -> LoadResult {
         loads += 1
-        return LoadResult(
+        var result = LoadResult(
             state: request.wantsState ? entities[request.entity] : nil,
             key: request.key.flatMap { keys[[request.entity, $0]]?.reply }.flatMap {
                 request.keyCandidates?.contains($0.index) ?? true ? $0 : nil
             })
+        result.tombstone = request.tombstoneHash.flatMap { tombstones[$0] }
+        return result
     }
 
     var restored: RestoredShard {
@@ -55,7 +58,7 @@ struct FakeJournal: Equatable {
             index: index, term: term, checksum: checksum,
             sessions: sessions.values.sorted { $0.client < $1.client }, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
-        (shard.work, shard.tombstones) = (Array(work.values), Array(tombstones.values))
+        shard.work = .init(work.values)
         var index = KeyIndex(forgottenThrough: keysForgottenThrough)
         for row in keys.values { index.insert(KeyIndex.hash(entity: row.entity, key: row.key), at: row.reply.index) }
         shard.keyIndex = RestoredKeyIndex(index)

@@ -99,7 +99,7 @@ import Testing
         leader.log.entries[1] = Entry(following: 0, term: Term(1), index: LogIndex(2), type: .empty, payload: [])
         #expect(try leader.erase("alice") == nil)
         try leader.commit()
-        #expect(!leader.replica.machine.tombstones.hasKey([97], of: Array("alice".utf8)))
+        #expect(leader.replica.erasures.erased.map(\.keys) == [[]])
         #expect(try leader.send(.increment(by: 1, .key("a"))).code == .erased)
     }
 

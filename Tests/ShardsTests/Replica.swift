@@ -71,6 +71,10 @@ struct Replica {
         return read(&machine)
     }
 
+    var erasures: ErasurePage {
+        machine.staleStatesWithTombstones.erasures(from: 0, stored: Array(journal.tombstones.values))
+    }
+
     /// Applies committed entries.
     @discardableResult
     mutating func follow(_ log: SharedLog, through limit: LogIndex? = nil) throws -> [Applied] {

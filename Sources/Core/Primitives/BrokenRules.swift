@@ -95,6 +95,7 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
 
     // Erasures.
     package static let eraseDespiteProposals = BrokenRules(71)
+    package static let skipStoredErasure = BrokenRules(86)
     package static let eraseAgain = BrokenRules(72)
 
     // Versions of a kind's code.

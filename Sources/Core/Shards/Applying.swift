@@ -144,15 +144,17 @@ extension ShardMachine {
         clock.follow(age: age, now: recordedAt)
         guard let age else { return }
         keys.advance(to: age)
-        tombstones.forgetKeys(through: keys.forgottenThrough)
     }
 
     /// Adds a slot for an entity that is not in memory. Its earlier events stay in the journal until they are needed.
     private mutating func addSlot(of entity: [UInt8], at revision: UInt64) -> Int {
+        let tombstone = tombstones.row(of: entity)
         let base: EntitySlot.Base =
-            revision == tombstones.origin(of: entity) && !deferred.contains(entity)
+            revision == (tombstone?.revision ?? 0) && !deferred.contains(entity)
             ? blank(at: revision) : .notLoaded(revision: revision)
-        return entities.add(EntitySlot(id: entity, base: base))
+        var slot = EntitySlot(id: entity, base: base, tombstone)
+        slot.needsTombstone = !tombstones.isComplete
+        return entities.add(slot)
     }
 
     /// Applies an erased entry: a request was answered, and some work numbers were used.

@@ -71,7 +71,7 @@ extension ShardMachine {
                 // A read creates no slot for an entity that does not exist.
                 guard hasAllEntities else { return .needs(load(of: entity)) }
                 return .answer(
-                    ReadAnswer(json: try answer(runtime.initial), revision: tombstones.origin(of: entity)),
+                    ReadAnswer(json: try answer(runtime.initial), revision: unsavedOrigin(of: entity)),
                     after: applied)
             }
             switch entities.availability(of: position, on: view) {

@@ -129,7 +129,7 @@ public struct ShardMachine: Sendable {
         work = parsed.work
         version = meta.version
         quarantines = meta.quarantines
-        tombstones = parsed.tombstones
+        tombstones = TombstoneTable(meta.tombstones)
         clock = ShardClock(age: meta.age, now: meta.now)
         forms = meta.forms
         // While the table is empty, this costs nothing.
@@ -173,9 +173,9 @@ public struct ShardMachine: Sendable {
         return entities.unpin(except: kept) || hasKeys
     }
 
-    /// Whether an entity that is not in memory has no state in the journal either.
+    /// Whether an entity that is not in memory has no state or tombstone in the journal either.
     @inline(__always)
-    var hasAllEntities: Bool { entities.isComplete || writtenCheckpoint == .zero }
+    var hasAllEntities: Bool { (entities.isComplete && tombstones.isComplete) || writtenCheckpoint == .zero }
 
     /// Drops everything proposed and not committed. Its callers get *outcome unknown*, as it may commit under another
     /// leader.
@@ -225,24 +225,20 @@ public struct ShardMachine: Sendable {
     /// A slot for an entity that is not in memory, if it cannot exist anywhere; nil if the journal must be asked.
     mutating func newSlot(of entity: [UInt8]) -> Int? {
         guard hasAllEntities else { return nil }
-        return entities.add(firstSlot(of: entity, .value(runtime.initial, revision: tombstones.origin(of: entity))))
-    }
-
-    /// A slot that knows whether the entity was erased; without new events, no checkpoint includes it.
-    func firstSlot(of entity: [UInt8], _ base: EntitySlot.Base) -> EntitySlot {
-        var slot = EntitySlot(id: entity, base: base)
-        let origin = tombstones.origin(of: entity)
-        if origin > 0 { slot.erasedAt = origin }
-        return slot
+        let tombstone = tombstones.row(of: entity)
+        return entities.add(
+            EntitySlot(id: entity, base: .value(runtime.initial, revision: tombstone?.revision ?? 0), tombstone))
     }
 
     /// The load to request from the journal.
     @inline(__always)
     func load(of entity: [UInt8], wantsState: Bool = true, isRebuild: Bool? = nil) -> LoadRequest {
         let isRebuild = isRebuild ?? rebuilding.contains(entity)
-        return LoadRequest(
+        var request = LoadRequest(
             entity: entity, wantsState: wantsState, key: nil, checkpoint: writtenCheckpoint, isRebuild: isRebuild,
-            origin: (isRebuild ? partlyRebuilt[entity]?.revision : nil) ?? tombstones.origin(of: entity))
+            origin: (isRebuild ? partlyRebuilt[entity]?.revision : nil) ?? unsavedOrigin(of: entity))
+        request.tombstoneHash = tombstones.storedHash(of: entity)
+        return request
     }
 }
 

@@ -8,8 +8,9 @@ public struct StaleStates: Sendable {
     var pepper: UniqueID?
     /// The serving code's ids: it gets another when its form is recorded. Empty if the kind has never changed.
     var codeIDs: [UInt32] = []
-    /// Only for `isBeforeFirstEvent`, as an erasure must copy them while a read holds them.
-    var tombstones: TombstoneTable?
+    /// Empty unless the read needs them, as an erasure must copy them while a read holds them.
+    var tombstones = TombstoneTable()
+    var keysForgottenThrough = LogIndex.zero
 
     /// No state is out of date.
     public init() {}
@@ -21,9 +22,15 @@ public struct StaleStates: Sendable {
         return row.revision <= erasure.revision
     }
 
+    /// The hash under which the journal may have the entity's tombstone; nil if it has none.
+    package func tombstoneHash(of entity: [UInt8]) -> UInt64? { tombstones.storedHash(of: entity) }
+
     /// Whether an entry that left the entity at this revision came after its last erasure, and before any event since.
-    package func isBeforeFirstEvent(of entity: [UInt8], _ index: LogIndex, revision: UInt64) -> Bool {
-        guard let erasure = tombstones?.lastErasure(of: entity) else { return revision == 0 }
+    /// - Parameter stored: its tombstone in the journal.
+    package func isBeforeFirstEvent(of entity: [UInt8], _ index: LogIndex, revision: UInt64, stored: TombstoneRow?)
+        -> Bool
+    {
+        guard let erasure = tombstones.row(of: entity, stored: stored) else { return revision == 0 }
         return revision == erasure.revision && index > erasure.index
     }
 
@@ -69,6 +76,7 @@ extension ShardMachine {
     package var staleStatesWithTombstones: StaleStates {
         var stale = staleStates
         stale.tombstones = tombstones
+        stale.keysForgottenThrough = keys.forgottenThrough
         return stale
     }
 }

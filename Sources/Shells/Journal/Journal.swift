@@ -162,6 +162,14 @@ public final class Journal: Sendable {
         loadReads[Int(group.rawValue) % loadReads.count].load(group, requests, completion)
     }
 
+    /// See `JournalReader.erasures`.
+    package func erasures(
+        _ group: GroupID, from first: UInt64, stale: StaleStates,
+        completion: @escaping @Sendable (Result<ErasurePage, JournalError>) -> Void
+    ) {
+        historyReads.run(completion) { reader throws(JournalError) in try reader.erasures(group, from: first, stale) }
+    }
+
     /// See `JournalReader.events`.
     public func events(
         _ group: GroupID, entity: [UInt8], after: UInt64, limit: Int, from: LogIndex, committed: LogIndex,

@@ -12,8 +12,10 @@ public struct JournalRead: Sendable {
     public var through: LogIndex
     /// The form in which to show events; nil: as they are stored.
     package var form: EventUpcaster?
-    /// For a list or a feed.
+    /// For a list, a feed or a page of erasures.
     package var stale = StaleStates()
+    /// For a history: what to load first, for `EntityHistory.failure(ifErasedAt:)`.
+    package var tombstoneLoad: LoadRequest?
     /// For the traces of an erasure: the key with which the shell should hash the entity's keys, off the node's loop.
     package var pepper: UniqueID?
 
@@ -24,6 +26,8 @@ public struct JournalRead: Sendable {
         case traces(of: [UInt8])
         /// With the entities that changed since the newest checkpoint, and those whose states are not shown.
         case list(EntitySelection, changed: [EntityRow], quarantined: Set<[UInt8]>)
+        /// An `ErasurePage`.
+        case erasures(from: UInt64)
         // As in `ReplicaRequest`.
         case entries(from: LogIndex, through: LogIndex)
         case digest(from: LogIndex, through: LogIndex)
@@ -101,6 +105,7 @@ extension Engine {
         let (isInquiry, needsLog) =
             switch subject {
             case .history, .feed, .traces: (false, true)
+            case .erasures: (false, false)
             case .list(let selection, _, _): (false, selection.result == .idsWithoutEvents)
             case .entries, .digest, .checkpoint, .states: (true, false)
             }
@@ -109,7 +114,10 @@ extension Engine {
             token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
         read.pepper = pepper
         switch subject {
-        case .list where needsLog: read.stale = replica.shard?.staleStatesWithTombstones ?? StaleStates()
+        case .history(let history): read.tombstoneLoad = replica.shard?.load(ofTombstoneOf: history.entity)
+        case .list where needsLog,
+            .erasures:
+            read.stale = replica.shard?.staleStatesWithTombstones ?? StaleStates()
         case .list, .feed: read.stale = replica.shard?.staleStates ?? StaleStates()
         default: break
         }
@@ -119,6 +127,9 @@ extension Engine {
     }
 
     func load(_ history: EntityHistory, for origin: Origin, from replica: Replica) {
+        if let failure = history.failure(ifErasedAt: replica.shard?.unsavedOrigin(of: history.entity)) {
+            return respond(to: origin, .failed(failure))
+        }
         var bounded = history
         bounded.from = min(history.from, replica.applied.next)
         bounded.limit = min(history.limit, EntityHistory.limitMax)

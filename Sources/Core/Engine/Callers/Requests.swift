@@ -84,9 +84,6 @@ extension Engine {
             if !fireTimersBeforeRead(of: query.entity, in: replica), waitBehindTrial(pending, in: replica) { return }
             ask(query, pending, replica, isLocal: false)
         case .history(let history):
-            if let failure = erased(history, replica) {
-                return respondOnceConfirmed(.failed(failure), after: replica.applied, for: pending, in: replica)
-            }
             respondOnceConfirmed(.history(history), after: replica.applied, for: pending, in: replica)
         case .shard(let question): answer(question, pending, replica)
         case .cluster: preconditionFailure("a request about the cluster has no shard")
@@ -175,7 +172,6 @@ extension Engine {
 
     private func askLocally(_ pending: OpenRequest, _ replica: Replica) {
         if case .history(let history) = pending.request {
-            if let failure = erased(history, replica) { return reject(pending, failure) }
             return load(history, for: pending.origin, from: replica)
         }
         if case .shard(let question) = pending.request, case .read(let read) = question.content {
@@ -305,7 +301,12 @@ extension Engine {
         guard let replica = replica(group), replica.isShard else { return }
         precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
         for (request, result) in zip(requests, results) {
-            if screen(request, result, isCheckpoint: isCheckpoint, replica) { accept(group, request, result, .none) }
+            if request.isForTombstone {
+                // No code of an entity runs, and only a checkpoint waits for it.
+                replica.shard!.loaded(tombstone: result.tombstone, for: request)
+            } else if screen(request, result, isCheckpoint: isCheckpoint, replica) {
+                accept(group, request, result, .none)
+            }
         }
         if isCheckpoint { checkpointLoaded(replica) }
     }

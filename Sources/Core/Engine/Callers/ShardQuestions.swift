@@ -44,15 +44,12 @@ extension Engine {
         case .traces where formatFloor >= FormatVersion.longErasures:
             let position = ShardMachine.Traces(through: replica.applied.rawValue, entries: [], keys: [], first: .zero)
             return respondOnceConfirmed(.json(position), after: replica.applied, for: pending, in: replica)
-        case .events, .traces: break
+        case .events, .traces, .erasures: break
         case .work(let after, let isParkedOnly, let filter):
             return listWork(pending, replica, filter, after: after, isParkedOnly: isParkedOnly)
         case .flow(let wait): return waitForFlow(wait, pending, replica)
         case .status: return answerStatus(pending, replica)
         case .erasureProgress(let index): return answerErasureProgress(index, pending, replica)
-        case .erasures(let first):
-            return respondOnceConfirmed(
-                .json(replica.shard?.erasures(from: first)), after: replica.applied, for: pending, in: replica)
         }
         respondOnceConfirmed(.shard(read), after: replica.applied, for: pending, in: replica)
     }
@@ -100,7 +97,8 @@ extension Engine {
             }
             read(.list(selection, changed: changed, quarantined: shard.quarantines), of: replica, for: origin)
         case .traces(let entity): read(.traces(of: entity), of: replica, for: origin)
-        case .work, .flow, .status, .erasureProgress, .erasures:
+        case .erasures(let first): read(.erasures(from: first), of: replica, for: origin)
+        case .work, .flow, .status, .erasureProgress:
             return respond(to: origin, .failed(.notLeader))
         case .events(let selection):
             let end = LogCursor(index: replica.applied, term: shard.appliedTerm)

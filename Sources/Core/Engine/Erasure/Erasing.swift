@@ -2,7 +2,7 @@ internal import DequeModule
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 internal import HoldfastRaft
 package import HoldfastShards
 
@@ -62,8 +62,8 @@ extension Engine {
             pending: pending, group: replica.group, term: replica.raft.term, entity: entity, begun: LogIndex(begun),
             key: formatFloor >= FormatVersion.erasureKeys ? request.key : nil,
             expectedRevision: request.expectedRevision)
-        guard mayErase(search, replica) else { return }
         if let load = replica.shard!.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
+        guard mayErase(search, replica) else { return }
         if replica.shard!.hasProposals(of: entity) {
             search.later = replica.raft.entries(from: replica.applied.next, through: replica.raft.lastIndex)
         }
@@ -192,9 +192,12 @@ extension Engine {
         respondOnceCommitted(.json(receipt), at: erasure.index, for: pending, in: replica)
     }
 
-    /// The caller asks for events from before the erasure.
-    func erased(_ history: EntityHistory, _ replica: Replica) -> RequestFailure? {
-        guard let origin = replica.shard?.origin(of: history.entity), history.after < origin else { return nil }
+}
+
+extension EntityHistory {
+    /// The failure for a caller who asks for events from before an erasure at this revision.
+    package func failure(ifErasedAt origin: UInt64?) -> RequestFailure? {
+        guard let origin, after < origin else { return nil }
         return RequestFailure(
             .invalid, .erased,
             "the entity was erased at revision \(origin), and what it was before is gone, on purpose; ask for events after revision \(origin)"

@@ -532,6 +532,5 @@ extension RestoredShard {
             index: state.index, term: state.term, checksum: state.checksum, sessions: state.sessions,
             forgottenOpened: state.forgottenOpened, keysForgottenThrough: state.keysForgottenThrough, meta: state.meta)
         work = state.work
-        tombstones = state.tombstones
     }
 }

@@ -23,7 +23,10 @@ extension ShardMachine {
             forgottenOpened: sessions.forgottenOpened, keysForgottenThrough: keys.forgottenThrough, meta: [])
         // This node may learn of a new floor later than the shard's log shows it.
         let floor = tombstones.hasRows || keys.chosenWindow != nil ? max(floor, FormatVersion.erasureRows) : floor
-        let erased = tombstones.store(in: &result, allowsRows: floor >= FormatVersion.erasureRows)
+        // Tombstones only leave memory with a new index, as that is what invalidates the loads in flight.
+        let erased = tombstones.beginCheckpoint(
+            allowsRows: floor >= FormatVersion.erasureRows && applied > writtenCheckpoint,
+            forgottenThrough: keys.forgottenThrough)
         let stored =
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.workRows)
@@ -63,7 +66,9 @@ extension ShardMachine {
 
     /// Up to `limit` loads that the checkpoint needs, each returned once.
     public mutating func loadsForCheckpoint(limit: Int) -> [LoadRequest] {
-        guard var underWay = checkpoint, !underWay.isMade, underWay.missing > 0 else { return [] }
+        guard var underWay = checkpoint, !underWay.isMade, underWay.missing > 0 || tombstones.awaitsRows else {
+            return []
+        }
         checkpoint = nil
         defer { checkpoint = underWay }
         var requests = underWay.rebuilds.map { load(of: $0, isRebuild: true) }
@@ -74,14 +79,18 @@ extension ShardMachine {
             guard captured.content == nil else { continue }
             requests.append(load(of: entities.slots[captured.position].id, isRebuild: false))
         }
+        while requests.count < limit, let hash = tombstones.nextLoad() { requests.append(load(ofTombstone: hash)) }
         return requests
     }
 
     /// The checkpoint, once, when all its loads are in; nil before and after.
     public mutating func makeCheckpoint() -> ShardCheckpoint? {
-        guard var underWay = checkpoint, !underWay.isMade, underWay.missing == 0 else { return nil }
+        guard var underWay = checkpoint, !underWay.isMade, underWay.missing == 0, !tombstones.awaitsRows else {
+            return nil
+        }
         checkpoint = nil
         var result = underWay.checkpoint
+        tombstones.complete(&result)
         result.entities.reserveCapacity(underWay.entities.count)
         for step in underWay.entities.indices {
             entities.prefetch(at: step, of: underWay.entities.count) { underWay.entities[$0].position }
@@ -116,6 +125,7 @@ extension ShardMachine {
         checkpoint = nil
         writtenCheckpoint = index
         keys.changesWritten()
+        tombstones.checkpointWritten()
         for step in underWay.entities.indices {
             entities.prefetch(at: step, of: underWay.entities.count) { underWay.entities[$0].position }
             entities.settleAfterCheckpoint(underWay.entities[step].position)
@@ -197,7 +207,7 @@ struct ShardMeta: Sendable {
     /// As `ShardMachine.version`.
     var version: UInt32 = 1
     var forms = ShardForms()
-    var tombstones = TombstoneTable()
+    var tombstones = StoredTombstones()
     /// As `ShardMachine.quarantines`.
     var quarantines: Set<[UInt8]> = []
     /// As `KeyTable.chosenWindow`.
@@ -218,7 +228,7 @@ extension ShardMeta {
                 rows: stored.workRows, droppedFlows: stored.droppedFlows ?? [])
             version = stored.version ?? 1
             forms = stored.forms ?? ShardForms()
-            tombstones = stored.graveyard ?? TombstoneTable()
+            tombstones = stored.graveyard ?? StoredTombstones()
             tombstones.hasBlanks = stored.hasBlanks ?? false
             quarantines = Set((stored.quarantines ?? []).map { Array($0.utf8) })
             buckets = stored.keyBuckets
@@ -277,7 +287,7 @@ extension ShardMeta {
         /// Written from format 3 on.
         var forms: ShardForms?
         /// Written once an entity was erased.
-        var graveyard: TombstoneTable?
+        var graveyard: StoredTombstones?
         /// Concerns this replica only.
         var hasBlanks: Bool?
         var quarantines: [String]?

@@ -18,8 +18,13 @@ public struct LoadRequest: Hashable, Sendable {
     /// state as it is.
     public var isRebuild: Bool
     /// The revision at which the entity begins, above 0 if it was erased before; or up to which its events have been
-    /// read.
+    /// read. If the journal's tombstone has a later revision, that applies instead.
     public var origin: UInt64
+    /// The hash of the tombstone to look up as well; nil if the journal has none.
+    package var tombstoneHash: UInt64?
+
+    /// Whether it only asks for a tombstone, whose entity may be unknown.
+    package var isForTombstone: Bool { entity.isEmpty }
 
     public init(
         entity: [UInt8], wantsState: Bool, key: [UInt8]?, checkpoint: LogIndex, isRebuild: Bool = false,
@@ -42,6 +47,8 @@ public struct LoadResult: Hashable, Sendable {
     public var key: StoredReply?
     /// There are more events after those in `state`; request them next.
     public var isPart: Bool
+    /// Nil if the journal has no such tombstone, or none was requested.
+    package var tombstone: TombstoneRow?
 
     public init(state: StoredState? = nil, key: StoredReply? = nil, isPart: Bool = false) {
         self.state = state
@@ -90,6 +97,22 @@ public struct StoredState: Hashable, Sendable {
 }
 
 extension ShardMachine {
+    /// A load of the entity's tombstone alone; nil if the journal has none.
+    package func load(ofTombstoneOf entity: [UInt8]) -> LoadRequest? {
+        tombstones.storedHash(of: entity).map(load(ofTombstone:))
+    }
+
+    func load(ofTombstone hash: UInt64) -> LoadRequest {
+        var request = LoadRequest(entity: [], wantsState: false, key: nil, checkpoint: writtenCheckpoint)
+        request.tombstoneHash = hash
+        return request
+    }
+
+    package mutating func loaded(tombstone: TombstoneRow?, for request: LoadRequest) {
+        guard request.checkpoint == writtenCheckpoint, let hash = request.tombstoneHash else { return }
+        tombstones.loaded(tombstone, ofHash: hash)
+    }
+
     /// Handles the answer to a `LoadRequest`.
     ///
     /// A late answer, when there is a newer checkpoint or the entity is loaded already, changes nothing.
@@ -99,11 +122,12 @@ extension ShardMachine {
         throws(MalformedBytes)
     {
         guard request.checkpoint == writtenCheckpoint else { return }
+        if request.isForTombstone { return loaded(tombstone: result.tombstone, for: request) }
         if let key = request.key { keys.loaded(KeyTable.Key(entity: request.entity, key: key), result.key) }
         guard request.wantsState else { return }
         guard let position = entities.position(of: request.entity) else {
             guard isNext(request) else { return }
-            let slot = try slot(of: request, from: result.state, isFatal)
+            let slot = try slot(of: request, from: result, isFatal)
             if needsRebuild(slot, request, result, isFatal) { return }
             let position = entities.add(slot)
             entities.settle(position)
@@ -112,11 +136,15 @@ extension ShardMachine {
             }
             return
         }
+        if entities.slots[position].needsTombstone {
+            entities.slots[position].tombstone = tombstones.row(of: request.entity, stored: result.tombstone)
+            entities.slots[position].needsTombstone = false
+        }
         guard case .notLoaded(let revision) = entities.slots[position].base, !isAwaitingCheckpoint(position) else {
             return
         }
         guard isNext(request) else { return requestRebuild(position) }
-        let stored = try slot(of: request, from: result.state, isFatal)
+        let stored = try slot(of: request, from: result, isFatal)
         if needsRebuild(stored, request, result, isFatal) { return requestRebuild(position) }
         guard stored.revision == revision else {
             if tombstones.hasBlanks { return try catchUp(position, from: gap(in: request.entity, at: revision)) }
@@ -155,7 +183,7 @@ extension ShardMachine {
     /// Whether these events continue those that have been read. Two loads may have returned the same ones.
     private func isNext(_ request: LoadRequest) -> Bool {
         !request.isRebuild
-            || request.origin == (partlyRebuilt[request.entity]?.revision ?? tombstones.origin(of: request.entity))
+            || request.origin == (partlyRebuilt[request.entity]?.revision ?? unsavedOrigin(of: request.entity))
     }
 
     /// The current checkpoint needs the state, so request what is still missing.
@@ -219,11 +247,14 @@ extension ShardMachine {
     }
 
     /// A slot with exactly what the journal has.
-    private func slot(of request: LoadRequest, from stored: StoredState?, _ isFatal: Bool) throws(MalformedBytes)
+    private func slot(of request: LoadRequest, from result: LoadResult, _ isFatal: Bool) throws(MalformedBytes)
         -> EntitySlot
     {
         let entity = request.entity
-        let origin = tombstones.origin(of: entity)
+        let stored = result.state
+        let tombstone = tombstones.row(
+            of: entity, stored: settings.broken.contains(.skipStoredErasure) ? nil : result.tombstone)
+        let origin = tombstone?.revision ?? 0
         var first = StoredState(revision: origin, state: [], version: codeID)
         if isFatal { first.state = (try? runtime.initial.encoded()) ?? StoredState.lost }
         // Erased data may still be there until the next checkpoint.
@@ -231,9 +262,10 @@ extension ShardMachine {
             origin > 0
             && (stored.map { !$0.state.isEmpty && $0.revision &+ UInt64($0.unappliedCount) <= origin } ?? false)
         guard let stored, !isGone else {
-            return firstSlot(
-                of: entity, isFatal ? .unreadable(first, reason: Self.fatal) : .value(runtime.initial, revision: origin)
-            )
+            return EntitySlot(
+                id: entity,
+                base: isFatal ? .unreadable(first, reason: Self.fatal) : .value(runtime.initial, revision: origin),
+                tombstone)
         }
         let base: EntitySlot.Base =
             switch (isFatal, stored.state.isEmpty) {
@@ -241,7 +273,7 @@ extension ShardMachine {
             case (false, true): .value(runtime.initial, revision: origin)
             case (false, false): self.base(from: stored, isTrimmed: request.isRebuild)
             }
-        var slot = firstSlot(of: entity, base)
+        var slot = EntitySlot(id: entity, base: base, tombstone)
         if request.isRebuild, stored.state.isEmpty, let begun = partlyRebuilt[entity] {
             slot = begun
             if isFatal { slot.halt(version: codeID, reason: Self.fatal) }
@@ -260,7 +292,7 @@ extension ShardMachine {
 
     /// Reads what was loaded and drops it: for a forked copy, which may crash.
     public func dryRun(_ request: LoadRequest, _ result: LoadResult) {
-        guard request.wantsState, var slot = try? slot(of: request, from: result.state, false),
+        guard request.wantsState, var slot = try? slot(of: request, from: result, false),
             let position = entities.position(of: request.entity), case .notLoaded = entities.slots[position].base
         else { return }
         for run in entities.slots[position].unapplied { try? slot.append(run) }

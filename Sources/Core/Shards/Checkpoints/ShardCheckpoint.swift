@@ -18,7 +18,7 @@ public struct ShardCheckpoint: Sendable {
     public var forgottenOpened: Int64
     /// Replace these keys, in order; of a repeated key the last one counts.
     public var keys: [KeyRow] = []
-    /// Delete the keys recorded at or before this index.
+    /// Delete the keys recorded at or before this index, and the request ids in the tombstones up to it.
     public var keysForgottenThrough: LogIndex
     /// Whether the journal stores `keys` in the order of the log, which needs format floor 4. They then follow all that it
     /// has, in ascending order.
@@ -174,7 +174,7 @@ public struct KeyRow: Hashable, Sendable {
     }
 }
 
-/// A shard as restored from its newest checkpoint, without entities and keys, which are loaded on demand.
+/// A shard as restored from its newest checkpoint, without entities, keys and tombstones, which are loaded on demand.
 public struct RestoredShard: Hashable, Sendable {
     /// Everything through here is in the checkpoint; `zero` for a newborn shard.
     public var index: LogIndex
@@ -188,8 +188,6 @@ public struct RestoredShard: Hashable, Sendable {
     public var meta: [UInt8]
     /// All rows of messages, timers and effects.
     package var work: [WorkItem] = []
-    /// All rows of erased entities.
-    package var tombstones: [TombstoneRow] = []
     package var keyIndex = RestoredKeyIndex()
 
     public init(
@@ -214,7 +212,7 @@ public struct RestoredShard: Hashable, Sendable {
         left.index == right.index && left.term == right.term && left.checksum == right.checksum
             && left.sessions == right.sessions && left.forgottenOpened == right.forgottenOpened
             && left.keysForgottenThrough == right.keysForgottenThrough && left.meta == right.meta
-            && left.work == right.work && left.tombstones == right.tombstones
+            && left.work == right.work
     }
 
     public func hash(into hasher: inout Hasher) {
@@ -223,20 +221,16 @@ public struct RestoredShard: Hashable, Sendable {
     }
 }
 
-/// The slow part of restoring a shard with many timers or erased entities, which can be done beside the node's loop.
+/// The slow part of restoring a shard with many timers, which can be done beside the node's loop.
 package struct ParsedShard: Sendable {
     package var restored: RestoredShard
     let meta: ShardMeta
     let work: WorkTable
-    private(set) var tombstones: TombstoneTable
 
     package init(_ restored: RestoredShard) throws(MalformedBytes) {
         meta = try ShardMeta(json: restored.meta)
         work = try WorkTable(meta.work, rows: restored.work, pepper: meta.tombstones.pepper)
-        tombstones = meta.tombstones
         self.restored = restored
         self.restored.work = []
-        self.restored.tombstones = []
-        try tombstones.restore(restored.tombstones)
     }
 }

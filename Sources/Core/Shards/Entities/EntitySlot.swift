@@ -17,6 +17,8 @@ struct EntitySlot: Sendable {
     var isChanged = false
     /// Whether an atomic request or a trial in a forked copy needs it to stay in memory.
     var isPinned = false
+    /// Whether the journal may have a tombstone that was not loaded. Entries can be applied without it, but requests wait.
+    var needsTombstone = false
     private var checkpointOffset: Int32 = -1
     /// Where its table keeps what is proposed for it, or -1.
     var proposedPosition: Int32 = -1
@@ -26,7 +28,7 @@ struct EntitySlot: Sendable {
     private struct Rare: Sendable {
         var unapplied: [EventRun] = []
         var unappliedReason: String?
-        var erasedAt: UInt64?
+        var tombstone: TombstoneRow?
     }
 
     enum Base: Sendable {
@@ -44,10 +46,11 @@ struct EntitySlot: Sendable {
         }
     }
 
-    init(id: [UInt8], base: Base) {
+    init(id: [UInt8], base: Base, _ tombstone: TombstoneRow? = nil) {
         compactID = CompactID(id)
         self.base = base
         revision = base.revision
+        self.tombstone = tombstone
     }
 
     /// Allocates, unless the id is long.
@@ -71,19 +74,19 @@ struct EntitySlot: Sendable {
         set { changeRare { $0.unappliedReason = newValue } }
     }
 
-    /// The revision at which it was last erased.
-    var erasedAt: UInt64? {
-        get { rare.isEmpty ? nil : rare[0].erasedAt }
-        set { changeRare { $0.erasedAt = newValue } }
+    /// The record of its last erasure, which is never removed. The shard may have forgotten its request ids since.
+    var tombstone: TombstoneRow? {
+        get { rare.isEmpty ? nil : rare[0].tombstone }
+        set { if newValue != nil { changeRare { $0.tombstone = newValue } } }
     }
 
-    var isErased: Bool { erasedAt == revision }
+    var isErased: Bool { !rare.isEmpty && rare[0].tombstone?.revision == revision }
     var hasProposals: Bool { proposedPosition >= 0 }
 
     private mutating func changeRare(_ change: (inout Rare) -> Void) {
         if rare.isEmpty { rare = [Rare()] }
         change(&rare[0])
-        if rare[0].unapplied.isEmpty, rare[0].unappliedReason == nil, rare[0].erasedAt == nil { rare = [] }
+        if rare[0].unapplied.isEmpty, rare[0].unappliedReason == nil, rare[0].tombstone == nil { rare = [] }
     }
 
     /// The slot, and its entries in the index and the list of evictable slots.
@@ -94,7 +97,8 @@ struct EntitySlot: Sendable {
     mutating func size() -> (bytes: Int, memory: Int) {
         let events = rare.isEmpty ? 0 : rare[0].unapplied.reduce(0) { $0 + $1.events.count }
         let own = compactID.count + events
-        let rareMemory = rare.isEmpty ? 0 : 96 + events + 64 * rare[0].unapplied.count
+        let rareMemory =
+            rare.isEmpty ? 0 : 112 + events + 64 * rare[0].unapplied.count + (rare[0].tombstone?.requestBytes ?? 0)
         let memory = Self.overhead + compactID.allocatedBytes + rareMemory
         switch base {
         case .notLoaded: return (own, memory)
@@ -115,6 +119,7 @@ struct EntitySlot: Sendable {
     /// Of the committed state.
     @inline(__always)
     var availability: Availability {
+        if needsTombstone { return .notLoaded }
         switch base {
         case .notLoaded: return .notLoaded
         case .unreadable(let state, let reason):

@@ -22,11 +22,26 @@ public struct ErasurePage: Codable, Hashable, Sendable {
     public var next: UInt64?
 }
 
-extension ShardMachine {
-    /// Erased entities whose hashes are at least `first`, about `count` of them.
-    /// - Complexity: linear in all erased entities.
-    public func erasures(from first: UInt64, count: Int = 4_096) -> ErasurePage {
-        tombstones.page(from: first, count: count, keysMax: 100_000)
+extension StaleStates {
+    package static let erasuresPerPage = 4_096
+    /// For a whole page, so that it fits a message.
+    private static let erasedKeysPerPage = 100_000
+
+    /// The erased entities whose hashes are at least `first`.
+    /// - Parameter stored: the journal's first rows from that hash on: all of them, or more than `count`.
+    package func erasures(from first: UInt64, stored: [TombstoneRow], count: Int = erasuresPerPage) -> ErasurePage {
+        let rows = Dictionary(stored.lazy.map { ($0.entity, $0) }) { $1 }
+        let hashes = Set(rows.keys).union(tombstones.changedHashes.filter { $0 >= first }).sorted()
+        var room = Self.erasedKeysPerPage
+        let found = hashes.prefix(count).compactMap { tombstones.row(ofHash: $0, stored: rows[$0]) }.map { row in
+            let remembered = row.forgettingKeys(through: keysForgottenThrough).requests.keys
+            let keys = remembered.count <= room ? remembered : []
+            room -= keys.count
+            return ErasedEntity(
+                entity: String(row.entity, radix: 16), revision: row.revision, keys: keys.map { String($0, radix: 16) },
+                index: row.index)
+        }
+        return ErasurePage(pepper: tombstones.pepper, erased: found, next: hashes.dropFirst(count).first)
     }
 }
 

@@ -42,8 +42,19 @@ extension ShardMachine {
         package var hasExcessKeys: Bool { (keyHashes?.count ?? 0) > Erasure.keysMax }
     }
 
-    /// The revision at which an entity begins: above 0 if it was erased before.
-    public func origin(of entity: [UInt8]) -> UInt64 { tombstones.origin(of: entity) }
+    /// The revision of an erasure of the entity that the journal does not have yet; 0 if there is none.
+    @inline(__always)
+    package func unsavedOrigin(of entity: [UInt8]) -> UInt64 { tombstones.row(of: entity)?.revision ?? 0 }
+
+    /// The record of the entity's last erasure. Unless the entity is loaded, it may lack what the journal has.
+    @inline(__always)
+    func tombstone(of entity: [UInt8]) -> TombstoneRow? {
+        let row =
+            if let position = entities.position(of: entity) { entities.slots[position].tombstone } else {
+                tombstones.row(of: entity)
+            }
+        return row?.forgettingKeys(through: keys.forgottenThrough)
+    }
 
     /// Includes proposals; 0 if the entity is not in memory.
     public func newestRevision(of entity: [UInt8]) -> UInt64 {
@@ -79,17 +90,19 @@ extension ShardMachine {
     /// An erasure, proposed or committed, that answers a request to erase; nil if the request needs one of its own.
     ///
     /// Any erasure since the request began answers it, so a retry never erases what was written after its first attempt.
-    /// A request with a key is answered only by the erasure that has recorded this key.
+    /// A request with a key is answered only by the erasure that has recorded this key. Load the entity first.
     /// - Parameter begun: an entry that was committed when the request began.
     package func erasure(answering entity: [UInt8], begun: LogIndex, key: [UInt8]?) -> ErasureEntry? {
         let proposed = proposedErasures[entity]
         guard let key else {
-            return proposed?.entry ?? tombstones.lastErasure(of: entity).flatMap { $0.index > begun ? $0 : nil }
+            return proposed?.entry ?? tombstone(of: entity).flatMap { $0.index > begun ? $0.entry : nil }
         }
         if let proposed, proposed.erasure.request == Erasure.hash(entity, key: key, proposed.erasure.pepper) {
             return proposed.entry
         }
-        return tombstones.erasure(of: entity, key: key)
+        return tombstones.pepper.flatMap {
+            tombstone(of: entity)?.requests.erasures[Erasure.hash(entity, key: key, $0)]
+        }
     }
 
     /// What the owner does about a request to erase.
@@ -132,12 +145,13 @@ extension ShardMachine {
             traces.hashKeys(of: entity, pepper)
             let keys = traces.keyHashes ?? []
             let hash = Erasure.hash(entity, pepper)
-            let last = tombstones.lastErasure(of: entity)
+            let last = tombstone(of: entity)
             // The journal may not have overwritten the entries of the last erasure yet.
             let hasEntries = entries.contains { $0 > (last?.index ?? .zero) }
             // If the entity's entries are trimmed, its state, keys and timers still exist.
             // A full list may follow entries with other keys.
-            let hasKeys = keys.count >= Erasure.keysMax || keys.contains { !tombstones.hasKey(hash: $0, of: hash) }
+            let hasKeys =
+                keys.count >= Erasure.keysMax || keys.contains { last?.requests.keys.containsSorted($0) != true }
             if !hasEntries, !hasKeys, revision == (last?.revision ?? 0), !work.hasItems(of: entity) {
                 guard let last else {
                     throw Failure(
@@ -145,7 +159,7 @@ extension ShardMachine {
                         "nothing is known of “\(String(decoding: entity, as: UTF8.self))”: there is nothing to erase")
                 }
                 // A key must be recorded, or its retry would erase a later entity of that id.
-                if key == nil { return .done(last) }
+                if key == nil { return .done(last.entry) }
             }
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
             if revision > (last?.revision ?? 0) { revision += 1 }
@@ -204,21 +218,23 @@ extension ShardMachine {
     /// The erasure is committed.
     mutating func applyErasure(_ erasure: Erasure, at index: LogIndex) {
         var first = LogIndex(erasure.first ?? 0)
-        // The last erasure of this id has taken care of the entries before it.
-        if let last = tombstones.lastErasure(ofHash: erasure.entity), first <= last.index { first = .zero }
-        tombstones.add(erasure, at: index, term: appliedTerm)
+        let position = entities.position(erasedBy: erasure)
+        let last = position.flatMap { entities.slots[$0].tombstone } ?? tombstones.row(ofHash: erasure.entity)
+        // The last erasure of this id has taken care of the entries before it. If it is not loaded, they are searched again.
+        if let last, first <= last.index { first = .zero }
+        let change = tombstones.add(erasure, at: index, term: appliedTerm, forgottenThrough: keys.forgottenThrough)
         let indexes = erasure.indexes
         func isErased(_ entity: [UInt8]) -> Bool { Erasure.hash(entity, erasure.pepper) == erasure.entity }
         var scrub = Scrub(
             entity: nil, hash: erasure.entity, pepper: erasure.pepper, revision: erasure.revision, index: index,
             entries: indexes, first: first)
         scrub.hasSeenAllEntries = first == .zero && (indexes.first ?? LogIndex(1)) > restoredIndex
-        if let position = entities.position(erasedBy: erasure) {
+        if let position {
             scrub.entity = entities.slots[position].id
             fillErased(position)
             entities.slots[position].base = blank(at: erasure.revision)
             entities.slots[position].revision = erasure.revision
-            entities.slots[position].erasedAt = erasure.revision
+            entities.slots[position].tombstone = change.applied(to: last)
             entities.slots[position].unapplied = []
             entities.slots[position].unappliedReason = nil
             // Lists prefer what is in memory over the journal.

@@ -77,8 +77,8 @@ package struct LogEraser {
     package mutating func survey(_ state: ShardCheckpoint) throws(MalformedBytes) {
         isTrimmed = true
         let meta = try ShardMeta(json: state.meta)
-        own = meta.tombstones
-        try own.restore(state.tombstones)
+        try meta.tombstones.check(rowCount: state.tombstones.count)
+        own = TombstoneTable(meta.tombstones, rows: state.tombstones)
         guard work != nil else { return }
         work = try WorkTable(meta.work, rows: state.work, pepper: own.pepper)
         survey(part: state)
@@ -118,7 +118,7 @@ package struct LogEraser {
         for action in actions {
             switch action {
             case .erase(let erasure) where isCopied:
-                own.add(erasure, at: entry.index, term: entry.term)
+                own.add(erasure, at: entry.index, term: entry.term, forgottenThrough: .zero)
                 _ = work?.removeAll(of: erasure)
                 if isTrimmed { filter.add(erasure, before: entry.index) }
             case .erase(var erasure):
@@ -159,7 +159,7 @@ package struct LogEraser {
 
     private func verdict(on entity: [UInt8]) -> Verdict {
         guard let listing = listing(of: entity), let life = lives[entity] else { return .leave }
-        if let last = own.lastErasure(of: entity), last.revision >= listing.revision {
+        if let last = own.row(of: entity), last.revision >= listing.revision {
             // Without events in between, two erasures have the same revision.
             guard last.revision == listing.revision, life.revision <= last.revision, life.index > last.index,
                 (listing.index ?? .zero) > life.index
@@ -208,7 +208,7 @@ package struct LogEraser {
         let isListed = isToBeErased(record.entity)
         // The log may have been saved between an erasure and the overwriting of its entries.
         let isErased =
-            entry.index < (own.lastErasure(of: record.entity)?.index ?? .zero)
+            entry.index < (own.row(of: record.entity)?.index ?? .zero)
             || record.entity.withUnsafeBytes { filter.isErased($0, at: entry.index) }
         guard isListed || isErased, let blank = BlankRecord.payload(erasing: entry.payload) else {
             return entry.payload
@@ -247,7 +247,7 @@ package struct LogEraser {
         else { return false }
         guard lives[entity] == nil else { return isToBeErased(entity) }
         // The message would be its first command.
-        return own.lastErasure(of: entity).map { $0.revision < listing.revision } ?? true
+        return own.row(of: entity).map { $0.revision < listing.revision } ?? true
     }
 
     /// Records to append: without them a replica would consider erased entries a gap.

@@ -109,11 +109,19 @@ extension ShardMachine {
         if !settings.broken.contains(.decideRetryAgain), let pending = proposals.pending(key) {
             return .answered(.attach(try matching(pending.fingerprint, fingerprint, pending.index)))
         }
-        guard !tombstones.hasKey(key.key, of: key.entity) else { throw Self.erased }
+        var erasure = LogIndex.zero
+        if let pepper = tombstones.pepper {
+            if let load = loadOfTombstone(of: key) { return .answered(.needs(load)) }
+            if let tombstone = tombstone(of: key.entity) {
+                let hash = Erasure.hash(key.entity, key: key.key, pepper)
+                guard !tombstone.requests.keys.containsSorted(hash) else { throw Self.erased }
+                erasure = tombstone.index
+            }
+        }
         let found = keys.lookup(key)
         if case .recorded(let reply) = found {
             // An erasure may not list all keys, and their rows are deleted a moment later.
-            guard reply.index > (tombstones.lastErasure(of: key.entity)?.index ?? .zero) else { throw Self.erased }
+            guard reply.index > erasure else { throw Self.erased }
             return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
         }
         // A retry gets its answer also from a shard without room.

@@ -7,6 +7,15 @@ extension ShardMachine {
         return load
     }
 
+    /// What must be loaded to know whether the key's entity was erased; nil if nothing.
+    mutating func loadOfTombstone(of key: KeyTable.Key) -> LoadRequest? {
+        guard !tombstones.isComplete else { return nil }
+        if let position = entities.position(of: key.entity), !entities.slots[position].needsTombstone { return nil }
+        var load = loadBeforeCommand(to: key.entity, key: key.key) ?? load(of: key.entity)
+        load.wantsState = true
+        return load
+    }
+
     /// Adds a key to a load, with the entries that may have recorded it.
     package mutating func add(_ key: [UInt8], to load: inout LoadRequest) {
         load.key = key

@@ -25,6 +25,5 @@ extension ShardMachine {
 
     mutating func applyKeyWindow(milliseconds: Int64) {
         keys.choose(window: .milliseconds(milliseconds))
-        tombstones.forgetKeys(through: keys.forgottenThrough)
     }
 }

@@ -47,12 +47,9 @@ final class CallerReads {
                 })
         }
         switch read.subject {
-        case .history(let history):
-            let limit = Int(history.limit)
-            journal.events(
-                group, entity: history.entity, after: history.after, limit: limit, from: history.from,
-                committed: through, bytesMax: EntityHistory.pageBytesMax, isWanted: ticket.isWanted
-            ) { completion($0.map { EventPage.response($0, limit: limit, through: through, as: read.form) }) }
+        case .history(let history): events(history, of: read, ticket, completion)
+        case .erasures(let first):
+            journal.erasures(group, from: first, stale: read.stale) { answer($0.map(Response.json)) }
         case .feed(let selection):
             journal.feed(
                 group, selection, through: through, as: read.form, stale: read.stale, isWanted: ticket.isWanted
@@ -80,6 +77,26 @@ final class CallerReads {
         case .states(let index, let after):
             journal.states(group, at: index, after: after) { answer($0.map { .document($0.encoded()) }) }
         case .checkpoint(let offset): checkpoint(of: group, from: offset, answer)
+        }
+    }
+
+    /// The tombstone is read last, so that an erasure in the meantime cannot leave a history without its beginning.
+    private func events(
+        _ history: EntityHistory, of read: JournalRead, _ ticket: ReadTicket, _ completion: @escaping Completion
+    ) {
+        let limit = Int(history.limit)
+        journal.events(
+            read.group, entity: history.entity, after: history.after, limit: limit, from: history.from,
+            committed: read.through, bytesMax: EntityHistory.pageBytesMax, isWanted: ticket.isWanted
+        ) { [journal] events in
+            let page = events.map { EventPage.response($0, limit: limit, through: read.through, as: read.form) }
+            guard let load = read.tombstoneLoad, case .success(let response) = page else { return completion(page) }
+            journal.load(read.group, [load]) { results in
+                completion(
+                    results.map {
+                        history.failure(ifErasedAt: $0.first?.tombstone?.revision).map(Response.failed) ?? response
+                    })
+            }
         }
     }
 

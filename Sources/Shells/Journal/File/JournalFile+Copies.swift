@@ -101,7 +101,7 @@ extension JournalFile {
     private func removeResidentRows(erasedBy erasures: [LoggedErasure], of replica: Int64) throws(JournalError) {
         let reader = try JournalReader(path: path, index: index, options: options)
         defer { reader.close() }
-        guard let checkpoint = try reader.residentCheckpoint(replica) else { return }
+        guard let checkpoint = try reader.residentCheckpoint(replica, includesTombstones: false) else { return }
         var filter = ErasureFilter()
         for (erasure, index) in erasures { filter.add(erasure, before: index) }
         var state = checkpoint.state
@@ -111,7 +111,7 @@ extension JournalFile {
             throw .corrupt(path, "table `checkpoints`, replica \(replica): \(error.reason)")
         }
         state.workRemoved = Set(checkpoint.state.work.map(\.id)).subtracting(state.work.map(\.id)).sorted()
-        (state.work, state.tombstones) = ([], [])
+        state.work = []
         try writeResidentRows(of: state, replica)
         try CheckpointRow(checkpoint.point, state).write(replica, with: statements.replaceCheckpoint)
     }

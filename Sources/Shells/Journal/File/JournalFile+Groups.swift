@@ -214,6 +214,7 @@ extension JournalFile {
         names: NameSearch? = nil
     ) throws(JournalError) {
         try CheckpointRow(point, state).write(replica, with: statements.replaceCheckpoint)
+        try TombstoneRows.forgetKeys(through: state.keysForgottenThrough, of: replica, connection)
         try scrub(state.scrubs, of: group, names)
         group.base = LogPoint(point)
         outdatedBounds.insert(group.group)
@@ -305,7 +306,7 @@ extension JournalFile {
         try writeResidentRows(of: state, replica)
     }
 
-    /// Sessions, erased entities and open work: what a node keeps in memory as a whole.
+    /// Sessions, erased entities and open work, which are not written in slices.
     func writeResidentRows(of state: ShardCheckpoint, _ replica: Int64) throws(JournalError) {
         for client in state.sessionsRemoved {
             try statements.deleteSession.run([.integer(replica), .unsigned(client)])
@@ -313,7 +314,7 @@ extension JournalFile {
         for row in state.sessions { try StateRows.write(row, replica, with: statements.replaceSession) }
         try requireVersion(
             !state.tombstones.isEmpty ? Migrations.erasureRows : !state.work.isEmpty ? Migrations.workRows : 0)
-        for row in state.tombstones { try StateRows.write(row, replica, with: statements.replaceErasure) }
+        for row in state.tombstones { try TombstoneRows.write(row, replica, with: statements.replaceErasure) }
         for id in state.workRemoved { try statements.deleteWork.run([.integer(replica), .unsigned(id)]) }
         for item in state.work { try StateRows.write(item, replica, with: statements.replaceWork) }
     }

@@ -40,8 +40,7 @@ extension JournalFile {
 
     private func scheduleChecks(_ recovering: Recovering) throws(JournalError) {
         let unchecked = recovering.groups.filter { _, group in
-            !group.shard.tombstones.isEmpty
-                && ShardCheckpoint.pepperOfUncheckedErasures(in: group.checkpoint.meta) != nil
+            ShardCheckpoint.pepperOfUncheckedErasures(in: group.checkpoint.meta) != nil
         }
         guard !unchecked.isEmpty else { return }
         try transaction { () throws(JournalError) in
@@ -139,7 +138,9 @@ extension JournalFile {
             guard let group = recovering.groups[number] else { continue }
             group.checkpoint = checkpoint
             group.shard = checkpoint.restored
-            (group.shard.work, group.shard.tombstones) = try StateRows.resident(of: number, checkpoint, connection)
+            let counts = ShardCheckpoint.rowCounts(in: checkpoint.meta)
+            group.shard.work = try StateRows.work(of: number, count: counts.work ?? 0, connection)
+            try TombstoneRows.scan(number, count: counts.tombstones ?? 0, connection)
             if checkpoint.point.index > .zero {
                 group.shard.keyIndex = RestoredKeyIndex(
                     try keyIndex(of: number, forgottenThrough: checkpoint.keysForgottenThrough))

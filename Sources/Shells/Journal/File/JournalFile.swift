@@ -437,7 +437,7 @@ struct WriterStatements {
         deleteKeys = try connection.prepare("DELETE FROM request_keys WHERE replica = ?1 AND log_index <= ?2")
         replaceWork = try connection.prepare(StateRows.replaceWork)
         deleteWork = try connection.prepare("DELETE FROM work WHERE replica = ?1 AND id = ?2")
-        replaceErasure = try connection.prepare(StateRows.replaceErasure)
+        replaceErasure = try connection.prepare(TombstoneRows.replace)
         replaceDiscard = try connection.prepare(
             "INSERT OR REPLACE INTO discards (replica, before_index) VALUES (?1, ?2)")
     }

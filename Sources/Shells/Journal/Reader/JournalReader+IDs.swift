@@ -28,7 +28,8 @@ extension JournalReader {
         let end = ContinuousClock.now + Self.pageTime
         while let start = cursor {
             let step = try reading(findsEntries: true) { () throws(JournalError) in
-                try sightings(in: id, of: selection.prefix, from: start)
+                let (found, next) = try sightings(in: id, of: selection.prefix, from: start)
+                return (found: try beforeFirstEvents(found, in: id, stale), next: next)
             }
             cursor = step.next
             for (index, entity, revision) in step.found.sorted(by: { $0.index < $1.index }) {
@@ -37,7 +38,7 @@ extension JournalReader {
                     break
                 }
                 guard index >= start, entity.starts(with: selection.prefix),
-                    stale.isBeforeFirstEvent(of: entity, index, revision: revision), seen.insert(entity).inserted
+                    seen.insert(entity).inserted
                 else { continue }
                 do throws(ConditionError) {
                     guard try condition.holds(id: entity, revision: revision, state: nil) else { continue }
@@ -51,6 +52,21 @@ extension JournalReader {
         }
         page.next = cursor.map { "\($0.rawValue)" }
         return .success(page)
+    }
+
+    /// The commands that came after their entities' last erasures, and before any event since.
+    private func beforeFirstEvents(_ sightings: [Sighting], in id: GroupID, _ stale: StaleStates) throws(JournalError)
+        -> [Sighting]
+    {
+        guard let replica = try group(id)?.replica else { return [] }
+        var found: [Sighting] = []
+        for one in sightings {
+            let stored = try tombstone(stale.tombstoneHash(of: one.id), of: replica)
+            if stale.isBeforeFirstEvent(of: one.id, one.index, revision: one.revision, stored: stored) {
+                found.append(one)
+            }
+        }
+        return found
     }
 
     /// One step through the keys of trimmed entries, the index by entity, or the entries that it does not list yet.

@@ -21,6 +21,7 @@ extension JournalReader {
                 if let key = request.key {
                     result.key = try self.key(key, of: request.entity, among: request.keyCandidates, replica)?.reply
                 }
+                result.tombstone = try tombstone(request.tombstoneHash, of: replica)
                 results.append(result)
             }
             return results
@@ -29,15 +30,32 @@ extension JournalReader {
         return results
     }
 
+    func tombstone(_ hash: UInt64?, of replica: Int64) throws(JournalError) -> TombstoneRow? {
+        guard let hash, let statement = statements.tombstone else { return nil }
+        return try TombstoneRows.find(hash, in: replica, with: statement)
+    }
+
+    /// A page of the shard's erased entities, including those that only `stale` has.
+    func erasures(_ id: GroupID, from first: UInt64, _ stale: StaleStates, count: Int = StaleStates.erasuresPerPage)
+        throws(JournalError) -> ErasurePage
+    {
+        let stored = try reading { () throws(JournalError) -> [TombstoneRow] in
+            guard let replica = try group(id)?.replica else { return [] }
+            return try TombstoneRows.page(of: replica, from: first, count: count + 1, connection)
+        }
+        return stale.erasures(from: first, stored: stored, count: count)
+    }
+
     /// Replaces states that must be rebuilt by their next events. If those are trimmed, the state stays.
     private func loadEvents(into results: inout [LoadResult], _ requests: [LoadRequest], _ id: GroupID)
         throws(JournalError)
     {
-        var wanted: [(slot: Int, stored: StoredState, count: UInt64)] = []
+        var wanted: [(slot: Int, stored: StoredState, origin: UInt64, count: UInt64)] = []
         for (slot, request) in requests.enumerated() where request.isRebuild {
             guard let stored = results[slot].state else { continue }
-            let count = (stored.revision &+ UInt64(stored.unappliedCount)).subtractingReportingOverflow(request.origin)
-            if !count.overflow { wanted.append((slot, stored, count.partialValue)) }
+            let origin = max(request.origin, results[slot].tombstone?.revision ?? 0)
+            let count = (stored.revision &+ UInt64(stored.unappliedCount)).subtractingReportingOverflow(origin)
+            if !count.overflow { wanted.append((slot, stored, origin, count.partialValue)) }
         }
         guard !wanted.isEmpty else { return }
         let limit = max(1, options.rebuildEventsMax / wanted.count)
@@ -45,12 +63,12 @@ extension JournalReader {
             id,
             wanted.map {
                 EventPage(
-                    entity: requests[$0.slot].entity, after: requests[$0.slot].origin,
+                    entity: requests[$0.slot].entity, after: $0.origin,
                     limit: Int(min($0.count, UInt64(limit))))
             },
             committed: LogIndex(1 << 62), bytesMax: max(1, options.rebuildBytesMax / wanted.count))
-        for (events, (slot, stored, count)) in zip(found, wanted) {
-            guard events.first?.revision == requests[slot].origin + 1 || count == 0 else { continue }
+        for (events, (slot, stored, origin, count)) in zip(found, wanted) {
+            guard events.first?.revision == origin + 1 || count == 0 else { continue }
             results[slot].state = StoredState(events: runs(of: events), insteadOf: stored)
             results[slot].isPart = UInt64(events.count) != count
         }
@@ -153,7 +171,8 @@ extension JournalReader {
         }
     }
 
-    func residentCheckpoint(_ replica: Int64) throws(JournalError) -> WholeCheckpoint? {
+    func residentCheckpoint(_ replica: Int64, includesTombstones: Bool = true) throws(JournalError) -> WholeCheckpoint?
+    {
         let found = try checkpointRow(replica)
         guard found.point.index > .zero else { return nil }
         var state = ShardCheckpoint(
@@ -164,7 +183,11 @@ extension JournalReader {
             "SELECT \(StateRows.sessionColumns) FROM sessions WHERE replica = \(replica)")
         while try session.step() { state.sessions.append(try StateRows.session(session)) }
         state.ordersKeys = try hasKeyAnswers(replica)
-        (state.work, state.tombstones) = try StateRows.resident(of: replica, found, connection)
+        let counts = ShardCheckpoint.rowCounts(in: found.meta)
+        state.work = try StateRows.work(of: replica, count: counts.work ?? 0, connection)
+        if includesTombstones {
+            try TombstoneRows.scan(replica, count: counts.tombstones ?? 0, connection) { state.tombstones.append($0) }
+        }
         return WholeCheckpoint(point: found.point, state: state)
     }
 
@@ -212,7 +235,9 @@ extension JournalReader {
     func checkResidentRows(of replica: Int64) throws(JournalError) {
         // A damaged checkpoint has a report of its own.
         guard let checkpoint = try? checkpointRow(replica) else { return }
-        _ = try StateRows.resident(of: replica, checkpoint, connection)
+        let counts = ShardCheckpoint.rowCounts(in: checkpoint.meta)
+        _ = try StateRows.work(of: replica, count: counts.work ?? 0, connection)
+        try TombstoneRows.scan(replica, count: counts.tombstones ?? 0, connection)
     }
 
     func checkpointRow(_ replica: Int64) throws(JournalError) -> CheckpointRow {

@@ -268,6 +268,7 @@ struct ReaderStatements {
     let key: Statement
     /// These are nil for a file that no program with their tables has opened.
     let keyAnswer: Statement?
+    let tombstone: Statement?
     let stagedCheckpoint: Statement?
 
     /// The schema version.
@@ -288,6 +289,8 @@ struct ReaderStatements {
             "SELECT \(StateRows.keyColumns) FROM request_keys WHERE replica = ?1 AND entity = ?2 AND request_key = ?3")
         let answer = "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = ?1 AND log_index = ?2"
         keyAnswer = try connection.hasColumn("entity", in: "key_answers") ? try connection.prepare(answer) : nil
+        tombstone =
+            try connection.hasColumn("entity", in: "erasures") ? try connection.prepare(TombstoneRows.selectOne) : nil
         stagedCheckpoint =
             try connection.hasColumn("replica", in: "staged_checkpoints")
             ? try connection.prepare(StagedCheckpointRow.select + " WHERE replica = ?1") : nil

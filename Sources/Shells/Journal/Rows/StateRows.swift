@@ -9,7 +9,7 @@ import HoldfastShards
     import Glibc
 #endif
 
-/// Rows of `entities`, `sessions`, `request_keys`, `key_answers`, `work` and `erasures`: a replica's state as of its
+/// Rows of `entities`, `sessions`, `request_keys`, `key_answers` and `work`: a replica's state as of its
 /// checkpoint. Each has a checksum.
 ///
 /// Entities and request keys are bound without an array of `SQLValue`, as a checkpoint may have one row per command.
@@ -124,19 +124,8 @@ enum StateRows {
         try statement.run(columns + [.unsigned(RowChecksum.of("work", columns))])
     }
 
-    /// The rows of a replica that a node keeps in memory as a whole, besides sessions.
-    static func resident(of replica: Int64, _ checkpoint: CheckpointRow, _ connection: Connection)
-        throws(JournalError) -> (work: [WorkItem], tombstones: [TombstoneRow])
-    {
-        let counts = ShardCheckpoint.rowCounts(in: checkpoint.meta)
-        return (
-            try work(of: replica, count: counts.work ?? 0, connection),
-            try tombstones(of: replica, count: counts.tombstones ?? 0, connection)
-        )
-    }
-
-    private static func work(of replica: Int64, count: Int, _ connection: Connection) throws(JournalError) -> [WorkItem]
-    {
+    /// - Parameter count: as the replica's checkpoint states it.
+    static func work(of replica: Int64, count: Int, _ connection: Connection) throws(JournalError) -> [WorkItem] {
         guard count > 0 else { return [] }
         var items: [WorkItem] = []
         let row = try connection.prepare("SELECT id, item, checksum FROM work WHERE replica = \(replica) ORDER BY id")
@@ -158,50 +147,6 @@ enum StateRows {
 
     private static func columns(_ replica: Int64, work id: UInt64, _ json: [UInt8]) -> [SQLValue] {
         [.integer(replica), .unsigned(id), .text(json)]
-    }
-
-    // MARK: Erased entities
-
-    static let replaceErasure = """
-        INSERT OR REPLACE INTO erasures (replica, entity, revision, log_index, request_ids, checksum)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6)
-        """
-
-    static func write(_ row: TombstoneRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
-        let columns = columns(replica, row, row.requestIDs)
-        try statement.run(columns + [.unsigned(RowChecksum.of("erasures", columns))])
-    }
-
-    private static func tombstones(of replica: Int64, count: Int, _ connection: Connection) throws(JournalError)
-        -> [TombstoneRow]
-    {
-        guard count > 0 else { return [] }
-        var found: [TombstoneRow] = []
-        let row = try connection.prepare(
-            "SELECT entity, revision, log_index, request_ids, checksum FROM erasures WHERE replica = \(replica)")
-        while try row.step() {
-            let requestIDs = row.bytes(3)
-            guard
-                let tombstone = try? TombstoneRow(
-                    entity: row.unsigned(0), revision: row.unsigned(1), index: LogIndex(row.unsigned(2)),
-                    requestIDs: requestIDs),
-                row.unsigned(4) == RowChecksum.of("erasures", columns(replica, tombstone, requestIDs))
-            else {
-                throw .corrupt(row.path, "the checksum of a row of replica \(replica) in table `erasures` is wrong")
-            }
-            found.append(tombstone)
-        }
-        guard found.count == count else {
-            throw .corrupt(row.path, "replica \(replica) has \(found.count) of its \(count) rows in table `erasures`")
-        }
-        return found
-    }
-
-    private static func columns(_ replica: Int64, _ row: TombstoneRow, _ requestIDs: [UInt8]) -> [SQLValue] {
-        [
-            .integer(replica), .unsigned(row.entity), .unsigned(row.revision), .unsigned(row.index.rawValue),
-            .blob(requestIDs),
-        ]
     }
 
     // MARK: Sessions

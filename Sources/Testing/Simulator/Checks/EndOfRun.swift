@@ -313,7 +313,8 @@ extension Simulation {
             let loads = machine.loadsForCheckpoint(limit: 1_024)
             guard !loads.isEmpty else { break }
             for load in loads {
-                let result = LoadResult(state: tables.states[load.entity])
+                var result = LoadResult(state: tables.states[load.entity])
+                result.tombstone = load.tombstoneHash.flatMap { tables.tombstones[$0] }
                 do throws(MalformedBytes) { try machine.loaded(load, result) } catch {
                     return fail("a replay's own checkpoint cannot be read: \(error)")
                 }

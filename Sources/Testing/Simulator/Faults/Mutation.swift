@@ -202,6 +202,7 @@ public struct Mutation: Sendable {
             "an erasure waits for messages that are only proposed",
             load: .purses),
         Mutation("erase-again", .eraseAgain, 1, "a repeated erasure gets the first receipt", load: .purses),
+        Mutation("skip-stored-erasure", .skipStoredErasure, 1, "an entity is loaded with its tombstone", load: .purses),
         Mutation("send-unnumbered", .sendUnnumbered, 17, "a message has one number in all attempts", load: .purses),
         Mutation(
             "follow-up-apart", .followUpApart, 1, "a follow-up completes its message in the same entry",

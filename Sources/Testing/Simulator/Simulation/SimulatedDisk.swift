@@ -128,8 +128,11 @@ struct SimulatedDisk {
 
     func load(_ id: GroupID, _ requests: [LoadRequest]) -> [LoadResult] {
         requests.map { request in
+            let tombstone = request.tombstoneHash.flatMap { groups[id]?.tables.tombstones[$0] }
+            var request = request
+            request.origin = max(request.origin, tombstone?.revision ?? 0)
             let found: (state: StoredState?, isPart: Bool) = request.wantsState ? state(of: request, id) : (nil, false)
-            return LoadResult(
+            var result = LoadResult(
                 state: found.state,
                 key: request.key.flatMap { key in
                     guard let tables = groups[id]?.tables,
@@ -139,6 +142,8 @@ struct SimulatedDisk {
                     else { return nil }
                     return row.reply
                 }, isPart: found.isPart)
+            result.tombstone = tombstone
+            return result
         }
     }
 
@@ -222,7 +227,6 @@ struct SimulatedDisk {
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
             shard.work = Array(tables.work.values)
-            shard.tombstones = tables.tombstones.sortedValues
             var keys = KeyIndex(tables.checkpoint(at: group.base.index))
             // As after an upgrade, so that new keys wait for the disk, too.
             if group.base.index.rawValue % 2 == 1 { keys.unlistedThrough = group.base.index }
@@ -392,6 +396,7 @@ extension SimulatedDisk.Tables {
         for key in checkpoint.keys { keys[SimulatedDisk.KeyName(entity: key.entity, key: key.key)] = key }
         if checkpoint.keysForgottenThrough > keysForgottenThrough {
             keys = keys.filter { $0.value.reply.index > checkpoint.keysForgottenThrough }
+            tombstones = tombstones.mapValues { $0.forgettingKeys(through: checkpoint.keysForgottenThrough) }
         }
         forgottenOpened = checkpoint.forgottenOpened
         keysForgottenThrough = checkpoint.keysForgottenThrough

@@ -241,7 +241,7 @@ extension Simulation {
         case .states(let index, let after):
             let digests = host.disk.states(read.group, at: index, after: after)
             turn(host) { $0.readEnded(read.token, .document(digests.encoded())) }
-        case .list, .entries, .digest, .checkpoint: fail("nobody has asked for \(read.subject)")
+        case .list, .erasures, .entries, .digest, .checkpoint: fail("nobody has asked for \(read.subject)")
         }
     }
 
