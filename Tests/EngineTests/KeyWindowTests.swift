@@ -110,28 +110,6 @@ import Testing
         #expect(try question(seconds: 1).spoken(in: 3) == nil)
     }
 
-    @Test func `a replica answers while it verifies a checkpoint, and stores its keys and erasures in parts`() throws {
-        var state = ShardCheckpoint(
-            index: LogIndex(9), term: Term(1), checksum: 0, forgottenOpened: 0, keysForgottenThrough: .zero, meta: [])
-        let reply = StoredReply(
-            index: LogIndex(1), term: Term(1), revision: 1, fingerprint: 0, outcome: CommandResult(json: [49]))
-        (state.keys, state.ordersKeys) = ([KeyRow(entity: [97], key: [97], recordedAt: .zero, reply: reply)], true)
-        state.tombstones = try (1...4).map { try TombstoneRow(entity: $0, revision: 1, index: .zero, requestIDs: []) }
-        var receiver = CheckpointReceiver()
-        let piece = CheckpointPiece(index: state.index, term: state.term, digest: 7, total: 1, offset: 0, bytes: [0])
-        _ = receiver.receive(piece, from: NodeID(2), commit: .zero)
-        #expect(receiver.reminders.count == 1)
-        var parts: [ShardCheckpoint] = []
-        let actions =
-            receiver.verified(state, digest: 7, rowsMax: 2) + receiver.storeNextPart(digest: 7, rowsMax: 2)
-            + receiver.storeNextPart(digest: 7, rowsMax: 2)
-        for case .store(let part, _) in actions { parts.append(part) }
-        #expect(receiver.reminders.isEmpty)
-        if let last = receiver.beginInstallation(at: state.index) { parts.append(last) }
-        #expect(parts.map { $0.tombstones.map(\.entity) } == [[1], [2, 3], [4]])
-        #expect(parts.map(\.keys.count) == [1, 0, 0] && parts.allSatisfy(\.ordersKeys))
-    }
-
     @Test func `a problem is reported at half of the key limit, and ends once an idle shard's keys are old`() throws {
         var settings = EngineSettings()
         settings.shard.keysMax = 10

@@ -32,8 +32,10 @@ import Testing
         let state = ShardCheckpoint(
             index: point.index, term: point.term, checksum: point.checksum, forgottenOpened: 0,
             keysForgottenThrough: .zero, meta: [])
-        _ = receiver.receive(piece, from: leader, commit: .zero)
-        _ = receiver.verified(state, digest: 9, rowsMax: 9)
+        let incoming = IncomingCheckpoint(digest: nil, keepsRows: false)
+        for case .decode(let arrival) in receiver.receive(piece, from: leader, commit: .zero, into: incoming) {
+            _ = receiver.decoded(state, of: arrival, rowsMax: 9)
+        }
     }
 
     private mutating func receive(_ range: ClosedRange<Int>, first: UInt64 = 2, isDamaged: Bool = false) -> [String] {
@@ -66,7 +68,7 @@ import Testing
 
     @Test func `the offer waits until the follower has stored the last entry`() {
         var sender = CheckpointSender()
-        sender.begin(point, [1], digest: 9, first: LogIndex(2), to: follower, now: .zero)
+        sender.begin(point, BytesInMemory([1]), digest: 9, first: LogIndex(2), to: follower, now: .zero)
         func load() -> ClosedRange<LogIndex>? { sender.nextLoad(for: follower, isThrottled: false, now: .zero) }
         func acknowledge(_ index: UInt64) -> CheckpointSender.Progress? {
             sender.acknowledge(through: LogIndex(index), of: point.index, from: follower, now: .zero)

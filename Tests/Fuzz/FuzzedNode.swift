@@ -86,8 +86,8 @@ final class FuzzedNode {
             }
             for load in outputs.entryLoads { engine.entriesLoaded(load.group, for: load.peer, [], previousTerm: .zero) }
             for load in outputs.checkpointLoads { engine.checkpointRead(load.group, for: load.peer, nil) }
-            for arrival in outputs.checkpointArrivals {
-                engine.checkpointVerified(arrival.group, digest: arrival.digest, arrival.verified())
+            for (group, arrival) in outputs.checkpointArrivals {
+                engine.checkpointDecoded(group, arrival, arrival.decode())
             }
             for read in outputs.reads { engine.readEnded(read.token, .failed(.overloaded)) }
             for run in outputs.trials { engine.tried(run, .survived) }

@@ -117,7 +117,11 @@ import Testing
         #expect(try restart().unlistedThrough == LogIndex(2))
         #expect(try find(row(2), among: []) == 2 && find(row(1, key: "again"), among: [4]) == 4)
         #expect(try read { try $0.checkpoint(of: group1)?.state.keys.map(\.reply.index.rawValue) } == [1, 2, 3, 4])
-        #expect(try read { try $0.encodedCheckpoint(of: group1)?.bytes == $0.checkpoint(of: group1)?.state.encoded() })
+        #expect(
+            try read {
+                try $0.checkpointFile(of: group1)?.digest()
+                    == $0.checkpoint(of: group1).map { Checksum.xxh64($0.state.encoded()) }
+            })
         forgotten = LogIndex(2)
         try write([])
         #expect(try restart().unlistedThrough == .zero)

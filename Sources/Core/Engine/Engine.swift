@@ -42,6 +42,7 @@ public final class Engine {
     var coordinator = Coordinator()
     var archiveWatch = ArchiveWatch()
     var copyBudget = CopyBudget()
+    var checkpointQueue = CheckpointQueue()
     var commitPace: CommitPace
     var reporter: Reporter
     var addressBook: AddressBook

@@ -20,10 +20,12 @@ public struct EngineOutputs: Sendable {
     public var entryLoads: [EntryLoad] = []
     /// Checkpoints to be read for followers whose next entry is trimmed; report with `checkpointRead`.
     public var checkpointLoads: [CheckpointLoad] = []
+    /// Their next bytes, to be read on another thread; report with `piecesLoaded`.
+    package var pieceLoads: [(group: GroupID, load: PieceLoad)] = []
     /// Entries to be read for a follower that gets them with a checkpoint; report with `retainedLoaded`.
     package var retainedLoads: [EntryLoad] = []
-    /// Checkpoints from leaders, to be verified on another thread; report with `checkpointVerified`.
-    public var checkpointArrivals: [CheckpointArrival] = []
+    /// Bytes of leaders' checkpoints, to be decoded on another thread; report with `checkpointDecoded`.
+    package var checkpointArrivals: [(group: GroupID, arrival: CheckpointArrival)] = []
     /// What to read from the journal for callers; report with `readEnded`.
     public var reads: [JournalRead] = []
     /// Reads that nobody waits for any more.
@@ -87,7 +89,7 @@ public struct EngineOutputs: Sendable {
         public var bytesMax: Int
     }
 
-    public struct CheckpointLoad: Sendable {
+    public struct CheckpointLoad: Equatable, Sendable {
         public var group: GroupID
         public var peer: NodeID
     }

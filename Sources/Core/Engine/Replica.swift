@@ -133,7 +133,7 @@ final class Replica {
 
     /// Whether work on its states needs every tick.
     var isBusyWithStates: Bool {
-        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || !receiver.reminders.isEmpty
+        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || receiver.bufferedBytes > 0
             || shard?.hasRebuilds ?? false || shard?.hasScrubs ?? false
     }
 

@@ -85,9 +85,7 @@ extension Engine {
                     group: group, peer: load.peer, from: load.from, through: load.through,
                     bytesMax: settings.catchUpBytesMax), of: replica)
         }
-        for peer in taken.snapshotsWanted {
-            outputs.checkpointLoads.append(EngineOutputs.CheckpointLoad(group: group, peer: peer))
-        }
+        for peer in taken.snapshotsWanted { sendCheckpoint(of: group, to: peer) }
         if taken.committed != nil { applyCommitted(replica) }
         if taken.statusChanged || taken.committed != nil { followRole(replica) }
         if !taken.reads.isEmpty { settle(taken.reads, of: replica) }

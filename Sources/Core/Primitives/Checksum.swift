@@ -17,16 +17,50 @@ public enum Checksum {
     /// Inlined, so that a known length needs no loops.
     @inline(__always)
     private static func hash(_ buffer: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {
-        let count = buffer.count
-        // An empty buffer may have no address, and is not read.
-        let bytes = buffer.baseAddress ?? UnsafeRawPointer(bitPattern: 1)!
-        var offset = 0
-        var hash: UInt64
-        if count >= 32 {
-            var lane1 = seed &+ prime1 &+ prime2
-            var lane2 = seed &+ prime2
-            var lane3 = seed
-            var lane4 = seed &- prime1
+        var lanes = Lanes(seed: seed)
+        let offset = lanes.consume(buffer)
+        let start = offset > 0 ? lanes.merged : seed &+ prime5
+        return finish(start &+ UInt64(buffer.count), buffer, from: offset)
+    }
+
+    /// The XXH64 under seed 0 of bytes that arrive in parts.
+    package struct Stream: Sendable {
+        private var lanes = Lanes(seed: 0)
+        private var count: UInt64 = 0
+        /// The bytes after the last whole stripe.
+        private var rest: [UInt8] = []
+
+        package init() {}
+
+        package mutating func add(_ bytes: [UInt8]) {
+            count += UInt64(bytes.count)
+            let unread = rest.isEmpty ? bytes : rest + bytes
+            rest = Array(unread.dropFirst(unread.withUnsafeBytes { lanes.consume($0) }))
+        }
+
+        package var value: UInt64 {
+            rest.withUnsafeBytes { finish((count >= 32 ? lanes.merged : prime5) &+ count, $0, from: 0) }
+        }
+    }
+
+    /// The four accumulators, which take the input in stripes of 32 bytes.
+    private struct Lanes {
+        private var lane1, lane2, lane3, lane4: UInt64
+
+        @inline(__always)
+        init(seed: UInt64) {
+            lane1 = seed &+ prime1 &+ prime2
+            lane2 = seed &+ prime2
+            lane3 = seed
+            lane4 = seed &- prime1
+        }
+
+        /// - Returns: the number of bytes in whole stripes.
+        @inline(__always)
+        mutating func consume(_ buffer: UnsafeRawBufferPointer) -> Int {
+            guard let bytes = buffer.baseAddress else { return 0 }
+            let count = buffer.count
+            var offset = 0
             while offset &+ 32 <= count {
                 lane1 = round(lane1, load64(bytes, offset))
                 lane2 = round(lane2, load64(bytes, offset &+ 8))
@@ -34,12 +68,24 @@ public enum Checksum {
                 lane4 = round(lane4, load64(bytes, offset &+ 24))
                 offset &+= 32
             }
-            hash = rotate(lane1, 1) &+ rotate(lane2, 7) &+ rotate(lane3, 12) &+ rotate(lane4, 18)
-            hash = merge(merge(merge(merge(hash, lane1), lane2), lane3), lane4)
-        } else {
-            hash = seed &+ prime5
+            return offset
         }
-        hash = hash &+ UInt64(count)
+
+        @inline(__always)
+        var merged: UInt64 {
+            let hash = rotate(lane1, 1) &+ rotate(lane2, 7) &+ rotate(lane3, 12) &+ rotate(lane4, 18)
+            return merge(merge(merge(merge(hash, lane1), lane2), lane3), lane4)
+        }
+    }
+
+    /// Adds the bytes after the last whole stripe.
+    @inline(__always)
+    private static func finish(_ start: UInt64, _ buffer: UnsafeRawBufferPointer, from first: Int) -> UInt64 {
+        let count = buffer.count
+        // An empty buffer may have no address, and is not read.
+        let bytes = buffer.baseAddress ?? UnsafeRawPointer(bitPattern: 1)!
+        var hash = start
+        var offset = first
         while offset &+ 8 <= count {
             hash = rotate(hash ^ round(0, load64(bytes, offset)), 27) &* prime1 &+ prime4
             offset &+= 8

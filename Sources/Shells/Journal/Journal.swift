@@ -224,16 +224,18 @@ public final class Journal: Sendable {
         }
     }
 
-    /// A group's complete state as of its newest checkpoint, encoded for a peer; nil if it has none.
-    public func checkpoint(
-        of group: GroupID, completion: @escaping @Sendable (Result<EncodedCheckpoint?, JournalError>) -> Void
+    /// A group's complete state as of its newest checkpoint, encoded for a peer; nil if it has none or cannot be copied.
+    package func checkpoint(
+        of group: GroupID,
+        completion: @escaping @Sendable (Result<(file: CheckpointFile, digest: UInt64)?, JournalError>) -> Void
     ) {
         bulkReads.run(completion) { reader throws(JournalError) in
-            try reader.encodedCheckpoint(of: group)
+            guard let file = try reader.checkpointFile(of: group), let digest = file.digest() else { return nil }
+            return (file, digest)
         }
     }
 
-    /// The same for a backup or an archiver, without holding it in memory.
+    /// The same for a backup or an archiver, which needs no digest.
     package func checkpointFile(
         of group: GroupID, completion: @escaping @Sendable (Result<CheckpointFile?, JournalError>) -> Void
     ) {

@@ -4,16 +4,17 @@ public import HoldfastPrimitives
 /// `docs/reference/wire-protocol.md`.
 extension ShardCheckpoint {
     /// Encodes states that are not JSON yet; see `EntityRow.stored()`.
-    public func encoded() -> [UInt8] { encoded { add in keys.forEach(add) } }
-
-    /// - Parameter forEachKey: supplies the keys in place of `keys`, which would take several times their encoded size.
-    package func encoded<Failure>(_ forEachKey: ((KeyRow) -> Void) throws(Failure) -> Void) throws(Failure) -> [UInt8] {
+    public func encoded() -> [UInt8] {
         let states = entities.map { ($0.entity, $0.stored()) }
-        var encoder = CheckpointEncoder(self, hasVersions: states.contains { $0.1.version != nil })
+        var encoder = CheckpointEncoder(
+            self, hasVersions: states.contains { $0.1.version != nil }, tombstones: tombstones.count)
         for (entity, state) in states { encoder.add(state, of: entity) }
         encoder.beginKeys()
-        try forEachKey { encoder.add($0) }
-        encoder.finish()
+        for key in keys { encoder.add(key) }
+        encoder.beginWork()
+        for item in work { encoder.add(item) }
+        encoder.beginTombstones()
+        for row in tombstones { encoder.add(row) }
         var bytes = encoder.take()
         for (offset, count) in encoder.counts { bytes.replaceSubrange(offset..<offset + count.count, with: count) }
         return bytes
@@ -28,7 +29,7 @@ extension ShardCheckpoint {
     /// An empty part of this checkpoint, for some of its states and keys.
     ///
     /// A checkpoint that may not fit in memory is copied in such parts. The last part has the rest of those rows, and
-    /// all that a node keeps in memory anyway: `meta`, sessions, work and erased entities.
+    /// also `meta`, the sessions, the work and the erased entities.
     package var emptyPart: ShardCheckpoint {
         var part = ShardCheckpoint(
             index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
@@ -41,10 +42,11 @@ extension ShardCheckpoint {
     package static let partBytes = 4 << 20
 }
 
-/// Encodes a checkpoint whose states and keys arrive one by one, the states first.
+/// Encodes a checkpoint whose rows arrive one by one: first the states, then the keys, the work and the tombstones.
 package struct CheckpointEncoder {
     private let rest: ShardCheckpoint
     private let format: UInt8
+    private let tombstones: Int
     private var writer = ByteWriter(reserving: 256)
     private var taken = 0
     private var states = (offset: 0, count: UInt32(0))
@@ -52,10 +54,11 @@ package struct CheckpointEncoder {
 
     /// Format 2 adds a version to each state, format 3 the rows of work, and format 4 those of erased entities and
     /// `ordersKeys`. Each is used only if the checkpoint has those, which only happens when every member can read it.
-    /// - Parameter rest: its states and keys are ignored.
-    package init(_ rest: ShardCheckpoint, hasVersions: Bool) {
+    /// - Parameter rest: of its rows, only the sessions are written without a call of `add`.
+    package init(_ rest: ShardCheckpoint, hasVersions: Bool, tombstones: Int) {
         self.rest = rest
-        format = !rest.tombstones.isEmpty || rest.ordersKeys ? 4 : !rest.work.isEmpty ? 3 : hasVersions ? 2 : 1
+        self.tombstones = tombstones
+        format = tombstones > 0 || rest.ordersKeys ? 4 : !rest.work.isEmpty ? 3 : hasVersions ? 2 : 1
         writer.write(format)
         writer.write(rest.index.rawValue)
         writer.write(rest.term.rawValue)
@@ -88,14 +91,15 @@ package struct CheckpointEncoder {
         keys.count += 1
     }
 
-    package mutating func finish() {
-        if format >= 3 { writer.write(UInt32(rest.work.count)) }
-        for item in rest.work { writer.writeLong(item.json) }
-        if format >= 4 { writer.write(UInt32(rest.tombstones.count)) }
-        for row in rest.tombstones {
-            for number in [row.entity, row.revision, row.index.rawValue] { writer.write(number) }
-            writer.writeLong(row.requestIDs)
-        }
+    package mutating func beginWork() { if format >= 3 { writer.write(UInt32(rest.work.count)) } }
+
+    package mutating func add(_ item: WorkItem) { writer.writeLong(item.json) }
+
+    package mutating func beginTombstones() { if format >= 4 { writer.write(UInt32(tombstones)) } }
+
+    package mutating func add(_ row: TombstoneRow) {
+        for number in [row.entity, row.revision, row.index.rawValue] { writer.write(number) }
+        writer.writeLong(row.requestIDs)
     }
 
     /// How many bytes `take` would return.
@@ -121,6 +125,15 @@ package struct CheckpointDecoder {
         case header
         case states(left: UInt32)
         case keys(left: UInt32)
+        case work(left: UInt32)
+        case tombstones(left: UInt32)
+
+        var isBeforeWork: Bool {
+            switch self {
+            case .header, .states, .keys: true
+            case .work, .tombstones: false
+            }
+        }
     }
 
     private var section = Section.header
@@ -140,10 +153,14 @@ package struct CheckpointDecoder {
         unread += bytes
         var reader = ByteReader(unread)
         var remaining = reader.remaining
-        while (try? readNext(from: &reader)) == true { remaining = reader.remaining }
-        bytesReady += unread.count - remaining
+        while (try? readNext(from: &reader)) == true {
+            if section.isBeforeWork { bytesReady += remaining - reader.remaining }
+            remaining = reader.remaining
+        }
         unread.removeFirst(unread.count - remaining)
     }
+
+    var emptyPart: ShardCheckpoint { state.emptyPart }
 
     /// The states and keys since the last call.
     package mutating func takePart() -> ShardCheckpoint {
@@ -154,25 +171,19 @@ package struct CheckpointDecoder {
         return part
     }
 
+    /// The tombstones since the last call. The last part then lacks them.
+    mutating func takeTombstones() -> [TombstoneRow] { exchange(&state.tombstones, with: []) }
+
     /// - Returns: the last part, which is the whole checkpoint unless parts were taken.
     package mutating func finish(with bytes: [UInt8]) throws(MalformedBytes) -> ShardCheckpoint {
         var reader = ByteReader(unread.isEmpty ? bytes : unread + bytes)
         while try readNext(from: &reader) {}
-        for _ in 0..<(format >= 3 ? try reader.read(UInt32.self) : 0) {
-            state.work.append(try WorkItem(json: try reader.readLong(limit: .max)))
-        }
-        for _ in 0..<(format >= 4 ? try reader.read(UInt32.self) : 0) {
-            state.tombstones.append(
-                try TombstoneRow(
-                    entity: try reader.read(), revision: try reader.read(), index: LogIndex(try reader.read()),
-                    requestIDs: try reader.readLong(limit: .max)))
-        }
         try reader.finish()
         return state
     }
 
     /// Reads a row, or what lies between the lists of rows. If it throws, it can be repeated from the same byte.
-    /// - Returns: false after the last key.
+    /// - Returns: false after the last row.
     private mutating func readNext(from reader: inout ByteReader) throws(MalformedBytes) -> Bool {
         switch section {
         case .header:
@@ -190,7 +201,7 @@ package struct CheckpointDecoder {
             if format >= 2, case let version = try reader.read(UInt32.self), version > 0 { stored.version = version }
             state.entities.append(EntityRow(entity: entity, stored: stored))
             section = .states(left: left - 1)
-        case .keys(left: 0): return false
+        case .keys(left: 0): section = .work(left: format >= 3 ? try reader.read() : 0)
         case .keys(let left):
             let key = try KeyRow(from: &reader)
             if state.ordersKeys, let lastKey, key.reply.index <= lastKey {
@@ -199,6 +210,17 @@ package struct CheckpointDecoder {
             state.keys.append(key)
             lastKey = key.reply.index
             section = .keys(left: left - 1)
+        case .work(left: 0): section = .tombstones(left: format >= 4 ? try reader.read() : 0)
+        case .work(let left):
+            state.work.append(try WorkItem(json: try reader.readLong(limit: .max)))
+            section = .work(left: left - 1)
+        case .tombstones(left: 0): return false
+        case .tombstones(let left):
+            state.tombstones.append(
+                try TombstoneRow(
+                    entity: try reader.read(), revision: try reader.read(), index: LogIndex(try reader.read()),
+                    requestIDs: try reader.readLong(limit: .max)))
+            section = .tombstones(left: left - 1)
         }
         return true
     }

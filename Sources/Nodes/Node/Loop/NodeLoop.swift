@@ -195,7 +195,10 @@ final class NodeLoop {
         for load in outputs.entryLoads { self.load(load) }
         for load in outputs.checkpointLoads { self.load(load) }
         for load in outputs.retainedLoads { loadRetained(load) }
-        for arrival in outputs.checkpointArrivals { verify(arrival) }
+        for (group, load) in outputs.pieceLoads { inBackground(load.read) { $0.piecesLoaded(group, load, $1) } }
+        for (group, arrival) in outputs.checkpointArrivals {
+            inBackground(arrival.decode) { $0.checkpointDecoded(group, arrival, $1) }
+        }
         for read in outputs.reads { begin(read) }
         for token in outputs.readsAbandoned { reads.end(token) }
         for run in outputs.effects { perform(run) }
@@ -280,15 +283,18 @@ final class NodeLoop {
         journal.checkpoint(
             of: load.group,
             completion: inTurn {
-                $0.checkpointRead(load.group, for: load.peer, $1.map { ($0.point, $0.bytes, $0.digest) })
+                $0.checkpointRead(load.group, for: load.peer, $1.map { ($0.file.point, $0.file, $0.digest) })
             })
     }
 
-    private func verify(_ arrival: CheckpointArrival) {
-        let done = inTurn { $0.checkpointVerified(arrival.group, digest: arrival.digest, $1) }
+    /// Runs a blocking step of a checkpoint's transfer on another thread, and passes its result to the engine.
+    private func inBackground<Value: Sendable>(
+        _ step: @escaping @Sendable () -> Value, then report: @escaping (Engine, Value) -> Void
+    ) {
+        let done = inTurn(report)
         BlockingThread.run("checkpoint") { [loop] in
-            let state = arrival.verified()
-            loop.execute { done(.success(state)) }
+            let value = step()
+            loop.execute { done(.success(value)) }
         }
     }
 

@@ -1,4 +1,4 @@
-import HoldfastEngine
+package import HoldfastEngine
 import HoldfastPrimitives
 package import HoldfastRaft
 import HoldfastShards
@@ -11,11 +11,11 @@ import HoldfastShards
     import Glibc
 #endif
 
-/// An encoded checkpoint that a backup or an archiver fetches page by page.
+/// An encoded checkpoint that a follower, a backup or an archiver gets page by page.
 ///
 /// It may not fit in memory, and a read transaction for that long would hold the WAL. So it is kept in a file without a
 /// name, beside the journal. A small one stays in memory, and so does what the disk has no room for.
-package final class CheckpointFile: Sendable {
+package final class CheckpointFile: CheckpointBytes {
     package let point: SnapshotPoint
     private let content: Content
 
@@ -35,14 +35,24 @@ package final class CheckpointFile: Sendable {
 
     package var count: Int { content.fileBytes + content.rest.count }
 
-    /// Up to `limit` bytes from an offset that is at most `count`; nil if the disk fails. It blocks.
     package func read(from offset: Int, limit: Int) -> [UInt8]? {
         guard offset < content.fileBytes else {
             return Array(content.rest[(offset - content.fileBytes)...].prefix(limit))
         }
         var bytes = [UInt8](repeating: 0, count: min(limit, content.fileBytes - offset))
         let length = bytes.count
-        return pread(content.descriptor, &bytes, length, off_t(offset)) == length ? bytes : nil
+        return pread(content.descriptor, &bytes, length, off_t(offset)) == length
+            ? bytes + content.rest.prefix(limit - length) : nil
+    }
+
+    /// The XXH64 of all bytes; nil if the disk fails. It takes a pass of its own, as the numbers of rows are written last.
+    func digest() -> UInt64? {
+        var checksum = Checksum.Stream()
+        for offset in stride(from: 0, to: count, by: 1 << 20) {
+            guard let bytes = read(from: offset, limit: 1 << 20) else { return nil }
+            checksum.add(bytes)
+        }
+        return checksum.value
     }
 }
 
@@ -76,10 +86,13 @@ extension JournalReader {
     /// The group's newest checkpoint, as `ShardCheckpoint.encoded()`; nil if there is none.
     func checkpointFile(of id: GroupID) throws(JournalError) -> CheckpointFile? {
         try reading { () throws(JournalError) in
-            guard let replica = try group(id)?.replica, let resident = try residentCheckpoint(replica) else {
+            guard let replica = try group(id)?.replica,
+                let resident = try residentCheckpoint(replica, includesTombstones: false)
+            else {
                 return nil
             }
-            var encoder = CheckpointEncoder(resident.state, hasVersions: true)
+            let tombstones = ShardCheckpoint.rowCounts(in: resident.state.meta).tombstones ?? 0
+            var encoder = CheckpointEncoder(resident.state, hasVersions: true, tombstones: tombstones)
             var content = CheckpointFile.Content()
             func writeIfFull() {
                 guard encoder.bytesReady >= options.checkpointPartBytes else { return }
@@ -97,7 +110,16 @@ extension JournalReader {
                     encoder.add(key)
                     writeIfFull()
                 }
-                encoder.finish()
+                encoder.beginWork()
+                for item in resident.state.work {
+                    encoder.add(item)
+                    writeIfFull()
+                }
+                encoder.beginTombstones()
+                try TombstoneRows.scan(replica, count: tombstones, connection) { row in
+                    encoder.add(row)
+                    writeIfFull()
+                }
                 content.rest += encoder.take()
                 for (offset, count) in encoder.counts where !content.overwrite(count, at: offset) {
                     throw .failed(path, "the copy of a checkpoint cannot be written beside it")

@@ -145,17 +145,6 @@ extension JournalReader {
         }
     }
 
-    /// The same in encoded form.
-    func encodedCheckpoint(of id: GroupID) throws(JournalError) -> EncodedCheckpoint? {
-        try reading { () throws(JournalError) in
-            guard let replica = try group(id)?.replica, let whole = try checkpointWithoutKeys(replica) else {
-                return nil
-            }
-            let bytes = try whole.state.encoded { add throws(JournalError) in try forEachKey(of: replica, add) }
-            return EncodedCheckpoint(point: whole.point, bytes: bytes, digest: Checksum.xxh64(bytes, seed: 0))
-        }
-    }
-
     private func checkpointWithoutKeys(_ replica: Int64) throws(JournalError) -> WholeCheckpoint? {
         guard var whole = try residentCheckpoint(replica) else { return nil }
         let entity = try connection.prepare(try selectStates(of: replica))
@@ -330,7 +319,7 @@ extension JournalReader {
     }
 }
 
-/// A group's complete state as of its newest checkpoint, for a peer that needs entries which are already trimmed.
+/// A group's complete state as of its newest checkpoint.
 public struct WholeCheckpoint: Sendable {
     public var point: SnapshotPoint
     public var state: ShardCheckpoint
@@ -339,12 +328,4 @@ public struct WholeCheckpoint: Sendable {
         self.point = point
         self.state = state
     }
-}
-
-/// A `WholeCheckpoint` in encoded form: `bytes` are `ShardCheckpoint.encoded()`.
-public struct EncodedCheckpoint: Sendable {
-    public var point: SnapshotPoint
-    public var bytes: [UInt8]
-    /// The XXH64 of `bytes`.
-    public var digest: UInt64
 }

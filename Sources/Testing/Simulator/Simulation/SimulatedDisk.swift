@@ -89,6 +89,15 @@ struct SimulatedDisk {
         var checksum: UInt64 = 0
     }
 
+    private final class CheckpointCopy: CheckpointBytes {
+        private let bytes: [UInt8]
+
+        init(_ bytes: [UInt8]) { self.bytes = bytes }
+
+        var count: Int { bytes.count }
+        func read(from offset: Int, limit: Int) -> [UInt8]? { Array(bytes[offset...].prefix(limit)) }
+    }
+
     struct KeyName: Hashable {
         var entity: [UInt8]
         var key: [UInt8]
@@ -203,10 +212,10 @@ struct SimulatedDisk {
     }
 
     /// The newest complete checkpoint in its encoded form; nil if there is none.
-    func checkpoint(_ id: GroupID) -> (point: SnapshotPoint, bytes: [UInt8], digest: UInt64)? {
+    func checkpoint(_ id: GroupID) -> (point: SnapshotPoint, bytes: any CheckpointBytes, digest: UInt64)? {
         guard let group = groups[id], group.base.index > .zero else { return nil }
         let bytes = group.tables.checkpoint(at: group.base.index).encoded()
-        return (group.base, bytes, Checksum.xxh64(bytes, seed: 0))
+        return (group.base, CheckpointCopy(bytes), Checksum.xxh64(bytes, seed: 0))
     }
 
     // MARK: Opening

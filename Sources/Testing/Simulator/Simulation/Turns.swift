@@ -215,8 +215,9 @@ extension Simulation {
                 run.turn(host) { $0.checkpointRead(load.group, for: load.peer, found) }
             }
         }
-        for arrival in outputs.checkpointArrivals {
-            read { $0.turn(host) { $0.checkpointVerified(arrival.group, digest: arrival.digest, arrival.verified()) } }
+        for (group, load) in outputs.pieceLoads { read { $0.turn(host) { $0.piecesLoaded(group, load, load.read()) } } }
+        for (group, arrival) in outputs.checkpointArrivals {
+            read { $0.turn(host) { $0.checkpointDecoded(group, arrival, arrival.decode()) } }
         }
     }
 
