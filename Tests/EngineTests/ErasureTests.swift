@@ -126,8 +126,8 @@ import Testing
         #expect(tokens.allSatisfy { cluster.responses[$0] != nil })
         try cluster.pass(.seconds(1))
         for engine in cluster.engines {
-            let erased = try #require(engine.replica(GroupID(1))?.shard?.erasures(from: 0).erased)
-            #expect(erased.sorted { $0.index! < $1.index! }.map(\.keys.count) == [hashes.count, 0])
+            let erased = try #require(cluster.tombstones[engine.node]?.values)
+            #expect(erased.sorted { $0.index < $1.index }.map { $0.requestIDs.count / 8 } == [hashes.count, 0])
         }
     }
 
@@ -144,7 +144,7 @@ import Testing
         let (owner, read) = try #require(waiting.first)
         owner.tracesRead(read.token, .init(through: read.through.rawValue, entries: [], keys: [], first: .zero))
         try cluster.pass(.seconds(1))
-        #expect(cluster.engines.allSatisfy { $0.replica(GroupID(1))?.shard?.origin(of: entity) == 2 })
+        #expect(cluster.engines.allSatisfy { cluster.tombstones[$0.node]?.values.map(\.revision) == [2] })
     }
 
     @Test func `a stream of erasures shares checkpoints, and a single one does not wait`() {

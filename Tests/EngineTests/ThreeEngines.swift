@@ -104,6 +104,9 @@ final class ThreeEngines {
         }
     }
 
+    /// The rows that each node's checkpoints have written.
+    private(set) var tombstones: [NodeID: [UInt64: TombstoneRow]] = [:]
+
     /// Performs all outputs until there are none.
     func deliver() throws {
         while try running.count(where: flush) > 0 {}
@@ -122,6 +125,9 @@ final class ThreeEngines {
         if let batch = outputs.batch {
             for case .append(let group, let entries) in batch.operations {
                 for entry in entries { logs[group, default: [:]][entry.index] = entry }
+            }
+            for case .checkpoint(_, _, let state) in batch.operations {
+                for row in state.tombstones { tombstones[engine.node, default: [:]][row.entity] = row }
             }
             batches += 1
             engine.persisted()

@@ -10,9 +10,10 @@ extension ShardCheckpoint {
     /// Adds rows of timers, for a replica that then has `total`.
     mutating func addTimers(_ ids: [Int], total: Int) throws {
         let order = #"{"timer":{"name":"n","after":9,"command":"x","payload":{}}}"#
-        work = try ids.map {
+        let items = try ids.map {
             try WorkItem(json: Array(#"{"id":\#($0),"entity":"e\#($0)","order":\#(order),"since":0,"due":9}"#.utf8))
         }
+        work = WorkList(items)
         meta = Array(#"{"newestKey":0,"keyBuckets":[],"workRows":\#(total),"nextWork":9}"#.utf8)
     }
 }

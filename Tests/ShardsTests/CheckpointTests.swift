@@ -251,6 +251,22 @@ struct CheckpointTests {
         #expect(leader.replica.machine.entities.count == 7)
     }
 
+    @Test func `the slots of evicted entities are freed, but not under a proposal`() throws {
+        var settings = ShardSettings()
+        (settings.cleanEntitiesMax, settings.spareSlotsMax) = (3, 0)
+        var leader = try Leader(settings: settings)
+        for number in 1...20 { _ = try leader.run(.increment("e\(number)", by: 1)) }
+        try leader.replica.checkpoint()
+        try leader.send(.increment("e20", by: 1))
+        let early = leader.replica.machine.freeSpareSlots()
+        try leader.commit()
+        let late = leader.replica.machine.freeSpareSlots()
+        #expect(!early && late && leader.replica.machine.entities.slots.count == 3)
+        try leader.replica.checkpoint()
+        for number in 1...20 { #expect(try leader.replica.ask("e\(number)").json == (number == 20 ? "2" : "1")) }
+        #expect(leader.replica.machine.entities.count == 3)
+    }
+
     @Test("a follower keeps few states whose size it has not measured")
     func unmeasured() throws {
         var leader = try Leader(KindRuntime(Notes.self))

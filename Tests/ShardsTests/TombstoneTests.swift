@@ -7,9 +7,7 @@ import Testing
 
 @Suite(.queued, .endsIfHung) struct TombstoneTests {
     private func command(to id: String, key: String) -> CommandRequest {
-        var command = CommandRequest.increment(by: 1, .key(Array(key.utf8)))
-        command.entity = Array(id.utf8)
-        return command
+        .increment(id, by: 1, .key(key))
     }
 
     private var settings: ShardSettings {
@@ -51,7 +49,7 @@ import Testing
     /// The leader writes no checkpoint, so it has all tombstones in memory, and serves as the model.
     @Test(arguments: UInt64(1)...12) func `checkpoints, evictions and restarts change no tombstone`(seed: UInt64) throws
     {
-        var random = SplitMix64(seed: seed)
+        var random = RandomGenerator(seed: seed)
         var roomy = settings
         roomy.cleanEntitiesMax = 100
         var leader = try Leader(settings: roomy)

@@ -78,6 +78,8 @@ public struct EngineHealth: Sendable {
     package var backlogs: [[String]: Double] = [:]
     /// By kind: the idempotency keys of the replicas here, and the share of its bound that the fullest one uses.
     package var keys: [String: (count: Int, ratio: Double)] = [:]
+    /// As `Engine.memoryInUse`.
+    package var memory: [String: Int] = [:]
     /// Nil while this node is cut off, or no coordinator is elected.
     package var coordinator: NodeID?
     /// How often a process has started on this node's journal.
@@ -115,6 +117,7 @@ extension Engine {
         health.peersConnected = addressBook.addresses.count { peers[$0.node]?.isConnected ?? false }
         health.isDiskImpaired = disk.isImpaired
         health.coordinator = coordinatorInReach
+        health.memory = memoryInUse
         health.starts = identity.starts.count
         health.archiveRestorable = archiveRestorable
         var lag: [NodeID: EngineHealth.PeerLag] = [:]
@@ -134,7 +137,8 @@ extension Engine {
             health.led += 1
             for backlog in replica.shard?.backlogs(floor: formatFloor) ?? [] {
                 let key = [replica.kind, backlog.queue.type.rawValue, backlog.queue.target]
-                health.backlogs[key] = max(health.backlogs[key] ?? 0, Double(backlog.count) / Double(backlog.limit))
+                let ratio = backlog.limit > 0 ? Double(backlog.count) / Double(backlog.limit) : 1
+                health.backlogs[key] = max(health.backlogs[key] ?? 0, ratio)
             }
             for peer in replica.raft.progress {
                 let behind = UInt64(max(0, replica.raft.lastIndex - peer.matching))

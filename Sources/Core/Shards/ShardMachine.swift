@@ -35,6 +35,8 @@ public struct ShardMachine: Sendable {
     var channels: SessionTable
     var keys: KeyTable
     var work: WorkTable
+    /// How many timers the node's memory allows in this shard. Only a leader checks it.
+    var timersInMemoryMax = Int.max
     /// While this node owns the shard.
     var schedule: WorkSchedule?
     /// From `beginWork` until the leadership is lost. Stored, as a computed property would copy the machine.
@@ -147,17 +149,6 @@ public struct ShardMachine: Sendable {
     public var proposed: Int { proposals.queue.count }
     /// Entities that the next checkpoint will write.
     public var dirtyEntities: Int { entities.changed.count }
-    /// The estimated memory of its entities.
-    package var entityMemoryBytes: Int { mutating get { entities.memoryBytes } }
-
-    /// From now on evicts unchanged entities while `entityMemoryBytes` is above the limit.
-    /// - Returns: how many it evicted at once, up to `count`.
-    @discardableResult
-    package mutating func limitEntityMemory(to bytes: Int, evicting count: Int = .max) -> Int {
-        entities.memoryBytesMax = bytes
-        return entities.evictExcess(atMost: count)
-    }
-
     /// Keeps an entity in memory until `unpin`.
     package mutating func pin(_ entity: [UInt8]) {
         if let position = entities.position(of: entity) { entities.pin(position) }

@@ -26,6 +26,8 @@ public struct ShardSettings: Hashable, Sendable {
     public var cleanEntitiesMax = 1 << 20
     /// The approximate bytes of their ids and JSON.
     public var cleanBytesMax = 1 << 30
+    /// A shard keeps this many slots of evicted entities for reuse, or as many as it has entities in memory.
+    package var spareSlotsMax = 1_024
     /// Commands cannot grow a state's JSON beyond this, as a node does nothing else while it loads one. Only a shard's
     /// owner checks it, so replicas with other values still have the same states. More than 512 MiB never fit.
     public var stateBytesMax = StateSize.max

@@ -224,7 +224,7 @@ package struct ShardSplitter {
         state.sessions = state.sessions.map { isMultiplied ? keepReplies(in: $0, of: number) : $0 }.flatMap(moveReplies)
         guard isMultiplied else { return state }
         func isOwn(_ entity: [UInt8]) -> Bool { home(of: entity, shard.kind) == number }
-        func own(_ items: [WorkItem]) -> [WorkItem] {
+        func own(_ items: some Sequence<WorkItem>) -> [WorkItem] {
             items.filter { isOwn(Array($0.entity.utf8)) }.map { item in
                 let order = number == shard.number ? item.order : item.order.keepingKey(of: shard)
                 return WorkItem(
@@ -236,7 +236,7 @@ package struct ShardSplitter {
         state.keys.removeAll { !isOwn($0.entity) }
         keys += state.keys.map(\.reply.index).filter { $0 > state.keysForgottenThrough }
         guard !state.meta.isEmpty else { return state }
-        state.work = own(state.work)
+        state.work = WorkList(own(state.work))
         var meta = try ShardMeta(json: state.meta)
         meta.work.items = own(meta.work.items)
         if meta.work.rows != nil { meta.work.rows = state.work.count }

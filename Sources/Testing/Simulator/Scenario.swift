@@ -156,6 +156,7 @@ struct Scenario {
         settings.checkpointEntries = generator.pick([5, 20, 100, 100_000])
         settings.checkpointInterval = .seconds(3)
         settings.shard.cleanEntitiesMax = generator.pick([1, 2, 1_024])
+        settings.shard.spareSlotsMax = 0
         // Room for a few entities in each shard.
         if settings.checkpointEntries == 20 { settings.entityMemoryBytes = 2_048 }
         settings.shard.cachedKeysMax = generator.pick([1, 4_096])

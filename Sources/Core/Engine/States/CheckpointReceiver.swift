@@ -43,7 +43,9 @@ struct CheckpointReceiver {
         var incoming: IncomingCheckpoint
         var stage = Stage.receiving
         /// The bytes that have arrived, those that went to the decoder, and those whose rows are stored.
-        var (received, decoded, stored) = (0, 0, 0)
+        var received = 0
+        var decoded = 0
+        var stored = 0
         /// The pieces between `decoded` and `received`.
         var pieces: Deque<[UInt8]> = []
         /// The rows of the newest part that are not stored yet.

@@ -28,7 +28,7 @@ public struct ShardCheckpoint: Sendable {
     /// If set, the journal writes it in slices after its batch, and reports this number when it is done.
     package var slicingNumber: UInt64?
     /// Replace the rows of these messages, timers and effects.
-    package var work: [WorkItem] = []
+    package var work = WorkList()
     /// Delete those with these numbers. Not encoded, as a snapshot has none.
     package var workRemoved: [UInt64] = []
     /// Replace the rows of these erased entities.
@@ -187,7 +187,7 @@ public struct RestoredShard: Hashable, Sendable {
     /// As in `ShardCheckpoint`; empty for a newborn shard.
     public var meta: [UInt8]
     /// All rows of messages, timers and effects.
-    package var work: [WorkItem] = []
+    package var work = WorkList()
     package var keyIndex = RestoredKeyIndex()
 
     public init(

@@ -39,6 +39,25 @@ struct EntityTable: Sendable {
     }
 
     var count: Int { slots.count - free.count }
+    var spareCount: Int { free.count }
+
+    /// The same table without spare slots. No slot may have proposals, or be part of a checkpoint.
+    /// - Complexity: linear in the slots.
+    func compacted(_ settings: ShardSettings) -> EntityTable {
+        var table = EntityTable(settings: settings, isComplete: isComplete)
+        table.pepper = pepper
+        table.slots.reserveCapacity(count)
+        let positions = slots.map { $0.compactID.count > 0 ? table.insert($0) : -1 }
+        table.evictable = evictable.moved(to: positions)
+        table.unmeasured = unmeasured.moved(to: positions)
+        table.pinned = pinned.map { positions[$0] }
+        table.changed = changed.map { positions[$0] }
+        table.changedIDs = changedIDs
+        table.evictableBytes = evictableBytes
+        table.memoryBytes = memoryBytes
+        table.memoryBytesMax = memoryBytesMax
+        return table
+    }
 
     @inline(__always)
     func position(of entity: [UInt8]) -> Int? { index.position(of: entity, in: slots) }
@@ -66,11 +85,16 @@ struct EntityTable: Sendable {
 
     /// Adds a slot for an entity without one.
     mutating func add(_ slot: consuming EntitySlot) -> Int {
+        let position = insert(slot)
+        measure(position)
+        return position
+    }
+
+    private mutating func insert(_ slot: consuming EntitySlot) -> Int {
         let position = free.popLast() ?? slots.count
         if position < slots.count { slots[position] = slot } else { slots.append(slot) }
         index.insert(slots[position].compactID.withBytes(SlotIndex.hash), at: position)
         if let pepper { erasureIndex.insert(erasureHash(of: position, pepper), at: position) }
-        measure(position)
         return position
     }
 

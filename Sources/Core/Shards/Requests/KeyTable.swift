@@ -61,6 +61,8 @@ struct KeyTable: Sendable {
     /// Keys in memory, including those that the journal does not have.
     var residentCount: Int { unsaved.count + saving.count + saved.count + answers.count }
 
+    var indexBytes: Int { index.memoryBytes }
+
     enum Lookup {
         case recorded(StoredReply)
         case absent

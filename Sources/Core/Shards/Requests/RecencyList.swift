@@ -19,6 +19,17 @@ struct RecencyList: Sendable {
 
     func contains(_ position: Int) -> Bool { position < links.count && links[position].isIn }
 
+    /// The same list after each position has moved.
+    func moved(to positions: [Int]) -> RecencyList {
+        var list = RecencyList()
+        var next = oldest
+        while next >= 0 {
+            list.use(positions[next])
+            next = Int(links[next].newer)
+        }
+        return list
+    }
+
     /// Makes `position` the newest; adds it if necessary.
     mutating func use(_ position: Int) {
         if newest == position { return }

@@ -54,13 +54,16 @@ extension ShardMachine {
     /// Below format floor 3, every checkpoint writes all timers, so they get no more room than messages.
     @inline(__always)
     private func limit(of queue: WorkQueue, floor: UInt32) -> Int {
-        queue.type == .timer && floor >= FormatVersion.workRows ? settings.timersMax : settings.workMax
+        guard queue.type == .timer else { return settings.workMax }
+        return min(floor >= FormatVersion.workRows ? settings.timersMax : settings.workMax, timersInMemoryMax)
     }
 
     /// Refuses a decision that adds to a full queue and leaves more waiting than before.
     mutating func checkRoom(for actions: [Action], of command: CommandRequest, floor: UInt32) throws(Failure) {
         // A timer or follow-up has no caller who could try again.
-        guard command.work == nil, work.count >= min(settings.workMax, settings.timersMax) else { return }
+        guard command.work == nil, work.count >= min(settings.workMax, settings.timersMax, timersInMemoryMax) else {
+            return
+        }
         let growth = growth(by: actions, of: command.entity)
         guard growth.values.reduce(0, +) > 0 else { return }
         let isMessage = command.request?.isFromShard ?? false
@@ -72,6 +75,8 @@ extension ShardMachine {
             let advice =
                 switch queue.type {
                 case .message, .effect: "`outbox list` shows why they wait"
+                case .timer where limit == timersInMemoryMax:
+                    "The node has no memory for more timers. Give the nodes more memory, or try again when some timers have fired"
                 case .timer where floor < FormatVersion.workRows:
                     "`cluster finalize` raises it to \(settings.timersMax)"
                 case .timer: "Try again when some have fired or were cancelled"

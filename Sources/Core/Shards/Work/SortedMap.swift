@@ -61,16 +61,6 @@ struct SortedMap<Key: Comparable & Sendable, Value: Sendable>: Sendable {
         return pages[..<page].reduce(offset) { $0 + $1.count }
     }
 
-    /// The value of `key`, or of the key just after or before it, if `isWanted` accepts that key.
-    func value(nextTo key: Key, where isWanted: (Key) -> Bool) -> Value? {
-        var later = elements(from: key)
-        if let next = later.next(), isWanted(next.key) { return next.value }
-        guard !pages.isEmpty else { return nil }
-        let (page, offset, _) = position(of: key)
-        let earlier = offset > 0 ? pages[page][offset - 1] : page > 0 ? pages[page - 1].last : nil
-        return earlier.flatMap { isWanted($0.key) ? $0.value : nil }
-    }
-
     private mutating func insert(_ element: Element, _ page: Int, _ offset: Int) {
         count += 1
         // Ascending keys fill their pages.

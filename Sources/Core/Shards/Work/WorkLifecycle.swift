@@ -371,8 +371,9 @@ extension ShardMachine {
             schedule?.end(item)
             if !completing.isEmpty { completing.remove(item.id) }
         }
-        // A later action of the same entry may have ended an item that an earlier one added.
-        for item in added where work[item.id] === item { schedule!.add(item) }
+        // A later action of the same entry may have ended an item that an earlier one added. For a timer that
+        // does no harm, as the schedule reads timers from the table.
+        for item in added where item.due != nil || work[item.id] === item { schedule!.add(item) }
     }
 }
 

@@ -116,7 +116,7 @@ struct TimerKey: Hashable, Comparable, Sendable {
         left.entity.hasSameBytes(as: right.entity) && left.name.hasSameBytes(as: right.name)
     }
 
-    /// Keeps equivalent keys next to each other, for entries without `Action.compareBytes`.
+    /// Equivalent keys are in the order of their bytes.
     static func < (left: TimerKey, right: TimerKey) -> Bool {
         guard left.entity == right.entity else { return left.entity < right.entity }
         guard left.name == right.name else { return left.name < right.name }
@@ -195,7 +195,7 @@ extension RequestID {
 struct WorkTable: Sendable {
     /// Messages, effects and parked timers.
     private var outbox = SortedMap<UInt64, WorkItem>()
-    private var timers = SortedMap<UInt64, WorkItem>()
+    private(set) var timers = TimerTable()
     /// The next item's number.
     private(set) var next: UInt64
     /// A hash of the id of the cluster that assigned the newest numbers; 0 before the first.
@@ -207,7 +207,7 @@ struct WorkTable: Sendable {
     private static let droppedFlowsMax = 1_024
     /// A program has few, so they are searched one by one.
     private(set) var queues: [QueuedItems] = []
-    private var timersByName = SortedMap<TimerKey, UInt64>()
+    private var timersByName = SortedMap<NameKey, Void>()
     private var byEntity = SortedMap<EntityKey, Void>()
     /// The key of the hashes in `byEntity`: that of the shard's erasures, which know only the hash.
     private var pepper: UniqueID
@@ -227,6 +227,16 @@ struct WorkTable: Sendable {
         var count: Int { waiting.count + parked }
     }
 
+    private struct NameKey: Comparable, Sendable {
+        /// Of the `TimerKey`. Equivalent keys have the same hash.
+        var hash: Int
+        var id: UInt64
+
+        static func < (left: NameKey, right: NameKey) -> Bool {
+            left.hash == right.hash ? left.id < right.id : left.hash < right.hash
+        }
+    }
+
     private struct EntityKey: Comparable, Sendable {
         var hash: UInt64
         /// 0 if it is unknown; `timer` for a timer.
@@ -241,7 +251,7 @@ struct WorkTable: Sendable {
     }
 
     /// - Parameter rows: the journal's, for the same checkpoint.
-    init(_ stored: StoredWork, rows: [WorkItem], pepper: UniqueID?) throws(MalformedBytes) {
+    init(_ stored: StoredWork, rows: WorkList, pepper: UniqueID?) throws(MalformedBytes) {
         guard rows.count == (stored.rows ?? 0) else {
             throw MalformedBytes(
                 "the checkpoint has \(rows.count) of its \(stored.rows ?? 0) messages, timers and effects")
@@ -251,7 +261,7 @@ struct WorkTable: Sendable {
         droppedFlows = stored.droppedFlows
         // A key with equal halves would give every entity the same hash.
         self.pepper = pepper ?? UniqueID(high: 0, low: 1)
-        for item in (stored.items + rows).sorted(by: { $0.id < $1.id }) { insert(item) }
+        for item in (stored.rows == nil ? WorkList(stored.items) : rows).ascending { insert(item) }
         if stored.rows != nil { storedBelow = next }
     }
 
@@ -277,7 +287,31 @@ struct WorkTable: Sendable {
     subscript(id: UInt64) -> WorkItem? { outbox[id] ?? timers[id] }
     subscript(queue: WorkQueue) -> QueuedItems? { queues.first { $0.queue == queue } }
 
-    func timer(_ key: TimerKey) -> WorkItem? { timersByName[key].flatMap { self[$0] } }
+    func timer(_ key: TimerKey) -> WorkItem? { firstTimer(hashedLike: key) { $0 == key } }
+
+    @inline(__always)
+    private func firstTimer(hashedLike key: TimerKey, where isWanted: (TimerKey) -> Bool) -> WorkItem? {
+        guard timersByName.count > 0 else { return nil }
+        let hash = key.hashValue
+        for (name, _) in timersByName.elements(from: NameKey(hash: hash, id: 0)) {
+            guard name.hash == hash else { break }
+            if let item = self[name.id], TimerKey(item).map(isWanted) == true { return item }
+        }
+        return nil
+    }
+
+    /// For entries without `Action.compareBytes`. Of several equivalent timers, every release takes the first one that is
+    /// not before the key, or else the last one.
+    private func timer(equivalentTo key: TimerKey) -> WorkItem? {
+        var found: [TimerKey] = []
+        _ = firstTimer(hashedLike: key) { other in
+            if other.isEquivalent(to: key) { found.append(other) }
+            return false
+        }
+        found.sort()
+        guard let chosen = found.first(where: { $0 >= key }) ?? found.last else { return nil }
+        return timer(chosen)
+    }
 
     /// Items in the order of their numbers.
     func items(_ filter: WorkFilter? = nil, from first: UInt64 = 0, isParkedOnly: Bool = false, limit: Int = .max)
@@ -298,7 +332,7 @@ struct WorkTable: Sendable {
         case .outbox, nil:
             var found = page(outbox.elements(from: first).lazy.map { $0.value })
             guard filter == nil, !isParkedOnly else { return found }
-            found += page(timers.elements(from: first).lazy.map { $0.value })
+            found += page(timers.items(from: first))
             return page(found.sorted { $0.id < $1.id })
         }
     }
@@ -326,6 +360,10 @@ struct WorkTable: Sendable {
     private func hash(of entity: String) -> UInt64 {
         var entity = entity
         return entity.withUTF8 { [pepper] in Erasure.hash(UnsafeRawBufferPointer($0), pepper) }
+    }
+
+    private func nameKey(of item: WorkItem, _ order: TimerOrder) -> NameKey {
+        NameKey(hash: TimerKey(entity: item.entity, name: order.name).hashValue, id: item.id)
     }
 
     private func entityKey(of item: WorkItem) -> EntityKey {
@@ -411,7 +449,8 @@ struct WorkTable: Sendable {
         if pepper != erasure.pepper {
             pepper = erasure.pepper
             byEntity = SortedMap()
-            for item in items() { byEntity[entityKey(of: item)] = () }
+            for item in items(.outbox) { byEntity[entityKey(of: item)] = () }
+            for item in timers.items(from: 0) { byEntity[entityKey(of: item)] = () }
         }
         let erased = items(of: erasure.entity, flows: 0...EntityKey.timer).sorted { $0.id < $1.id }
         for item in erased { remove(item) }
@@ -442,7 +481,7 @@ struct WorkTable: Sendable {
         byEntity[entityKey(of: item)] = ()
         switch item.order {
         case .tell(let message): queues[queue].channels[MessageChannel(of: message).slot].append(item.id)
-        case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = item.id
+        case .timer(let order): timersByName[nameKey(of: item, order)] = ()
         default: break
         }
     }
@@ -459,7 +498,7 @@ struct WorkTable: Sendable {
             } else if let offset = queues[queue].channels[slot].firstIndex(of: item.id) {
                 queues[queue].channels[slot].remove(at: offset)
             }
-        case .timer(let order): timersByName[TimerKey(entity: item.entity, name: order.name)] = nil
+        case .timer(let order): timersByName[nameKey(of: item, order)] = nil
         default: break
         }
     }
@@ -476,8 +515,11 @@ struct WorkTable: Sendable {
     private mutating func account(for item: WorkItem, isOpen: Bool) -> Int {
         if item.id < storedBelow { outdated.insert(item.id) }
         let queue = item.order.queue
-        let value = isOpen ? item : nil
-        if queue.type == .timer, item.parked == nil { timers[item.id] = value } else { outbox[item.id] = value }
+        if queue.type == .timer, item.due != nil, item.parked == nil {
+            if isOpen { timers.insert(item) } else { timers.remove(item.id) }
+        } else {
+            outbox[item.id] = isOpen ? item : nil
+        }
         let position = queues.firstIndex { $0.queue == queue } ?? queues.count
         if position == queues.count { queues.append(QueuedItems(queue: queue)) }
         if item.parked == nil {
@@ -490,9 +532,7 @@ struct WorkTable: Sendable {
 
     private mutating func removeTimer(_ name: String, of entity: [UInt8], _ comparesBytes: Bool) -> WorkItem? {
         let key = TimerKey(entity: String(decoding: entity, as: UTF8.self), name: name)
-        // A log without `compareBytes` leaves at most one of the equivalent keys.
-        let id = comparesBytes ? timersByName[key] : timersByName.value(nextTo: key, where: key.isEquivalent)
-        let item = id.flatMap { self[$0] }
+        let item = comparesBytes ? timer(key) : timer(equivalentTo: key)
         if let item { remove(item) }
         return item
     }

@@ -180,6 +180,13 @@ extension MetricDefinition<NodeMeasurements> {
             node.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .fraction($0.value.ratio)) }
         },
         Self(
+            "holdfast_memory_bytes", .gauge, ["use"],
+            "The estimated memory for cached `entities`, pending `timers`, the index of idempotency `keys`, "
+                + "`erasures` that wait for a checkpoint, and incoming `transfers` of checkpoints."
+        ) { node in
+            node.engine.memory.sorted { $0.key < $1.key }.map { Sample([$0.key], .whole($0.value)) }
+        },
+        Self(
             "holdfast_peers_connected", .gauge, "Other nodes connected."
         ) { $0.engine.peersConnected },
         Self("holdfast_coordinator", .gauge, "The coordinator's node number; 0 if this node reaches none.") {

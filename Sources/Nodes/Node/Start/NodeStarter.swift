@@ -258,8 +258,9 @@ struct NodeStarter: Sendable {
         let entropy = EntropyPool()
         var settings = configuration.engine
         settings.taggedKinds = configuration.taggedKinds
+        settings.machineMemoryBytes = MachineMemory.bytes()
         if settings.entityMemoryBytes == nil {
-            settings.entityMemoryBytes = EngineSettings.defaultEntityMemoryBytes(of: MachineMemory.bytes())
+            settings.entityMemoryBytes = EngineSettings.defaultEntityMemoryBytes(of: settings.machineMemoryBytes)
         }
         if SmallSteps.areOn { SmallSteps.lower(&settings) }
         let engine = Engine(

@@ -125,9 +125,9 @@ enum StateRows {
     }
 
     /// - Parameter count: as the replica's checkpoint states it.
-    static func work(of replica: Int64, count: Int, _ connection: Connection) throws(JournalError) -> [WorkItem] {
+    static func work(of replica: Int64, count: Int, _ connection: Connection) throws(JournalError) -> WorkList {
         guard count > 0 else { return [] }
-        var items: [WorkItem] = []
+        var items = WorkList()
         let row = try connection.prepare("SELECT id, item, checksum FROM work WHERE replica = \(replica) ORDER BY id")
         while try row.step() {
             let id = row.unsigned(0)

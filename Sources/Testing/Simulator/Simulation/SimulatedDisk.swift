@@ -235,7 +235,7 @@ struct SimulatedDisk {
                 sessions: tables.sessions.sortedValues,
                 forgottenOpened: tables.forgottenOpened, keysForgottenThrough: tables.keysForgottenThrough,
                 meta: tables.meta)
-            shard.work = Array(tables.work.values)
+            shard.work = WorkList(tables.work.values)
             var keys = KeyIndex(tables.checkpoint(at: group.base.index))
             // As after an upgrade, so that new keys wait for the disk, too.
             if group.base.index.rawValue % 2 == 1 { keys.unlistedThrough = group.base.index }
@@ -423,7 +423,7 @@ extension SimulatedDisk.Tables {
             index: index, term: term, checksum: checksum, forgottenOpened: forgottenOpened,
             keysForgottenThrough: keysForgottenThrough, meta: meta)
         checkpoint.entities = sortedStates.map { EntityRow(entity: $0.key, stored: $0.value) }
-        checkpoint.work = work.sortedValues
+        checkpoint.work = WorkList(work.sortedValues)
         checkpoint.tombstones = tombstones.sortedValues
         checkpoint.sessions = sessions.sortedValues
         checkpoint.keys = keys.values.sorted { ($0.reply.index, $0.reply.term) < ($1.reply.index, $1.reply.term) }
