@@ -204,7 +204,7 @@ import Testing
     @Test func `an unreachable node is a problem, and the affected shards are named`() throws {
         let one = try cluster { $0.members[2].isReachable = false }
         #expect(problems(one) == [.members])
-        #expect(text(one).contains("node 3 (n3)") && text(one).contains("Stop no other node"))
+        #expect(text(one).contains("node 3 (n3)") && text(one).contains("Do not stop any other node"))
         let two = try cluster {
             for member in 1...2 { $0.members[member].isReachable = false }
             $0.shards[1].owner = nil

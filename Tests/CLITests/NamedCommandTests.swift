@@ -9,7 +9,8 @@ import Testing
 /// The commands that problems, alerts and errors name. `tools/system/edges advice` runs them against real nodes.
 @Suite(.queued) struct NamedCommandTests {
     private static let values = [
-        "KIND": "counter", "ID": "alice", "NAME": "billing", "NODE": "2", "NODE…": "2", "TIME": "5m", "FOLDER": "copy",
+        "KIND": "counter", "ID": "alice", "NAME": "billing", "NODE": "2", "NODE…": "2", "TIME": "5m",
+        "DIRECTORY": "copy",
         "ADDRESS": "archive",
     ]
 

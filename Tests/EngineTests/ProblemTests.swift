@@ -139,7 +139,10 @@ import Testing
                 "disk-full: the disk of node 1 is full, so it takes no new commands",
                 "quarantine: counter/0 on node 1 has “alice” in quarantine",
             ])
-        #expect(node.engine.obstacles == ["disk-full: a disk has less free space than its reserve (node 1)"])
+        #expect(
+            node.engine.obstacles == [
+                "disk-full: a node's disk is full or almost full, so the node accepts no new commands (node 1)"
+            ])
     }
 
     @Test func `a shard whose time is ahead of the clocks is reported, until they have caught up`() throws {

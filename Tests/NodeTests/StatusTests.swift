@@ -51,7 +51,9 @@ struct StatusTests {
             problems.first?.message
                 == "counter/0, counter/1, counter/2 and counter/3 have no majority: node 1 cannot reach node 2")
         #expect(await one.measurements()?.problems == problems)
-        #expect(await one.obstacles().first == "no-majority: shards have no majority and refuse requests (node 2)")
+        #expect(
+            await one.obstacles().first
+                == "no-majority: some shards cannot reach a majority of their replicas, and reject requests (node 2)")
         await one.stop()
     }
 

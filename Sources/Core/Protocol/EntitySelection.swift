@@ -12,14 +12,23 @@ package enum ListParameter: String, CaseIterable, Sendable {
 
     package var summary: String {
         switch self {
-        case .condition: "An SQLite expression over id, revision, state and its members: balance < 10"
-        case .select: "What to return in place of each state: members, as in title,free, or an SQLite expression."
-        case .prefix: "Only ids that begin with it."
-        case .order: "Return only the first entities by this member or SQLite expression, as in: balance desc"
-        case .sum: "The member or SQLite expression to add up; an integer for each entity."
-        case .min: "The member or SQLite expression whose least value is wanted."
-        case .max: "The member or SQLite expression whose greatest value is wanted."
-        case .group: "Also aggregate separately for each value of this member or SQLite expression: substr(id, 1, 4)"
+        case .condition:
+            """
+            Include only entities that match this SQLite condition, such as `balance < 10`. It can use `id`, \
+            `revision`, `state` and the state's fields.
+            """
+        case .select:
+            "Return only these fields of each state, such as `title,free`, or the value of an SQLite expression."
+        case .prefix: "Include only entities whose IDs begin with this prefix."
+        case .order: "Sort by this field or SQLite expression, such as `balance desc`. A sorted list has only one page."
+        case .sum: "Return the sum of this field or SQLite expression, which must be an integer for each entity."
+        case .min: "Return the minimum of this field or SQLite expression."
+        case .max: "Return the maximum of this field or SQLite expression."
+        case .group:
+            """
+            Group the entities by this field or SQLite expression, such as `substr(id, 1, 4)`, and also return the \
+            results for each group.
+            """
         }
     }
 

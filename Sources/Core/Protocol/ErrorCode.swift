@@ -32,7 +32,8 @@ package struct ErrorCode: Sendable {
     package static let all = [
         ErrorCode(
             "already-acknowledged", 409, [69], "The command took effect earlier, but its response is no longer stored."),
-        ErrorCode("already-founded", 409, [65], "The cluster exists: start the node with --seed."),
+        ErrorCode(
+            "already-founded", 409, [65], "The cluster already exists. To join it, start the node with `--seed`."),
         ErrorCode(
             "backlog-full", 503, [69],
             "The shard has too many pending timers, messages to one kind, or effects for one handler. See `outbox list`."
@@ -45,33 +46,41 @@ package struct ErrorCode: Sendable {
             "blind-spot crash-test crash-test-failed demo disk mutation-missed no-mutations process rule-broken sqlite",
             nil,
             [74, 69, 64],
-            "`simulate`, `crash-test`, `demo` or `bench` could not run, or found a fault of Holdfast: report it."),
-        ErrorCode("blocked", nil, [69, 74], "Another process has locked the journal: try again."),
+            """
+            `simulate`, `crash-test`, `demo` or `bench` could not run, or found a bug in Holdfast. Please report \
+            such a bug.
+            """),
+        ErrorCode("blocked", nil, [69, 74], "Another process has locked the journal. Try again when it has finished."),
         ErrorCode("cannot-write", nil, [74], "A file or directory cannot be created or written."),
-        ErrorCode("closed", 503, [69], "The node has stopped, or the Swift client was closed: use another one."),
+        ErrorCode(
+            "closed", 503, [69],
+            "The node has stopped, or the Swift client was closed. Use another node, or create a new client."),
         ErrorCode("configuration", nil, [64], "A node's address or setting is invalid."),
         ErrorCode(
             "consumer-taken", 503, [65],
             "Another reader has taken over this consumer, or it was reset. Start reading again."),
         ErrorCode(
-            "corrupt", nil, [74, 1], "A checksum is wrong, or data is missing: restore a backup, or run `node repair`."),
+            "corrupt", nil, [74, 1], "A checksum is wrong, or data is missing. Restore a backup, or run `node repair`."),
         ErrorCode(
             "count-mismatch", 409, [65],
             "The number of matching entities differs from the count in the erase request. Count them again."),
         ErrorCode("cut-broken", 503, [69], "A shard's leader changed during a backup. Run the backup again."),
-        ErrorCode("dev", nil, [69], "`dev` could not build the program or start a node."),
+        ErrorCode("dev", nil, [69], "`dev` could not build the application or start a node."),
         ErrorCode("disk-full", 503, [69], "The disk of the shard's leader is full. Free some space on it."),
         ErrorCode(
             "erased", 410, [65], "The entity was erased after the command or revision that the request refers to."),
-        ErrorCode("events-trimmed", 409, [65], "The state cannot be rebuilt: its first events are no longer kept."),
-        ErrorCode("expectation-failed", 417, [], "The request expects something other than `100-continue`."),
+        ErrorCode(
+            "events-trimmed", 409, [65],
+            "The state cannot be rebuilt, because the entity's first events have been trimmed."),
+        ErrorCode(
+            "expectation-failed", 417, [], "The request's `Expect` header has a value other than `100-continue`."),
         ErrorCode(
             "failed", nil, [69, 74],
             "This is the code for all other errors. If a write to the journal failed, restart the node."),
         ErrorCode("fatal", 500, [65], "The entity's code crashes when it handles this command. Fix the code."),
         ErrorCode(
             "fault", nil, [74], "A node's data is inconsistent, or contradicts that of other nodes. Run `node repair`."),
-        ErrorCode("forbidden", 403, [], "The token does not allow this."),
+        ErrorCode("forbidden", 403, [], "The access token does not permit this request."),
         ErrorCode(
             "foreign-host", 421, [],
             "A node without tokens accepts only requests whose `Host` header names the local machine."),
@@ -79,12 +88,21 @@ package struct ErrorCode: Sendable {
             "foreign-origin", 403, [],
             "A web page from another origin may not send commands. To allow it, use the setting `http-origins`."),
         ErrorCode(
-            "format-holdout", 409, [65], "A node is unavailable or runs an older release. Start or upgrade it first."),
-        ErrorCode("full", nil, [74, 69], "The disk has less free space than its reserve: free space."),
-        ErrorCode("history-trimmed", 410, [66], "The events before that revision are no longer kept."),
+            "format-holdout", 409, [65],
+            """
+            The cluster's data format cannot be upgraded yet, because a node is unavailable or runs an older \
+            release. Start or upgrade that node first.
+            """),
+        ErrorCode(
+            "full", nil, [74, 69],
+            "The disk has less free space than the minimum that the node keeps in reserve. Free some space."),
+        ErrorCode("history-trimmed", 410, [66], "The request needs old events that have been trimmed from the log."),
         ErrorCode(
             "in-doubt", nil, [65],
-            "A load was interrupted, and the idempotency keys of some lines have expired since. See `--skip-doubtful`."),
+            """
+            A load was interrupted, and the idempotency keys of some lines have since expired. Sending those lines \
+            again could apply them twice. Pass `--skip-doubtful` to skip them.
+            """),
         ErrorCode("in-use", nil, [69], "Another process has the data directory or journal open."),
         ErrorCode("join", nil, [69], "No seed node responded, or the cluster rejected this node."),
         ErrorCode("journal", nil, [74], "The journal cannot be used, or its disk failed."),
@@ -93,11 +111,15 @@ package struct ErrorCode: Sendable {
         ErrorCode(
             "kind-not-tagged", 400, [64],
             "Atomic requests need a kind that was created or restored with `--tagged-kinds`."),
-        ErrorCode("last-node", 409, [65], "The only node cannot be removed."),
+        ErrorCode("last-node", 409, [65], "The cluster's last node cannot be removed."),
         ErrorCode("listen", nil, [69], "The port is in use, or the process has no permission to listen on it."),
         ErrorCode(
-            "majority-alive", nil, [65], "There is nothing to recover: use `cluster remove NODE` for a lost node."),
-        ErrorCode("malformed", 400, [64], "An id, a parameter or the payload is invalid."),
+            "majority-alive", nil, [65],
+            """
+            No recovery is needed, because a majority is still available. To remove a lost node, use `cluster \
+            remove NODE`.
+            """),
+        ErrorCode("malformed", 400, [64], "An ID, a parameter or the payload is invalid."),
         ErrorCode("malformed-address", 400, [64], "An address is not `host:port`."),
         ErrorCode("malformed-name", 400, [64], "A name is too long or has forbidden characters."),
         ErrorCode("malformed-placement", 409, [65], "The change would leave a shard without a valid set of replicas."),
@@ -105,24 +127,29 @@ package struct ErrorCode: Sendable {
             "method-not-allowed", 405, [],
             "The path does not support this method. The `Allow` header lists those that it supports."),
         ErrorCode("name-taken", 409, [65, 64], "Another node has this name."),
-        ErrorCode("newer-version", nil, [70], "A newer version of Holdfast wrote the file: use that version."),
+        ErrorCode("newer-version", nil, [70], "A newer version of Holdfast wrote the file. Open it with that version."),
         ErrorCode("no-checkpoint", 503, [69], "The replica has no checkpoint yet."),
         ErrorCode(
             "no-cut", nil, [69],
-            "The shards could not all be paused for a backup: try again when every shard has a leader."),
+            "The shards could not all be paused for a backup. Try again when every shard has a leader."),
         ErrorCode(
             "no-healthy-peer", nil, [69], "No healthy node can supply the data for the repair. Restore a backup."),
         ErrorCode(
             "no-majority", 503, [69],
-            "Most replicas of the shard cannot be reached: wait, start their nodes, or see `cluster recover NODE…`."),
-        ErrorCode("no-node-up", 503, [69], "No node is up that could hold the shards."),
+            """
+            A majority of the shard's replicas cannot be reached. Wait for their nodes, or start them. If they are \
+            permanently lost, see `cluster recover NODE…`.
+            """),
+        ErrorCode("no-node-up", 503, [69], "No running node is available to store the shards."),
         ErrorCode("no-replica", 503, [69], "The node that was asked has no replica of the shard."),
-        ErrorCode("no-space", nil, [74, 69], "The disk is full: free space."),
+        ErrorCode("no-space", nil, [74, 69], "The disk is full. Free some space."),
         ErrorCode("not-a-database", nil, [74], "The file is not a Holdfast journal."),
-        ErrorCode("not-empty", 409, [65], "The node still holds replicas."),
+        ErrorCode("not-empty", 409, [65], "The node cannot be removed yet, because it still stores replicas."),
         ErrorCode("not-found", 404, [66], "The requested resource does not exist."),
         ErrorCode("not-founded", 503, [69], "The cluster does not exist yet."),
-        ErrorCode("not-here", 503, [69], "The replica that was asked is behind: try again."),
+        ErrorCode(
+            "not-here", 503, [69],
+            "The replica that received the request has not caught up with its leader yet. Try again."),
         ErrorCode("not-implemented", 501, [], "The server does not support this HTTP method or transfer encoding."),
         ErrorCode(
             "not-ready", nil, [1],
@@ -130,17 +157,24 @@ package struct ErrorCode: Sendable {
         ErrorCode(
             "object-exists", nil, [65],
             "The archive already has this object with different content, so another process is writing to it."),
-        ErrorCode("obstructed", nil, [69], "The directory is in use, or the disk is full."),
+        ErrorCode(
+            "obstructed", nil, [69], "The node cannot start, because its data directory is in use or its disk is full."),
         ErrorCode(
             "other-archive", nil, [65],
-            "The cluster's archive is at another location, or it has disappeared from this one."),
+            """
+            The configured location does not contain the cluster's archive. Either the address is wrong, or the \
+            archive has disappeared.
+            """),
         ErrorCode("other-cluster", nil, [65, 74], "The file or backup belongs to another cluster."),
         ErrorCode(
             "other-file", 409, [65, 74],
-            "The cluster knows this node with a different journal. Start the node with an empty data directory."),
+            """
+            This node's journal is not the one with which the node joined the cluster. Start the node with an \
+            empty data directory.
+            """),
         ErrorCode(
             "outcome-unknown", 504, [75],
-            "The command may have taken effect: send it again with the same idempotency key."),
+            "The command may have taken effect. Send it again with the same idempotency key."),
         ErrorCode("overloaded", 503, [69], "The node or shard has reached a capacity limit. Retry later."),
         ErrorCode("owner-changed", 503, [69], "Another node has become the shard's leader. Retry the request."),
         ErrorCode(
@@ -149,7 +183,10 @@ package struct ErrorCode: Sendable {
         ErrorCode("port-in-use", nil, [69], "A port that `dev` needs is taken."),
         ErrorCode(
             "position-gone", 410, [66],
-            "Some events after this feed position have been trimmed. Continue at `oldestPosition`."),
+            """
+            Some events after this feed position have been trimmed. To skip them, continue at the position in the \
+            error's field `oldestPosition`.
+            """),
         ErrorCode(
             "position-of-another-history", 409, [65],
             "The feed position belongs to another cluster or kind, or to events that a restore or recovery has discarded."
@@ -163,7 +200,10 @@ package struct ErrorCode: Sendable {
             "For a recovery, every node must either respond, or be stopped and listed as lost."),
         ErrorCode(
             "refused", 422, [65, 74],
-            "The entity refused the command, and the message says why. With exit code 74, the cluster rejected a starting node's journal."
+            """
+            The entity refused the command, and the message says why. If a starting node reports this code and \
+            exits with 74, the cluster has rejected its journal.
+            """
         ),
         ErrorCode(
             "removed-node", 404, [66, 76],
@@ -176,7 +216,11 @@ package struct ErrorCode: Sendable {
             "revision-mismatch", 412, [65],
             "The entity is not at the expected revision. Read it again before you retry."),
         ErrorCode(
-            "route-failed", 500, [], "The application's own route failed: see the log. Commands may have taken effect."),
+            "route-failed", 500, [],
+            """
+            The application's own HTTP route failed, and the node's log has the error. Commands that the route \
+            sent may have taken effect.
+            """),
         ErrorCode("running", nil, [65], "This data directory is a copy, and a node is still running on the original."),
         ErrorCode(
             "session-expired", 503, [69],
@@ -184,23 +228,43 @@ package struct ErrorCode: Sendable {
         ),
         ErrorCode("shard-count-fixed", 400, [64], "The kind already exists with a different number of shards."),
         ErrorCode("shard-count-out-of-range", 400, [64], "The number of shards is outside the allowed range."),
-        ErrorCode("shards-missing", nil, [65], "The backup or export lacks shards, or entries that its messages need."),
+        ErrorCode(
+            "shards-missing", nil, [65],
+            """
+            The backup or export is incomplete. It lacks whole shards, or records only one side of a message \
+            between entities.
+            """),
         ErrorCode(
             "shard-time-ahead", 409, [65],
-            "The state at that time is not known, because a clock was ahead. Ask for the timestamp of an event."),
+            """
+            The state at the requested time is unknown, because a wrong clock gave some events timestamps in the \
+            future. Use the recorded timestamp of an event instead.
+            """),
         ErrorCode(
             "similar-load", nil, [65],
-            "The file resembles one that was loaded, and may count twice: see `--grown` and `--label`."),
+            """
+            The file resembles one that was already loaded, so its lines could be applied twice. Pass `--grown` to \
+            send only the appended lines, or `--label` to load the whole file as new data.
+            """),
         ErrorCode(
             "stale-journal", 409, [65, 74],
             "The data directory is an old copy, or two nodes run on copies of it. Run `node repair`."),
-        ErrorCode("states-differ", nil, [1], "Replicas hold different states: run `entity rebuild KIND ID`."),
-        ErrorCode("status-conflict", 409, [65], "The node's status does not allow this."),
+        ErrorCode(
+            "states-differ", nil, [1], "An entity's state differs between replicas. Run `entity rebuild KIND ID`."),
+        ErrorCode(
+            "status-conflict", 409, [65],
+            """
+            The operation is not possible in the node's current status. For example, a shard cannot move to a node \
+            that is being removed.
+            """),
         ErrorCode("store-denied", nil, [65], "The S3 server refused the credentials, or they lack a permission."),
-        ErrorCode("store-unavailable", nil, [69], "The archive's directory or server cannot be reached: try again."),
+        ErrorCode("store-unavailable", nil, [69], "The archive's directory or server cannot be reached. Try again."),
         ErrorCode(
             "tag-in-use", nil, [65],
-            "A restore cannot give a kind tags, because one of its stored ids already has a tag."),
+            """
+            The restore cannot enable tags for a kind, because an existing entity ID already contains a tag such \
+            as `@acme`.
+            """),
         ErrorCode("timed-out", 503, [69], "No response arrived before the timeout."),
         ErrorCode("tls-required", 400, [], "This port accepts only HTTPS. Use an `https://` URL."),
         ErrorCode("too-early", nil, [65], "The journal or archive does not go back to the requested point in time."),
@@ -210,14 +274,17 @@ package struct ErrorCode: Sendable {
         ErrorCode("too-late", nil, [65], "`--since` or `--until` is after the latest point in time in the archive."),
         ErrorCode("too-long", 414, [], "The request's path is too long."),
         ErrorCode("too-many-nodes", 409, [65], "The cluster has reached the maximum number of nodes."),
-        ErrorCode("too-many-shards", 409, [65], "A node would hold too many shards: add nodes."),
+        ErrorCode("too-many-shards", 409, [65], "A node would hold too many shards. Add more nodes."),
         ErrorCode("too-slow", 408, [], "The client did not finish sending the request in time."),
         ErrorCode("unauthorized", 401, [], "The request has no valid token."),
         ErrorCode("unavailable", 503, [69], "No node that can handle the request is reachable."),
         ErrorCode("unchecked", nil, [69], "Some journals could not be checked; the others are intact."),
         ErrorCode(
             "unfinished", 504, [75],
-            "The command took effect, but its messages or effects are still pending. Wait for them again."),
+            """
+            The command took effect, but its messages or effects are still pending. Retry with the same \
+            idempotency key to keep waiting for them.
+            """),
         ErrorCode("unknown-command", 404, [66], "The kind has no such command."),
         ErrorCode(
             "unknown-format", 409, [65],
@@ -234,7 +301,7 @@ package struct ErrorCode: Sendable {
         ErrorCode(
             "unstorable", 500, [65],
             "The entity's code produced a state or event that cannot be encoded as JSON. Fix the code."),
-        ErrorCode("unsupported-media-type", 415, [], "The body must be JSON, not compressed."),
+        ErrorCode("unsupported-media-type", 415, [], "The request body must be uncompressed JSON."),
         ErrorCode("usage", nil, [64], "An argument is invalid."),
         ErrorCode(
             "workload-failed", nil, [1],
@@ -246,6 +313,7 @@ package struct ErrorCode: Sendable {
             "version-not-run", 409, [65], "No reachable replica of the shard runs this version of the kind's code."),
         ErrorCode("version-not-supported", 505, [], "The request uses an unsupported version of HTTP. Use HTTP/1.1."),
         ErrorCode(
-            "version-unreadable", 503, [70], "Another version of the kind's code serves the shard: upgrade this node."),
+            "version-unreadable", 503, [70],
+            "The shard uses a version of the kind's code that this node does not have. Upgrade this node."),
     ]
 }

@@ -120,56 +120,79 @@ package enum ProblemType: String, CaseIterable, Sendable {
     package var advice: String { texts.advice }
 
     private static let keysAdvice =
-        "Raise `--keys-max` if memory and disks have room. Or run `holdfast kinds set KIND --remember-keys TIME` with "
-        + "a shorter time: older keys are forgotten at once, so a late retry is applied twice. After an upgrade, first "
-        + "run `holdfast cluster finalize`, which raises the default limit and rules out a downgrade."
+        """
+        Raise `--keys-max` if the nodes have enough memory and disk space. Alternatively, keep keys for a shorter \
+        time with `holdfast kinds set KIND --remember-keys TIME`. Older keys are then forgotten immediately, so a \
+        command that is retried after that time is applied twice. If you have just upgraded, first run `holdfast \
+        cluster finalize`, which raises the default limit but makes a downgrade impossible.
+        """
 
     private var texts: (summary: String, advice: String) {
         switch self {
         case .recoveryUnfinished:
             (
-                "a recovery was interrupted, and the shards that it froze refuse requests",
-                "`holdfast cluster recover` shows what is lost, and `holdfast cluster recover --yes` finishes the "
-                    + "recovery. Do not start the nodes that it has given up: they cannot return."
+                """
+                a recovery from a lost majority was interrupted, and the affected shards reject requests until it \
+                is finished
+                """,
+                """
+                Run `holdfast cluster recover` to see which data is lost, and then `holdfast cluster recover \
+                --yes` to finish the recovery. Do not start the nodes that were declared lost, because they cannot \
+                rejoin the cluster.
+                """
             )
         case .noMajority:
             (
-                "shards have no majority and refuse requests",
-                "If the nodes are restarting, wait. Otherwise ask them for their status: if they serve, the node that "
-                    + "reports this is cut off. Start them, or repair the network. If they are lost for good, "
-                    + "`holdfast cluster recover NODE…` shows which answered commands may be lost by going on without "
-                    + "them."
+                "some shards cannot reach a majority of their replicas, and reject requests",
+                """
+                If the unreachable nodes are restarting, wait for them. If they have stopped, start them. If they \
+                are running and serve requests, a network partition has isolated the node that reports this \
+                problem, so repair the network. If they are permanently lost, run `holdfast cluster recover NODE…` \
+                to see which acknowledged commands you may lose by continuing without them.
+                """
             )
         case .noOwner:
             (
-                "shards have no owner",
-                "Look for slow disks and lost connections in the logs of the nodes that have their replicas."
+                "some shards have no leader",
+                "Read the logs of the nodes that store these shards, and look for slow disks and lost connections."
             )
         case .kindUnserved:
             (
-                "no reachable program can serve some shards of a kind",
-                "Start nodes with that kind, in the version that `holdfast kinds` shows for the shards."
+                "no reachable node runs the code that some shards of a kind need",
+                """
+                Run `holdfast kinds` to see which version of the kind these shards use. Then start nodes that run \
+                that version.
+                """
             )
         case .diskFull:
             (
-                "a disk has less free space than its reserve",
-                "Free or add space on that disk. The node then continues by itself."
+                "a node's disk is full or almost full, so the node accepts no new commands",
+                "Free or add space on that disk. The node then resumes automatically."
             )
         case .diskStalled:
             (
                 "disk writes are stalled",
-                "Check the machine's load: a node without CPU time cannot write either. Otherwise end the "
-                    + "process that locks `journal.db`, or check the disk. If it is broken, replace the node."
+                """
+                Check whether the machine is overloaded, because a node that gets no CPU time cannot write. If \
+                another process has locked `journal.db`, stop that process. Otherwise check the disk, and replace \
+                the node if the disk is broken.
+                """
             )
         case .backlogFull:
             (
-                "a shard refuses more timers, or more work for one receiver or handler",
-                "Repair the receiver or handler that `holdfast outbox list --kind KIND` names, with the shard's kind; "
-                    + "the backlog then drains. For timers, cancel some."
+                "a shard has reached its limit of pending timers, messages or effects",
+                """
+                Run `holdfast outbox list --kind KIND` for the shard's kind, to see which receiving entity or \
+                effect handler is stuck. Once you have repaired it, the backlog drains automatically. If the shard \
+                has too many timers, cancel some of them.
+                """
             )
         case .keysFull:
-            ("a shard has no room for more idempotency keys, and refuses commands with new ones", Self.keysAdvice)
-        case .keysHigh: ("a shard uses half of its room for idempotency keys", Self.keysAdvice)
+            (
+                "a shard has reached its limit of idempotency keys, and rejects commands that have a new key",
+                Self.keysAdvice
+            )
+        case .keysHigh: ("a shard has reached half of its limit of idempotency keys", Self.keysAdvice)
         case .openFiles:
             (
                 "the limit of open files is reached, and new connections wait",
@@ -178,94 +201,136 @@ package enum ProblemType: String, CaseIterable, Sendable {
         case .nodeUnreachable:
             (
                 "a node cannot be reached",
-                "Start the node, or repair the network. Stop no other node meanwhile. If it is lost, start a new "
-                    + "one and run `holdfast cluster remove NODE` for the old one, which can then never return. If there "
-                    + "is also the problem `no-majority`, follow its advice instead."
+                """
+                Start the node, or repair the network. Do not stop any other node in the meantime. If the node is \
+                permanently lost, start a new node and run `holdfast cluster remove NODE` for the old one. A \
+                removed node can never return. If the cluster also reports `no-majority`, follow the advice for \
+                that problem instead.
+                """
             )
         case .tooFewCopies:
             (
-                "too few nodes run a kind, so the loss of one may stop it or lose its data",
-                "Restart the named nodes, one at a time, with a binary that runs the kind; for ledgers, with "
-                    + "`--kinds counter,ledger`. The cluster then makes the missing copies by itself."
+                "too few nodes run a kind, so losing one node could make the kind unavailable or lose its data",
+                """
+                Restart the nodes that the problem lists, one at a time, with a binary that runs the kind. For \
+                ledgers, pass `--kinds counter,ledger`. The cluster then creates the missing replicas \
+                automatically.
+                """
             )
         case .replicaBehind:
             (
-                "a replica is more than 10,000 entries behind",
-                "Wait if the lag in `holdfast cluster shards` shrinks. Otherwise check the node's disk and network."
+                "a replica is more than 10,000 log entries behind its leader",
+                """
+                Watch the replica's lag with `holdfast cluster shards`. If the lag is shrinking, wait. Otherwise \
+                check the disk and network of the replica's node.
+                """
             )
         case .archiveBehind:
             (
-                "the archive is more than 15 seconds behind, and nodes keep all entries that it lacks",
-                "Repair the store or its credentials, or start an archiver. The archive then catches up by itself. If "
-                    + "it is lost, `holdfast archive begin` begins a new one in the empty place. To do without one, end "
-                    + "all archivers, and run `holdfast archive stop`."
+                """
+                the archive is more than 15 seconds behind the cluster, and nodes cannot trim log entries until \
+                they are archived
+                """,
+                """
+                Check that an archiver is running, that it can reach the archive's directory or bucket, and that \
+                its credentials are valid. The archive then catches up automatically. If the archive's data is \
+                lost, run `holdfast archive begin` to start a new archive at the same, empty location. If you no \
+                longer want an archive, stop all archivers and run `holdfast archive stop`.
+                """
             )
         case .archiveDamaged:
             (
                 "objects of the archive are missing or altered",
-                "Find what changes them, such as a lifecycle rule. The archiver copies again what the nodes still have. "
-                    + "If `holdfast archive status --from ADDRESS` then lacks points in time that you need, put the objects back "
-                    + "from a copy. Otherwise wait until they are pruned, or move all objects away, and run `holdfast archive "
-                    + "begin`. The new archive lacks what the nodes have trimmed."
+                """
+                Find out what is deleting or changing the objects, such as an S3 lifecycle rule. The archiver \
+                automatically uploads the data that the nodes still have. Afterwards, `holdfast archive status \
+                --from ADDRESS` shows which points in time you can restore. If one that you need is missing, put \
+                the damaged objects back from a copy. Otherwise you can wait until the damaged history is pruned, \
+                or move all objects elsewhere and run `holdfast archive begin`. A new archive does not contain the \
+                events that the nodes have already trimmed.
+                """
             )
         case .archiveSecondWriter:
             (
-                "a copy of this cluster writes to its archive, so this cluster does not",
+                "archiving is paused, because a copy of this cluster is writing to the same archive",
                 "Stop the copy, or give it another archive. Archiving resumes 20 minutes after the copy's last write. "
                     + "Until then, restoring the latest state gives you the copy's data."
             )
         case .archiveErasureOverdue:
             (
-                "the archive's objects may still have an entity that should be erased there by now",
-                "Repair any other problem of the archive. If reading it takes more than half of "
-                    + "`archive-erase-within`, move the archiver closer to the store, or prune."
+                """
+                the deadline for removing an erased entity from the archive has passed, and its data may still be \
+                there
+                """,
+                """
+                First fix any other archive problem that the cluster reports. To meet the deadline, the archiver \
+                must be able to read the whole archive in half of the `archive-erase-within` period. If it is too \
+                slow, run it closer to the storage, or prune old history from the archive.
+                """
             )
         case .archiveUpkeepFailing:
             (
-                "the archiver cannot check, merge, erase, snapshot or prune",
-                "The message names the step and its error. Check the store, and that the archiver may list, get, put "
-                    + "and delete there."
+                "a maintenance task of the archiver is failing, such as verifying, merging or pruning objects",
+                """
+                The problem's message names the task and its error. Check that the archive's directory or bucket \
+                is available, and that the archiver has permission to list, read, write and delete objects in it.
+                """
             )
         case .diskLow:
             (
                 "a disk has less than 1 GiB free",
-                "Free or add space on that disk. Or start the node with `--retain`, which deletes its older events."
+                """
+                Free or add space on that disk. Alternatively, restart the node with `--retain`, which deletes its \
+                older events.
+                """
             )
         case .walHeld:
             (
-                "the write-ahead log grows because of a long read",
-                "End the process that reads `journal.db`. If the message names a read of the node itself, wait for "
-                    + "its end. The node then shortens the log by itself."
+                "a long-running read is making SQLite's write-ahead log grow",
+                """
+                Stop the process that is reading `journal.db`. If the problem's message says that the node itself \
+                is reading, wait for that read to finish. The node then shrinks the write-ahead log automatically.
+                """
             )
         case .maintenanceBehind:
             (
-                "the journal's background work has been falling behind for a minute",
-                "The message names the cause. If space is low, free or add some. If a long read holds the write-ahead "
-                    + "log, end the process that reads `journal.db`. If the disk is too slow, add nodes, or send fewer "
-                    + "commands and erasures."
+                "background maintenance of a node's journal has been falling behind for a minute",
+                """
+                The problem's message names the cause. If disk space is low, free or add some. If a long-running \
+                read is blocking the write-ahead log, stop the process that is reading `journal.db`. If the disk \
+                is too slow, add nodes, or send fewer commands and erasures.
+                """
             )
         case .certificateExpiring:
             (
                 "the certificate of a node or its CA expires within 14 days",
-                "Replace its file. The node reloads it without a restart."
+                "Replace the certificate's file with a renewed one. The node reloads the file without a restart."
             )
         case .clocksApart:
             (
-                "clocks are more than a second apart",
-                "Synchronize them with NTP: timers, certificates and event times depend on them."
+                "the nodes' clocks are more than a second apart",
+                "Synchronize the clocks with NTP, because timers, certificates and event timestamps depend on them."
             )
         case .shardTimeAhead:
             (
-                "a shard's time is ahead, as clocks once were, so its timers, holds and windows last twice as long",
-                "Correct any clock that is still wrong, and wait: the shard's time runs at half speed until the clocks "
-                    + "have caught up. Until then, events get timestamps in the future, and `--at` fails where its "
-                    + "result would depend on when they really happened."
+                """
+                a wrong clock has moved a shard's time into the future, so its timers, holds and rate limit \
+                windows last twice as long
+                """,
+                """
+                Correct any clock that is still wrong, and then wait. A shard's time never goes backwards, so it \
+                runs at half speed until the real time has caught up. Until then, new events get timestamps in the \
+                future. A read of a past state with `--at` fails if its result depends on when those events really \
+                happened.
+                """
             )
         case .sharedHost:
             (
-                "replicas of a shard share a host, whose loss would stop the shard",
-                "Run nodes on at least three hosts, and give the nodes of each host the same `--zone`. The cluster then "
-                    + "moves the replicas apart."
+                "several replicas of a shard are on the same host, so losing that host would stop the shard",
+                """
+                Run nodes on at least three hosts, and give the nodes of each host the same `--zone`. The cluster \
+                then moves each shard's replicas to different hosts.
+                """
             )
         case .versionsDiffer:
             (
@@ -274,52 +339,70 @@ package enum ProblemType: String, CaseIterable, Sendable {
             )
         case .formsDiffer:
             (
-                "programs store a kind in different forms under one version number",
+                "nodes use different schemas for the same version of a kind",
                 "Raise the kind's `version` in the changed binary, or run the previous binary again."
             )
         case .quarantine:
             (
-                "entities are in quarantine",
-                "`holdfast kinds` lists them with the reasons. Roll out code that can read them; if their replicas "
-                    + "differ, run `holdfast entity rebuild KIND ID`."
+                "some entities are quarantined, so requests for them fail",
+                """
+                Run `holdfast kinds` to list the quarantined entities and the reasons. If the running code cannot \
+                read an entity, deploy code that can. If an entity's state differs between replicas, run `holdfast \
+                entity rebuild KIND ID`.
+                """
             )
         case .workFailing:
             (
                 "messages or effects have failed three times or more",
-                "Repair the receiver or handler; `holdfast outbox list --kind KIND`, with the shard's kind, shows its "
-                    + "errors. Retries continue by themselves."
+                """
+                Run `holdfast outbox list --kind KIND` for the sending kind to see the errors. Then repair the \
+                receiving entity or the effect handler. Holdfast keeps retrying automatically.
+                """
             )
         case .workParked:
             (
-                "messages, timers or effects are parked",
-                "`holdfast outbox list --parked --kind KIND` says why. Fix the cause and run `holdfast outbox retry "
-                    + "--kind KIND`. Do not drop a message that carries an amount, such as a ledger's charge: the "
-                    + "amount would be lost."
+                "messages, timers or effects are parked, which means that they are not retried until you intervene",
+                """
+                Run `holdfast outbox list --parked --kind KIND` to see why they were parked. Fix the cause and run \
+                `holdfast outbox retry --kind KIND`. Do not drop a message that carries an amount, such as a \
+                ledger's charge, because the amount would be lost.
+                """
             )
         case .consumerBehind:
             (
-                "a consumer is 15 minutes behind, or 1,000 entries and 5 seconds",
-                "Start its reader, or add readers. If nobody needs it, run `holdfast consumer delete NAME`; its "
-                    + "position is then lost."
+                "a consumer is 15 minutes behind, or is both 1,000 log entries and 5 seconds behind",
+                """
+                Start the process that reads the consumer's events, or add more readers. If you no longer need the \
+                consumer, run `holdfast consumer delete NAME`. Its position in the feed is then lost.
+                """
             )
         case .consumerStopped:
             (
-                "a consumer cannot continue from its position",
-                "Run `holdfast consumer reset NAME --to oldest`, which repeats the events that are still kept, and "
-                    + "restart its reader. With `--to now`, it never gets the unread ones."
+                "a consumer cannot continue from its stored position in the feed",
+                """
+                Run `holdfast consumer reset NAME --to oldest`, and restart the consumer's reader. The feed then \
+                repeats all events that the cluster still stores. If you use `--to now` instead, the consumer \
+                skips all events that it has not read yet.
+                """
             )
         case .readModelBehind:
             (
-                "a read model is 15 minutes behind, or 1,000 entries and 5 seconds",
-                "Wait if it is being built. In a rollout, upgrade the node that writes it. Otherwise check its "
-                    + "database."
+                "a read model is 15 minutes behind, or is both 1,000 log entries and 5 seconds behind",
+                """
+                If the read model is still being built, wait. If you are rolling out a new version, upgrade the \
+                node that writes the read model. Otherwise check the read model's database.
+                """
             )
         case .readModelStopped:
             (
-                "a read model cannot continue",
-                "Fix the error in the projection or its database. `holdfast projection skip NAME` leaves a failing "
-                    + "change out of the rows. `holdfast projection rebuild NAME` starts over, as it must after a "
-                    + "restore. Neither helps if `--retain` has deleted events that it needs."
+                "an error has stopped the updates of a read model",
+                """
+                Fix the error in the projection's code or in its database. To continue past an event that fails, \
+                run `holdfast projection skip NAME`, which leaves that event out of the rows. To build the read \
+                model again from the first event, run `holdfast projection rebuild NAME`. A rebuild is always \
+                needed after a restore. Neither command helps if `--retain` has deleted events that the read model \
+                needs.
+                """
             )
         }
     }

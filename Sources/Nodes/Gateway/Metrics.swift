@@ -28,12 +28,14 @@ extension Metric {
             "holdfast_tls_certificate_expiry_timestamp_seconds", .gauge,
             "When the node's certificate expires, in Unix time."
         ) { $0.http.security?.certificate.notValidAfter },
-        Metric("process_resident_memory_bytes", .gauge, "Memory in use.") { _ in residentBytes },
+        Metric("process_resident_memory_bytes", .gauge, "The resident memory of the node's process, in bytes.") { _ in
+            residentBytes
+        },
         Metric("holdfast_http_connections", .gauge, "Open HTTP connections.") { $0.http.connections.count },
         Metric(
             "holdfast_http_accepts_paused_total", .counter,
-            "Pauses in accepting HTTP, for lack of file descriptors or memory.",
-            concern: "growing: raise the limit of open files"
+            "How often the node stopped accepting HTTP connections because it ran out of file descriptors or memory.",
+            concern: "If it keeps growing, raise the limit on open files."
         ) { $0.http.accepting.pauses },
         Metric("holdfast_http_requests_under_way", .gauge, "HTTP requests in flight.") {
             $0.http.requests.used
@@ -42,7 +44,7 @@ extension Metric {
         Metric(
             "holdfast_http_request_seconds", .histogram, ["route", "status"],
             "Time from receiving a request's headers to sending the response.",
-            concern: "many are 5xx"
+            concern: "Investigate if many responses have a 5xx status."
         ) { $0.http.durations.samples },
     ]
 

@@ -125,16 +125,16 @@ extension OperationFailure.Kind {
     /// In help, in the manual, and on the page of errors.
     package var meaning: String {
         switch self {
-        case .done: "done"
+        case .done: "success"
         case .findings: "a check found problems"
-        case .usage: "usage"
-        case .refused: "refused"
+        case .usage: "invalid arguments"
+        case .refused: "request refused"
         case .noSuchThing: "not found"
-        case .unavailable: "not committed or unavailable"
-        case .unreadable: "written by an incompatible version"
-        case .journal: "disk or corrupt journal"
-        case .outcomeUnknown: "outcome unknown (retry with the same request id)"
-        case .removed: "no longer a member"
+        case .unavailable: "cluster unavailable or command not committed"
+        case .unreadable: "data written by an incompatible version"
+        case .journal: "disk error or corrupt journal"
+        case .outcomeUnknown: "outcome unknown (retry with the same idempotency key)"
+        case .removed: "node removed from the cluster"
         }
     }
 }

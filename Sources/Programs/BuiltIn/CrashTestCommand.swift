@@ -13,23 +13,24 @@ struct CrashTestCommand: AsyncParsableCommand {
         commandName: "crash-test",
         abstract: "Kill real nodes in mid-workload, and prove that nothing was lost, doubled or reordered.",
         discussion: """
-            Starts nodes of this binary on 127.0.0.1, loads them with concurrent callers, some over HTTP, and injects \
-            faults drawn from a seed. Each increment has one request id and is retried until it is acknowledged.
+            Starts nodes of this binary on 127.0.0.1, increments counters from concurrent clients, and injects \
+            random faults. Some of the clients use HTTP. Each increment has its own idempotency key, and is \
+            retried until it is acknowledged.
 
             Then it checks that each counter's history is linearizable, that each acknowledged request is in every \
-            replica's journal exactly once, that balances are the sums of the events, and that the journals are equal. \
-            Unless --earlier is given, two more callers send atomic transfers, none of which may be applied in part. \
-            If a check fails, it keeps all files and prints the seed and the directory.
+            replica's journal exactly once, that balances are the sums of the events, and that the journals are \
+            equal. Unless --earlier is given, two more callers send atomic transfers, none of which may be applied \
+            in part. If a check fails, it keeps all files and prints the seed and the directory.
 
             With --test, it tests your own service. Faults go on until the test command ends, which it must do by \
-            itself and with exit code 0. --serve runs your server beside it, and --check judges the result. All three \
-            commands get the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, separated by commas. The \
-            exit code is 1 if one of these commands fails, if the journals fail their checks, if the cluster received \
-            no command, if no fault was injected, or if a fault that you named never occurred. It is 69 if the crash \
-            test itself fails.
+            itself and with exit code 0. The --serve command runs your server during the test, and the --check \
+            command verifies the results afterwards. All three commands get the nodes' addresses in HOLDFAST_URLS \
+            (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is 1 if one of these commands fails, \
+            if the journals fail their checks, if the cluster received no command, if no fault was injected, or if \
+            a fault that you named never occurred. It is 69 if the crash test itself fails.
 
-            Use --run for a load generator that does not exit by itself. It is stopped after the faults, and its exit \
-            code is then ignored.
+            Use --run for a load generator that does not exit by itself. It is stopped after the faults, and its \
+            exit code is then ignored.
 
             Faults (`all` is those from kill to loop, without netns):
               kill       kill -9 of up to a minority
@@ -69,8 +70,8 @@ struct CrashTestCommand: AsyncParsableCommand {
         help:
             """
             How many seconds to inject faults (default: 30). With --run, the time starts at the first request. \
-            With --test, this is the test's time limit (default: 1800), and a value above 60 is also the time \
-            limit of --check.
+            With --test, this is the test's time limit instead (default: 1800). The --check command then gets the \
+            same time limit, but at least 60 seconds.
             """
     )
     var seconds: Seconds?
@@ -79,8 +80,9 @@ struct CrashTestCommand: AsyncParsableCommand {
         name: .customLong("faults"),
         help: ArgumentHelp(
             """
-            The faults to inject. Default: kill,killall, and with --run also pause,answers. With --test: \
-            errors,lag,killall,kill,withhold,away,reads, and with --serve also workload.
+            The faults to inject, separated by commas. The default is `kill,killall`, to which --run adds \
+            `pause,answers`. With --test, the default is `errors,lag,killall,kill,withhold,away,reads`, to which \
+            --serve adds `workload`.
             """,
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
@@ -112,15 +114,18 @@ struct CrashTestCommand: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "With --test or --run: a shell command that must exit with 0 once the cluster is healed. It has at least 60 seconds.",
+            """
+            With --test or --run: a shell command that verifies the results after the cluster has recovered from \
+            the faults. It must exit with 0, and may run for at least 60 seconds.
+            """,
             valueName: "command"))
     var check: String?
 
     @Option(
         help: ArgumentHelp(
             """
-            With --run: how long the command may go on after the faults, before it gets SIGTERM. A value above 60 \
-            is also the time limit of --check. Default: 10.
+            With --run: how many seconds the load generator may keep running after the last fault, before it gets \
+            SIGTERM. The --check command gets the same time limit, but at least 60 seconds. Default: 10.
             """,
             valueName: "seconds"))
     var grace: Seconds?
@@ -132,7 +137,7 @@ struct CrashTestCommand: AsyncParsableCommand {
             valueName: "key=value"))
     var nodeSettings: [String] = []
 
-    @Option(help: ArgumentHelp("Write the run as an HTML page, with a timeline.", valueName: "file"))
+    @Option(help: ArgumentHelp("Write an HTML report with a timeline of the run to this file.", valueName: "file"))
     var report: String?
 
     @Option(

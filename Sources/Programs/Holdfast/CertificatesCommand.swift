@@ -14,9 +14,9 @@ struct CertificatesCommand: AsyncParsableCommand {
               holdfast certificates node node1 --host db1.example.org --host 10.0.0.1
               holdfast certificates client operator
 
-            A node is started with --tls-ca, --tls-certificate and --tls-key; so are the commands that talk to it. A \
-            node reloads certificates that were replaced (--replace) without a restart. Keep the CA's key off the \
-            nodes' machines.
+            Pass --tls-ca, --tls-certificate and --tls-key to each node, and to every command that connects to a \
+            node. A node reloads certificates that were replaced (--replace) without a restart. Keep the CA's key \
+            off the nodes' machines.
             """,
         subcommands: [CertificatesAuthority.self, CertificatesNode.self, CertificatesClient.self])
 }

@@ -18,13 +18,15 @@ package enum TestSwitch: String, CaseIterable, Sendable {
     /// What the switch does, to follow its name in a sentence.
     package var effect: String {
         switch self {
-        case .killPoint: "kills the process at a point of the journal's work, given as NAME:COUNT"
-        case .clockOffsetFile: "shifts the wall clock by the milliseconds in that file"
+        case .killPoint: "kills the process when it reaches a named step in writing the journal, given as NAME:COUNT"
+        case .clockOffsetFile: "shifts the wall clock by the number of milliseconds in the file that it names"
         case .brokenKind: "adds a kind whose commands crash the process or never end"
         case .smallSteps: "makes background work begin after a few events, which slows the node"
         case .crashTestMinimum:
-            "makes a crash test go on for a number of faults with answered commands between them, given as "
-                + "FAULTS:COMMANDS, and gives nodes a minute for what should take seconds"
+            """
+            sets a crash test's minimum number of faults and of acknowledged commands between faults, given as \
+            FAULTS:COMMANDS, and extends the test's timeouts for nodes to a minute
+            """
         }
     }
 

@@ -9,11 +9,12 @@ internal import Synchronization
 extension HTTPOperation {
     /// Needs only the role of a query: each request in it is authorized by itself.
     static let batch = HTTPOperation(
-        .post, "/v1/batch", id: "batch", "Send up to \(Batch.requestsMax) commands and queries; not atomic",
+        .post, "/v1/batch", id: "batch",
+        "Send up to \(Batch.requestsMax) commands and queries, each of which succeeds or fails independently",
         role: .read, scope: .entities, label: "batch", parameters: [.flowLimit],
         body: .required(.record(["requests": Batch.schema]).closed),
         responses: Responses().errors(400, 401, 403, 413, 415, 503).adding(
-            200, "For each request, in their order, the status and body that it would get alone",
+            200, "The batch was processed. Each request has its own status and body in `results`",
             .record(["results": .list(of: resultSchema)])),
         handler: { try await Batch($0).answer() })
 }

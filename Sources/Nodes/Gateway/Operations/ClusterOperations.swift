@@ -13,7 +13,8 @@ extension HTTPOperation {
     /// The cluster's members, shards and format.
     static let cluster: [HTTPOperation] = [
         HTTPOperation(
-            .get, "/v1/cluster", id: "cluster", "Show problems, nodes, shards, leaders and lag",
+            .get, "/v1/cluster", id: "cluster",
+            "Show the cluster's problems, nodes, shards, leaders and replication lag",
             role: .read, label: "cluster", responses: .read(overviewSchema.named("Cluster"))
         ) { Answer(json: try await ClusterOverview.of($0.backend, timeout: $0.timeout)) },
         HTTPOperation(
@@ -21,20 +22,23 @@ extension HTTPOperation {
             role: .operate, label: "cluster", responses: .read(.record(["acts": .objects]))
         ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) },
         HTTPOperation(
-            .post, "/v1/cluster/move", id: "move", "Choose a shard's leader; null lets the cluster choose",
+            .post, "/v1/cluster/move", id: "move", "Make a node the leader of a shard",
             role: .operate,
             body: .required(
                 .record(["shard": .matching(JSONValue.shardPattern)], optional: ["node": .nullable(nodeID)])),
             handler: moveShard),
         HTTPOperation(
-            .post, "/v1/cluster/remove", id: "remove", "Drain and remove a node",
+            .post, "/v1/cluster/remove", id: "remove",
+            "Move a node's shards to other nodes, and remove it from the cluster",
             role: .operate, body: .required(.record(["node": nodeID])), handler: removeNode),
         HTTPOperation(
-            .post, "/v1/cluster/finalize", id: "finalizeFormat", "Let the cluster write this version's formats",
+            .post, "/v1/cluster/finalize", id: "finalizeFormat",
+            "Finalize an upgrade, which enables the new data formats and makes a downgrade impossible",
             role: .operate
         ) { Answer(json: ["format": try await $0.finalizeFormat()]) },
         HTTPOperation(
-            .post, "/v1/cluster/erasures", id: "erasures", "List erasures, for restoring an older backup",
+            .post, "/v1/cluster/erasures", id: "erasures",
+            "Export the list of erasures, so that you can apply them when you restore an older backup",
             role: .operate
         ) { Answer(json: try await $0.backend.erasures(timeout: $0.timeout)) },
     ]
@@ -42,7 +46,7 @@ extension HTTPOperation {
     /// The node that answers: its probes, metrics, description and dashboard.
     static let node: [HTTPOperation] = [
         HTTPOperation(
-            .get, "/healthz", id: "alive", "Report whether the process should keep running",
+            .get, "/healthz", id: "alive", "Liveness probe: report whether the node is working or needs a restart",
             role: nil, label: "health", responses: .read(Health.schema.named("Health")), handler: liveness),
         HTTPOperation(
             .get, "/readyz", id: "ready", "Report whether the node is ready for requests, and the reason if it is not",
@@ -51,13 +55,13 @@ extension HTTPOperation {
                 .adding(503, "Not ready", Health.schema.named("Health")),
             handler: readiness),
         HTTPOperation(
-            .get, "/metrics", id: "metrics", "Metrics for Prometheus",
+            .get, "/metrics", id: "metrics", "Get the node's metrics in Prometheus format",
             role: .read, label: "metrics", responses: .text("text/plain"), handler: Metric.scrape),
         HTTPOperation(
-            .get, "/openapi.json", id: "description", "This API in OpenAPI 3.1",
+            .get, "/openapi.json", id: "description", "Get the OpenAPI 3.1 description of this API",
             role: .read, scope: .entities, label: "description", responses: .read(), handler: describeAPI),
         HTTPOperation(
-            .get, "/", id: "dashboard", "The dashboard",
+            .get, "/", id: "dashboard", "Open the web dashboard",
             role: nil, label: "dashboard", responses: .text("text/html"), handler: dashboard),
     ]
 }

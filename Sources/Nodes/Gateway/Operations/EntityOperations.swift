@@ -16,13 +16,12 @@ extension HTTPOperation {
             responses: .read(
                 .record(["entities": .list(of: listedEntity), "next": .nullable(.text)], optional: ["note": .text]),
                 """
-                A page of entities. The field `next` is null on the last one. With select, each state is the \
-                selected value instead
+                The body contains one page of entities
                 """),
             handler: list),
         HTTPOperation(
             .delete, "/v1/entities/{kind}", id: "{kind}-erase-many",
-            "Erase the entities that match, if their number is as expected",
+            "Erase all entities that match a filter, provided that their number equals `count`",
             role: .operate, scope: .erasure, label: "list",
             parameters: ListParameter.filters.map(Parameter.init) + [.count, .idempotencyKey],
             responses: .read(erasureReport, "All matching entities were erased")
@@ -43,7 +42,7 @@ extension HTTPOperation {
                         "groups": .list(of: aggregateGroup),
                     ]
                 ).named("Aggregate"),
-                "The result over all shards; min and max are null if no entity has a value"),
+                "The body contains the result over all shards"),
             handler: aggregate),
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}", id: "{kind}-state", "Read an entity's current or earlier state",
@@ -56,11 +55,13 @@ extension HTTPOperation {
         HTTPOperation(
             .delete, "/v1/entities/{kind}/{id}", id: "{kind}-erase", "Erase an entity on all nodes",
             role: .operate, scope: .erasure, label: "state", parameters: [.idempotencyKey, .ifMatch],
-            responses: .read(.reference("Any"), "The nodes that have erased the entity, and those that have not yet")
-                .adding(409, "The entity's shard is too busy").adding(
-                    504, "The entity may have been erased. Retry with the same idempotency key."
-                )
-                .adding(412, "The entity's revision does not satisfy If-Match"),
+            responses: .read(
+                .reference("Any"), "The erasure is committed. The body shows which nodes have already removed the data"
+            )
+            .adding(409, "The entity's shard is too busy").adding(
+                504, "The entity may have been erased. Retry with the same idempotency key."
+            )
+            .adding(412, "The entity's revision does not satisfy If-Match"),
             handler: erase),
     ]
 }
@@ -288,7 +289,11 @@ private func erase(_ request: APIRequest) async throws -> Answer {
 
 extension Parameter {
     fileprivate static let count = Parameter(
-        "count", "Required: the number of entities that match, as /v1/aggregates/{kind} gives it.",
+        "count",
+        """
+        The number of entities that you expect to erase. It is required, and you can get it from \
+        /v1/aggregates/{kind}.
+        """,
         .integer(in: 0...bulkErasureMax))
 }
 

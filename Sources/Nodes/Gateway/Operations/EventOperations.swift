@@ -10,7 +10,7 @@ extension HTTPOperation {
     static let events: [HTTPOperation] = [
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}/events", id: "{kind}-events",
-            "List an entity's events, oldest first; follow them with `Accept: text/event-stream`",
+            "List an entity's events, oldest first, or stream them with `Accept: text/event-stream`",
             role: .read, scope: .entities, label: "events", parameters: [.consistency, .after, .limit],
             responses: .read(.record(["events": .list(of: eventSchema), "more": .flag]))
                 .adding(409, "The entity has no such revision, for example after a restore"),

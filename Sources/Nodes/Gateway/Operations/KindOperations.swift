@@ -14,7 +14,8 @@ extension HTTPOperation {
             .get, "/v1/kinds", id: "kinds", "Show each kind's code version on every node and shard",
             role: .read, scope: .entities, label: "cluster", responses: .read(), handler: listKinds),
         HTTPOperation(
-            .post, "/v1/kinds/activate", id: "activateKind", "Activate a code version before most nodes run it",
+            .post, "/v1/kinds/activate", id: "activateKind",
+            "Activate a version of a kind before a majority of nodes run it",
             role: .operate, body: .required(.record(["kind": .name, "version": .integer(in: 1...Int64(UInt32.max))])),
             handler: activate),
         HTTPOperation(
@@ -22,7 +23,8 @@ extension HTTPOperation {
             body: .required(.record(["kind": .name, "rememberKeysSeconds": .integer(in: Limits.keyWindowSeconds)])),
             handler: setKind),
         HTTPOperation(
-            .post, "/v1/entity/rebuild", id: "rebuildEntity", "Rebuild one or all states of a kind from events",
+            .post, "/v1/entity/rebuild", id: "rebuildEntity",
+            "Rebuild the state of one entity, or of all entities of a kind, by replaying their events",
             role: .operate, body: rebuildBody, handler: rebuild),
         HTTPOperation(
             .post, "/v1/entity/remake", id: "remakeEntity", "Deprecated: the former path of /v1/entity/rebuild",

@@ -15,16 +15,17 @@ extension HTTPOperation {
             responses: .read(.record(["items": .objects]).named("Outbox")), handler: outbox),
         HTTPOperation(
             .post, "/v1/outbox/retry", id: "retryWork",
-            "Retry parked items: one item, all items, or those of a kind or a handler",
+            "Retry parked messages and effects, which are no longer retried automatically",
             role: .operate,
             body: .required(selectionSchema),
             handler: retry),
         HTTPOperation(
-            .post, "/v1/outbox/drop", id: "dropWork", "Drop a message or effect",
+            .post, "/v1/outbox/drop", id: "dropWork", "Delete a pending message or effect without delivering it",
             role: .operate, body: .required(.record(["id": workID]))
         ) { try await settle($0.body(as: WorkSelection.self), isDropped: true, $0) },
         HTTPOperation(
-            .get, "/v1/effects", id: "effects", "List effect handlers, their nodes and backlog",
+            .get, "/v1/effects", id: "effects",
+            "List the effect handlers, the nodes that run them, and their pending effects",
             role: .read, label: "outbox", responses: .read()
         ) { Answer(json: ["handlers": try await $0.backend.handlers(timeout: $0.timeout)]) },
         HTTPOperation(

@@ -115,7 +115,8 @@ struct HTTPExample {
                 }
                 """),
         HTTPExample(
-            operation: "{kind}-feed", caption: "Get a position from which only new events follow:",
+            operation: "{kind}-feed",
+            caption: "Get the current end of the feed, so that later requests return only new events:",
             target: "/v1/events/counter", body: #"{"after": "now"}"#,
             response: #"{"events": [], "position": "AUwiDXXZ0TsjBAAEAggCBAIEAnKbZzc", "more": false}"#),
         HTTPExample(
@@ -142,7 +143,7 @@ struct HTTPExample {
                 }
                 """),
         HTTPExample(
-            operation: "{kind}-list", caption: "List the counters whose ids begin with `a`:",
+            operation: "{kind}-list", caption: "List the counters whose IDs begin with `a`:",
             target: "/v1/entities/counter?prefix=a",
             response: #"{"entities": [{"id": "alice", "revision": 1, "state": {"balance": 5}}], "next": null}"#),
         HTTPExample(
@@ -161,7 +162,7 @@ struct HTTPExample {
                 """),
         HTTPExample(
             operation: "{kind}-erase-many",
-            caption: "Erase the counters whose ids begin with `b`, provided that there is exactly one:",
+            caption: "Erase the counters whose IDs begin with `b`, provided that there is exactly one:",
             target: "/v1/entities/counter?prefix=b&count=1",
             response: #"{"counted": 1, "erased": 1, "changed": 0, "unknown": 0, "remaining": 0}"#),
         HTTPExample(

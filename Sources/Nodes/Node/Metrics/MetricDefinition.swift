@@ -7,7 +7,7 @@ package struct MetricDefinition<Source>: Sendable {
     package let type: MetricType
     package let labels: [String]
     package let meaning: String
-    /// What to look out for, unless a `ProblemType` covers it. Follows the words “Check if”.
+    /// What to look out for, unless a `ProblemType` covers it. A complete sentence, or empty.
     package let concern: String
     /// Nil: not known now.
     package let samples: @Sendable (Source) -> [Sample]?

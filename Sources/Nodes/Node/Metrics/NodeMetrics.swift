@@ -40,7 +40,8 @@ extension MetricDefinition<NodeMeasurements> {
     }
 
     package static let ofNode: [Self] = [
-        Self("holdfast_problems", .gauge, ["problem"], "Problems of the whole cluster, for each type.") { node in
+        Self("holdfast_problems", .gauge, ["problem"], "The number of current problems in the whole cluster, by type.")
+        { node in
             ProblemType.allCases.map { type in Sample(type.rawValue, value: node.problems.count { $0.type == type }) }
         },
         Self(
@@ -55,7 +56,7 @@ extension MetricDefinition<NodeMeasurements> {
         },
         Self(
             "holdfast_consumer_lag_entries", ofConsumers: true,
-            "Log entries that a consumer has not acknowledged; only on the coordinator."
+            "Log entries that a consumer has not processed yet. Only the cluster's coordinator reports this metric."
         ) { Int(clamping: $0.entries) },
         Self("holdfast_consumer_lag_seconds", ofConsumers: true, "Age of a consumer's oldest unacknowledged event.") {
             Int(clamping: $0.seconds)
@@ -72,7 +73,11 @@ extension MetricDefinition<NodeMeasurements> {
         },
         Self(
             "holdfast_commands_total", .counter, ["kind", "outcome"],
-            "Commands that this node decided, by outcome: committed, refused, unchanged, repeated or rejected."
+            """
+            Commands that this node processed as leader. The outcome is `committed` (changed the entity), \
+            `refused` (by the entity's rules), `unchanged` (produced no events), `repeated` (a retry) or \
+            `rejected` (invalid, or over a limit).
+            """
         ) { node in
             node.kinds.flatMap { kind in
                 [
@@ -89,8 +94,11 @@ extension MetricDefinition<NodeMeasurements> {
         },
         Self(
             "holdfast_requests_failed_total", .counter, ["outcome"],
-            "Failed requests: not_committed, unknown or invalid.",
-            concern: "`unknown` grows"
+            """
+            Requests that failed. The outcome is `not_committed` (had no effect), `unknown` (may have taken \
+            effect) or `invalid`.
+            """,
+            concern: "Investigate if the count for `unknown` keeps growing."
         ) { node in
             [
                 Sample("not_committed", value: node.engine.tally.notCommitted),
@@ -99,37 +107,45 @@ extension MetricDefinition<NodeMeasurements> {
             ]
         },
         Self(
-            "holdfast_requests_refused_overload_total", .counter, "Requests refused under overload.",
-            concern: "growing: add nodes, or send less"
+            "holdfast_requests_refused_overload_total", .counter,
+            "Requests that this node rejected because it was overloaded.",
+            concern: "If it keeps growing, add nodes or reduce the load."
         ) { $0.engine.tally.overloaded },
         Self(
             "holdfast_entities_quarantined", .gauge,
-            "Requested entities that this binary cannot read, or that differ between replicas."
+            """
+            Entities that are quarantined, because this binary cannot read them or their replicas differ. An \
+            entity is counted only after a request for it.
+            """
         ) { $0.engine.tally.quarantined },
         Self(
             "holdfast_states_compared_total", .counter,
             "Entity states that this node, as leader, compared between replicas."
         ) { $0.engine.tally.statesCompared },
         Self(
-            "holdfast_states_differing_total", .counter, "Compared states that differed.",
-            concern: "above 0: the node's log says which"
+            "holdfast_states_differing_total", .counter, "Entity states that were found to differ between replicas.",
+            concern: "If it is above 0, the node's log names the affected entities."
         ) { $0.engine.tally.statesDiffering },
         Self("holdfast_requests_forwarded_total", .counter, "Requests forwarded to another node.") {
             $0.engine.tally.forwarded
         },
         Self(
             "holdfast_leaderships_gained_total", .counter,
-            "Elections and transfers that made this node a shard's leader."
+            "Times that this node became the leader of a shard."
         ) { $0.engine.tally.leadershipsGained },
         Self(
             "holdfast_leaderships_lost_total", .counter, "Times that this node lost the leadership of a shard.",
-            concern: "growing without restarts: a slow disk or network"
+            concern: "If it grows although no node is restarting, look for a slow disk or network."
         ) { $0.engine.tally.leadershipsLost },
         Self(
             "holdfast_commit_seconds", "Time from a command's arrival at the leader to its commit.",
-            concern: "rising: compare `holdfast_journal_write_seconds`", per: 1e9
+            concern: "If it rises, check `holdfast_journal_write_seconds` to see whether the disk is the cause.",
+            per: 1e9
         ) { $0.engine.tally.commitLatency },
-        Self("holdfast_batch_operations", "Operations per batch for the journal.", per: 1) {
+        Self(
+            "holdfast_batch_operations",
+            "The number of write operations that the node commits to its journal in one batch.", per: 1
+        ) {
             $0.engine.tally.batchOperations
         },
         Self(
@@ -141,7 +157,10 @@ extension MetricDefinition<NodeMeasurements> {
         Self("holdfast_shards_owned", .gauge, "Raft groups that this node leads.") { $0.engine.led },
         Self(
             "holdfast_requests_waiting", .gauge, ["for"],
-            "Requests in flight, by what they wait for: commit, disk, leader or other_node. The label anything is the total."
+            """
+            Requests in flight. The label says what they are waiting for: `commit`, `disk`, `leader` or \
+            `other_node`. The series labelled `anything` is the total.
+            """
         ) { node in
             [
                 Sample("anything", value: node.engine.pending), Sample("commit", value: node.engine.uncommitted),
@@ -152,30 +171,44 @@ extension MetricDefinition<NodeMeasurements> {
         Self(
             "holdfast_work_waiting",
             work: "Pending messages, timers and effects of shards that this node leads.",
-            concern: "growing: a receiver or handler is too slow"
+            concern: "If it keeps growing, a receiving entity or an effect handler is too slow."
         ) { .whole($0.waiting) },
         Self(
-            "holdfast_work_parked", work: "Messages and effects that wait for an operator."
+            "holdfast_work_parked",
+            work: "Parked messages and effects, which are not retried until an operator intervenes."
         ) { .whole($0.parked) },
         Self(
             "holdfast_work_oldest_seconds",
-            work: "Age of the oldest unparked item; for timers, time overdue.",
-            concern: "growing: a receiver or handler fails, or timers are suspended"
+            work: """
+                The age of the oldest pending message or effect, not counting parked ones. For timers, it is how \
+                long the oldest one is overdue.
+                """,
+            concern: """
+                If it keeps growing, a receiving entity or an effect handler is failing, or a restore has \
+                suspended timers.
+                """
         ) { .fraction(Double($0.longest.milliseconds) / 1_000) },
         Self(
             "holdfast_backlog_ratio", .gauge, ["kind", "type", "target"],
-            "The largest backlog among the shards that this node leads, as a fraction of its limit."
+            """
+            How full the fullest queue of messages, timers or effects is in the shards that this node leads. A \
+            value of 1 means that the queue has reached its limit.
+            """
         ) { node in
             node.engine.backlogs.sorted { $0.key.lexicographicallyPrecedes($1.key) }
                 .map { Sample($0.key, .fraction($0.value)) }
         },
         Self(
-            "holdfast_keys", .gauge, ["kind"], "Idempotency keys that the replicas here remember."
+            "holdfast_keys", .gauge, ["kind"], "Idempotency keys that this node's replicas currently remember."
         ) { node in
             node.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .whole($0.value.count)) }
         },
         Self(
-            "holdfast_keys_ratio", .gauge, ["kind"], "Share of `keys-max` that the fullest replica here uses."
+            "holdfast_keys_ratio", .gauge, ["kind"],
+            """
+            The number of idempotency keys in this node's fullest replica, as a fraction of the limit \
+            `keys-max`.
+            """
         ) { node in
             node.engine.keys.sorted { $0.key < $1.key }.map { Sample([$0.key], .fraction($0.value.ratio)) }
         },
@@ -187,9 +220,12 @@ extension MetricDefinition<NodeMeasurements> {
             node.engine.memory.sorted { $0.key < $1.key }.map { Sample([$0.key], .whole($0.value)) }
         },
         Self(
-            "holdfast_peers_connected", .gauge, "Other nodes connected."
+            "holdfast_peers_connected", .gauge, "The number of other nodes to which this node is connected."
         ) { $0.engine.peersConnected },
-        Self("holdfast_coordinator", .gauge, "The coordinator's node number; 0 if this node reaches none.") {
+        Self(
+            "holdfast_coordinator", .gauge,
+            "The node number of the cluster's coordinator, or 0 if this node cannot reach a coordinator."
+        ) {
             $0.engine.coordinator?.rawValue ?? 0
         },
         Self("holdfast_starts_total", .counter, "Times that this node has been started.") {
@@ -200,65 +236,90 @@ extension MetricDefinition<NodeMeasurements> {
         ) { $0.engine.isDiskImpaired ? 1 : 0 },
         Self(
             "holdfast_replication_lag_entries", .gauge, ["peer"],
-            "Entries that a follower lacks in all shards that this node leads."
+            "How many log entries a follower is behind, summed over all shards that this node leads."
         ) { node in node.engine.lag.map { Sample($0.node.description, value: $0.total) } },
         Self(
             "holdfast_replication_lag_largest_entries", .gauge, ["peer"],
-            "The most entries that a follower lacks in a single shard."
+            "How many log entries a follower is behind in the shard where its lag is largest."
         ) { node in node.engine.lag.map { Sample($0.node.description, value: $0.largest) } },
         Self(
             "holdfast_archive_restorable_time_seconds", .gauge,
-            "A restore from the archive has every command acknowledged before this Unix time. Only on the coordinator.",
-            concern: "over three minutes ago: the archive is behind or damaged"
+            """
+            The latest point in time to which the archive can be restored, in Unix time. Only the cluster's \
+            coordinator reports this metric.
+            """,
+            concern: "If that time is more than three minutes ago, the archive is behind or damaged."
         ) { $0.engine.archiveRestorable.map { $0 / 1_000 } },
         Self("holdfast_wal_bytes", .gauge, "Bytes of SQLite's write-ahead log.") { $0.walBytes },
         Self(
-            "holdfast_wal_held", .gauge, "1 while a long read keeps the write-ahead log from starting over."
+            "holdfast_wal_held", .gauge,
+            "1 while a long-running read prevents SQLite from resetting its write-ahead log, and otherwise 0."
         ) { $0.isWALHeld ? 1 : 0 },
         Self("holdfast_wal_uncopied_bytes", .gauge, "Bytes of the write-ahead log that are not in the database yet.") {
             $0.uncopiedWALBytes
         },
         Self(
             "holdfast_maintenance_debt", .gauge, ["task"],
-            "Pending background maintenance of the journal: rows for checkpoint, trimming, keys and index; entities for erasure."
+            """
+            The backlog of each background maintenance task of the journal. The task `erasure` counts entities. \
+            The tasks `checkpoint`, `trimming`, `keys` and `index` count rows.
+            """
         ) { node in node.debts.map { Sample($0.job, value: $0.amount) } },
         Self(
             "holdfast_maintenance_slows_commands", .gauge,
             "1 while commands are slowed so that background maintenance can keep up.",
-            concern: "often 1: the disk is too slow for the load"
+            concern: "If it is often 1, the disk is too slow for the load."
         ) { $0.isSlowed ? 1 : 0 },
         Self(
             "holdfast_disk_free_bytes", .gauge, "Free space on the journal's disk."
         ) { node in node.freeBytes == .max ? nil : node.freeBytes },
         Self(
             "holdfast_journal_write_seconds", "Time to write a batch to the journal and flush it to disk.",
-            concern: "rising: the disk is slow", per: 1e9
+            concern: "If it rises, the disk is getting slower.", per: 1e9
         ) { $0.journalLatency },
-        Self("holdfast_clients_connected", .gauge, "Native clients connected.") {
+        Self(
+            "holdfast_clients_connected", .gauge,
+            "Clients that are connected over the binary protocol, such as Swift clients and the command line."
+        ) {
             $0.clients
         },
         Self(
             "holdfast_accepts_paused_total", .counter,
-            "Pauses in accepting nodes and clients, for lack of file descriptors or memory.",
-            concern: "growing: raise the limit of open files"
+            """
+            How often the node stopped accepting connections from nodes and clients because it ran out of file \
+            descriptors or memory.
+            """,
+            concern: "If it keeps growing, raise the limit on open files."
         ) { $0.transport.acceptsPaused },
-        Self("holdfast_frames_received_total", .counter, "Frames from nodes and clients.") {
+        Self(
+            "holdfast_frames_received_total", .counter,
+            "Frames (messages of the binary protocol) received from nodes and clients."
+        ) {
             $0.transport.framesReceived
         },
-        Self("holdfast_frames_sent_total", .counter, "Frames to nodes and clients.") {
+        Self(
+            "holdfast_frames_sent_total", .counter,
+            "Frames (messages of the binary protocol) sent to nodes and clients."
+        ) {
             $0.transport.framesSent
         },
-        Self("holdfast_network_received_bytes_total", .counter, "Bytes of frames received.") {
+        Self(
+            "holdfast_network_received_bytes_total", .counter,
+            "Bytes received from nodes and clients over the binary protocol."
+        ) {
             $0.transport.bytesReceived
         },
-        Self("holdfast_network_sent_bytes_total", .counter, "Bytes of frames sent.") { $0.transport.bytesSent },
+        Self("holdfast_network_sent_bytes_total", .counter, "Bytes sent to nodes and clients over the binary protocol.")
+        { $0.transport.bytesSent },
         Self(
-            "holdfast_frames_refused_total", .counter, "Frames refused by a full queue.",
-            concern: "growing: a node or the network is too slow"
+            "holdfast_frames_refused_total", .counter,
+            "Frames that were not sent because the connection's send queue was full.",
+            concern: "If it keeps growing, another node or the network is too slow."
         ) { $0.transport.refusedFull },
         Self(
-            "holdfast_protocol_violations_total", .counter, "Connections closed for invalid frames.",
-            concern: "growing: another program connects to this port"
+            "holdfast_protocol_violations_total", .counter,
+            "Connections that were closed because the other side violated the binary protocol.",
+            concern: "If it keeps growing, something other than Holdfast is probably connecting to the node's port."
         ) { $0.transport.violations },
     ]
 }

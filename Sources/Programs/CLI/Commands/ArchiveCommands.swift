@@ -22,14 +22,15 @@ struct ArchiveCommand: ParsableCommand {
 struct ArchiveRun: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Archive a running cluster until this command is ended.",
+        abstract: "Archive a running cluster continuously, until you stop this command.",
         discussion: """
-            Every acknowledged command is archived within 15 s, and commands do not wait for the archive. One archiver \
-            runs at a time; others wait to take over. Nodes can also run the archiver themselves, with the setting \
-            `archive`.
+            Every acknowledged command is archived within 15 s, and commands do not wait for the archive. One \
+            archiver runs at a time; others wait to take over. Nodes can also run the archiver themselves, with \
+            the setting `archive`.
 
-            From the first run on, nodes with --retain trim only what is archived, even while no archiver is running, \
-            until you run `holdfast archive stop`.
+            Once you have started archiving, nodes with --retain delete only log entries that are already \
+            archived. That rule applies even while no archiver is running. To lift it, run `holdfast archive \
+            stop`.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -117,9 +118,9 @@ struct ArchiveStatusCommand: AsyncParsableCommand, ShowingCommand {
         commandName: "status",
         abstract: "Show the points in time to which an archive can be restored.",
         discussion: """
-            This command needs no cluster. It lists the objects, and reads only those that the archiver has not \
-            checked at their current size. It exits with 74 if an object is missing or damaged. To read every \
-            object, use `holdfast journal verify --from`.
+            This command needs no cluster. It lists the archive's objects, but reads only those that the archiver \
+            has not verified yet or whose size has changed. It exits with 74 if an object is missing or damaged. \
+            To read every object, use `holdfast journal verify --from`.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -164,12 +165,13 @@ struct ArchiveFetch: AsyncParsableCommand {
         commandName: "fetch",
         abstract: "Write an archive's events into one SQLite file.",
         discussion: """
-            This command needs no cluster. The file has the same SQL views as a journal. The `events` view shows each \
-            event once, including events that the nodes have trimmed, but not those of erased entities. The file \
-            contains no entity states.
+            This command needs no cluster. The file has the same SQL views as a journal. The `events` view shows \
+            each event once, including events that the nodes have trimmed, but not those of erased entities. The \
+            file contains no entity states.
 
-            With --since or --until, the command fails if the archive may lack events in that range. If the range goes \
-            past the archive's end and its cluster can be reached, it first does what `holdfast archive wait` does.
+            With --since or --until, the command fails if the archive may lack events in that range. If the range \
+            ends after the newest archived event and the cluster is reachable, the command first waits for the \
+            archive to catch up.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -181,7 +183,7 @@ struct ArchiveFetch: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Fetch only events of this kind.", valueName: "kind"))
     var kind: String?
 
-    @Option(help: ArgumentHelp("Include only entities with this id.", valueName: "id"))
+    @Option(help: ArgumentHelp("Include only entities with this ID.", valueName: "id"))
     var entity: String?
 
     @Option(
@@ -263,7 +265,9 @@ struct ArchiveErase: AsyncParsableCommand {
     @Option(help: .archive, completion: .directory)
     var from: String
 
-    @Option(help: ArgumentHelp("The list from `cluster erasures`.", valueName: "file"), completion: .file())
+    @Option(
+        help: ArgumentHelp("The file of erasures that `cluster erasures` wrote.", valueName: "file"),
+        completion: .file())
     var erasures: String
 
     @OptionGroup var store: StoreOptions

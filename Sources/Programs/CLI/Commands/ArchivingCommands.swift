@@ -45,12 +45,13 @@ struct ArchiveBegin: AsyncParsableCommand {
         commandName: "begin",
         abstract: "Begin a new archive while the nodes run, for example after the old one was lost.",
         discussion: """
-            The archiver creates the new archive at its configured address, which must be empty or contain an earlier \
-            archive of this cluster. So first replace the disk, move the old objects away, or restart the archivers \
-            with another address. Check that a disk is mounted there.
+            The archiver creates the new archive at its configured address, which must be empty or contain an \
+            earlier archive of this cluster. So first replace the disk, move the old objects away, or restart the \
+            archivers with another address. If the address is a mount point, check that its disk is mounted.
 
-            Nodes with --retain trim no entries during the switch. The new archive receives all entries that the nodes \
-            still have. Older events remain only in the old archive, to which later erasures are not applied.
+            Nodes with --retain trim no entries during the switch. The new archive receives all entries that the \
+            nodes still have. Older events remain only in the old archive, to which later erasures are not \
+            applied.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -81,10 +82,10 @@ extension Failure {
 struct ArchiveStop: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "stop",
-        abstract: "Stop archiving for good, so that --retain no longer waits for the archive.",
+        abstract: "Stop archiving permanently, so that --retain no longer waits for the archive.",
         discussion: """
-            First end `holdfast archive run`, and restart all nodes without the setting `archive`. The archive stays \
-            as it is and can still be restored; later erasures are not applied to it.
+            First stop `holdfast archive run`, and restart all nodes without the setting `archive`. The archive \
+            stays as it is and can still be restored; later erasures are not applied to it.
             """)
 
     @OptionGroup var cluster: ClusterOptions

@@ -25,7 +25,9 @@ struct ClusterBackup: AsyncParsableCommand {
             verify` checks it, and `holdfast journal restore` creates a new cluster from it.
             """)
 
-    @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
+    @Option(
+        help: ArgumentHelp("The destination directory, which must be empty or not exist yet.", valueName: "dir"),
+        completion: .directory)
     var to: String
 
     @OptionGroup var cluster: ClusterOptions
@@ -136,9 +138,10 @@ struct JournalRestore: AsyncParsableCommand {
             The node that starts on the directory forms a new cluster with a new UUID, unrelated to the old nodes. \
             Other nodes join it with empty data directories.
 
-            Revisions, times and request ids are preserved. With --until, each shard is restored up to its last entry \
-            recorded by that time, according to its leaders' clocks. For a backup, the command first prints how much \
-            is left out. Restoring from an archive needs free disk space of twice the restored journal's size.
+            Revisions, timestamps and idempotency keys are preserved. With --until, each shard is restored up to \
+            its last entry recorded by that time, according to its leaders' clocks. When you restore a backup, the \
+            command first prints how many later entries it leaves out. Restoring from an archive needs free disk \
+            space of twice the restored journal's size.
             """)
 
     @Option(
@@ -148,10 +151,12 @@ struct JournalRestore: AsyncParsableCommand {
         completion: .file())
     var from: String
 
-    @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
+    @Option(
+        help: ArgumentHelp("The destination directory, which must be empty or not exist yet.", valueName: "dir"),
+        completion: .directory)
     var data: String
 
-    @Option(help: ArgumentHelp("Refuse a backup of any other cluster than this one.", valueName: "uuid"))
+    @Option(help: ArgumentHelp("Fail unless the backup belongs to the cluster with this UUID.", valueName: "uuid"))
     var cluster: String?
 
     @Option(
@@ -165,7 +170,9 @@ struct JournalRestore: AsyncParsableCommand {
     var until: WallTime?
 
     @Option(
-        help: ArgumentHelp("Erase the entities in this list from `cluster erasures`.", valueName: "file"),
+        help: ArgumentHelp(
+            "A file that `cluster erasures` wrote. The entities that it lists are erased from the restored data.",
+            valueName: "file"),
         completion: .file())
     var erasures: String?
 
@@ -179,7 +186,7 @@ struct JournalRestore: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             Enable tags, which atomic requests need, for these kinds, as in counter,ledger. None of their existing \
-            ids may contain a tag.
+            IDs may contain a tag.
             """,
             valueName: "names"))
     var taggedKinds: String?

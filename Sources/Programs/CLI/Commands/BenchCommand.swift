@@ -14,8 +14,8 @@ struct BenchCommand: AsyncParsableCommand {
             Each caller sends its next request when the last one has completed. By default, random counters are \
             incremented by 1; the increments stay in the cluster.
 
-            For other entities, give --kind, --command and --payload. In the payload, \(BenchWork.other) stands for \
-            another entity's id and \(BenchWork.number) for a number unique to the request:
+            For other entities, give --kind, --command and --payload. In the payload, \(BenchWork.other) stands \
+            for another entity's ID and \(BenchWork.number) for a number unique to the request:
               bench --kind account --command transfer --payload '{"to":"\(BenchWork.other)","cents":1}'
             """)
 
@@ -30,10 +30,12 @@ struct BenchCommand: AsyncParsableCommand {
     @Option(help: "How long to run.")
     var seconds = Seconds(10)
 
-    @Option(number: "The percentage of linearizable reads. Default: 0.", valueName: "percent", in: 0...100)
+    @Option(
+        number: "The percentage of requests that are linearizable reads instead of commands. Default: 0.",
+        valueName: "percent", in: 0...100)
     var reads = 0
 
-    @Flag(help: "Use each entity once, in order, and then stop.")
+    @Flag(help: "Send one request to each entity, in order, and then stop.")
     var once = false
 
     @Option(help: ArgumentHelp("The entities' kind.", valueName: "name"))

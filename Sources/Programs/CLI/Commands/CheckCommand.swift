@@ -10,13 +10,14 @@ struct CheckCommand: AsyncParsableCommand {
         commandName: "check",
         abstract: "Check before a rollout that this binary can read all existing data.",
         discussion: """
-            Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a temporary \
-            backup). It compares the fields of states and events with the recorded schema, reads every event, and \
-            rebuilds every stored state. A stored field that no code reads and no upcast removes fails the check.
+            Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a \
+            temporary backup). It compares the fields of states and events with the recorded schema, reads every \
+            event, and rebuilds every stored state. The check fails if stored data has a field that the new code \
+            would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration).
 
-            Exits with 0 if all data is readable and every rebuilt state equals the stored one. States may differ only \
-            in a kind whose version number you have increased. Otherwise the exit code is 1, or 74 if the file is \
-            damaged.
+            Exits with 0 if all data is readable and every rebuilt state equals the stored one. If you have \
+            increased a kind's version number, its states are allowed to differ. The exit code is 1 if the check \
+            fails, and 74 if the file is damaged.
             """)
 
     @OptionGroup var source: SourceOptions

@@ -59,9 +59,9 @@ struct ClusterShards: AsyncParsableCommand, ShowingCommand {
         commandName: "shards",
         abstract: "List the shards: their leaders, their replicas, and which of them are behind.",
         discussion: """
-            In REPLICAS, `1 2 3` are the nodes with a replica, `+4` is being added, and `-2` is being removed. The \
-            cluster's metadata group is listed as the shard `directory`; nodes in parentheses are its non-voting \
-            replicas.
+            The REPLICAS column lists the numbers of the nodes that store the shard. `+4` means that node 4 is \
+            getting a replica, and `-2` that node 2 is giving its replica up. The cluster's metadata group is \
+            listed as the shard `directory`; nodes in parentheses are its non-voting replicas.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -81,7 +81,7 @@ struct ClusterWait: AsyncParsableCommand {
     @Argument(help: "The number of nodes to wait for.", transform: WholeNumber.option)
     var members: Int
 
-    @Flag(help: "Also wait until all nodes respond or are replaced, and no move is planned or in progress.")
+    @Flag(help: "Also wait until every node responds or has been replaced, and the cluster has finished moving shards.")
     var settled = false
 
     @OptionGroup var cluster: ClusterOptions
@@ -108,8 +108,9 @@ struct ClusterMove: AsyncParsableCommand {
         commandName: "move",
         abstract: "Make a node the leader of a shard.",
         discussion: """
-            The node gets a replica of the shard first if it has none, catches up, and takes over; callers are not \
-            interrupted. The shard stays pinned to the node; `any` in place of a node unpins it.
+            If the node has no replica of the shard, it first receives one. It becomes the leader once it has \
+            caught up, without interrupting clients. The shard then stays pinned to that node. To unpin it, run \
+            this command with `any` as the node.
             """)
 
     @Argument(help: ArgumentHelp("The shard, as in counter/7.", valueName: "shard"))
@@ -165,9 +166,9 @@ struct ClusterRemove: AsyncParsableCommand {
         commandName: "remove",
         abstract: "Move a node's shards to others and remove it from the cluster.",
         discussion: """
-            The node may be down. Its shards are copied to other nodes first, if there are any to take them. Its \
-            number is never reused and its journal is refused from then on: to join again, start it with an empty data \
-            directory.
+            The node may be down. Its shards are copied to other nodes first, if there are any to take them. The \
+            cluster never reuses the node's number, and rejects its journal from then on. To add the machine \
+            again, start the node with an empty data directory.
             """)
 
     @Argument(help: ArgumentHelp("The node's number or name.", valueName: "node"))
@@ -246,11 +247,11 @@ struct ClusterRemove: AsyncParsableCommand {
 struct ClusterFinalize: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "finalize",
-        abstract: "Let the cluster write this version's formats, once every node runs it.",
+        abstract: "Finish an upgrade by enabling the new version's data formats.",
         discussion: """
             After a rolling upgrade, the cluster keeps writing the older formats so that nodes can be downgraded. \
-            Finalizing ends that, and older releases are rejected from then on. Every node must be up and run this \
-            version.
+            After you finalize, it writes the new formats, and rejects nodes that run an older release. Every node \
+            must be up and run this version.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -268,11 +269,11 @@ struct ClusterErasures: AsyncParsableCommand {
         commandName: "erasures",
         abstract: "Save the list of erasures, to apply it to a restored backup.",
         discussion: """
-            An older backup still contains entities that were erased later. Keep a recent list with your backups, and \
-            pass it to `journal restore --erasures`.
+            An older backup still contains entities that were erased later. Keep a recent list with your backups, \
+            and pass it to `journal restore --erasures`.
 
-            The file contains keyed hashes of the erased ids, and the hash keys. Anybody who has it can test whether \
-            an id was erased, so it is readable only by its owner.
+            The file contains keyed hashes of the erased IDs, and the hash keys. Anybody who has it can test \
+            whether an ID was erased, so it is readable only by its owner.
             """)
 
     @Option(help: ArgumentHelp("The file to write or replace.", valueName: "file"), completion: .file())
@@ -301,8 +302,9 @@ struct ClusterLog: AsyncParsableCommand, ShowingCommand {
         commandName: "log",
         abstract: "List the audit log of operators' actions, oldest first.",
         discussion: """
-            CALLER is the name in the certificate or token. SOURCE is `http`, `--heal`, or the user and host that the \
-            command line stated. The cluster keeps \(DirectoryState.actsMax) audit records, without entities' ids.
+            The CALLER column shows the name in the operator's certificate or token. The SOURCE column shows where \
+            the action came from: `http`, a node's `--heal` setting, or the user and host that ran the command. \
+            The cluster keeps \(DirectoryState.actsMax) audit records, which contain no entity IDs.
             """)
 
     @OptionGroup var cluster: ClusterOptions

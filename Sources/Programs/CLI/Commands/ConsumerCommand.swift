@@ -7,7 +7,8 @@ struct ConsumerCommand: AsyncParsableCommand {
         commandName: "consumer",
         abstract: "Manage consumers: readers of events whose positions the cluster stores.",
         discussion: """
-            A consumer is created by its first reader: events follow KIND --consumer NAME, or changes(as:) in Swift.
+            A consumer is created when you first read with its name, using `events follow KIND --consumer NAME`, \
+            or `changes(as:)` in Swift.
             """,
         subcommands: [ConsumerList.self, ConsumerReset.self, ConsumerDelete.self])
 }
@@ -45,7 +46,10 @@ struct ConsumerReset: AsyncParsableCommand {
     @Argument(help: "The consumer's name.")
     var name: String
 
-    @Option(help: ArgumentHelp("A position from events follow --json, or oldest, or now.", valueName: "position"))
+    @Option(
+        help: ArgumentHelp(
+            "The new position: `oldest`, `now`, or a position that `events follow --json` printed.",
+            valueName: "position"))
     var to: String
 
     @OptionGroup var cluster: ClusterOptions

@@ -19,12 +19,12 @@ struct CounterIncrement: AsyncParsableCommand {
             An increment that would cross --min or --max is refused with exit code 65, and changes nothing. For \
             example, to allow 100 calls a minute: counter increment alice --max 100 --expires-in 60
 
-            An increment that is repeated with the same --request-id counts once, and prints its first result. A \
-            request id is remembered for ten minutes, or for the period set with `kinds set`, and beyond that while it \
-            is among the newest 100,000 of its shard.
+            An increment that is repeated with the same --request-id counts once, and prints its first result. \
+            This idempotency key is remembered for ten minutes, or for the period set with `kinds set`. Each shard \
+            also keeps its newest 100,000 keys, however old they are.
             """)
 
-    @Argument(help: ArgumentHelp("The counter's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The counter's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
     @Option(
@@ -46,7 +46,10 @@ struct CounterIncrement: AsyncParsableCommand {
     var max: Int64?
 
     @Option(
-        number: "Return the value to 0 after this many seconds, unless an expiry is pending.",
+        number: """
+            Reset the counter to 0 after this many seconds. If a reset is already scheduled, its time does not \
+            change.
+            """,
         in: Counter.Add.expiryRange)
     var expiresIn: Int64?
 
@@ -71,7 +74,7 @@ struct CounterSet: AsyncParsableCommand {
         abstract: "Set a counter and print its previous value.",
         discussion: "Setting a counter cancels its pending expiry.")
 
-    @Argument(help: ArgumentHelp("The counter's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The counter's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
     /// A list, as the parser would otherwise take a negative number for an option.
@@ -124,11 +127,11 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
         commandName: "get",
         abstract: "Print the values of counters.",
         discussion: """
-            A counter without events has the value 0. For several counters, each line contains an id and a value, \
+            A counter without events has the value 0. For several counters, each line contains an ID and a value, \
             separated by a tab. The counters are not read at a single point in time.
             """)
 
-    @Argument(help: ArgumentHelp("The ids of the counters, each 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The IDs of the counters, each 1 to 512 bytes of UTF-8.", valueName: "id"))
     var ids: [String]
 
     @OptionGroup var options: ReadOptions

@@ -12,10 +12,10 @@ import Logging
 struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo",
-        abstract: "Watch a cluster form, count, and survive the loss of a node.",
+        abstract: "Run a demo cluster that keeps counting while one of its nodes is killed.",
         discussion: """
-            Starts nodes on free ports of 127.0.0.1, and stops them at the end or when interrupted. Their directory is \
-            kept.
+            Starts nodes on free ports of 127.0.0.1, and stops them at the end or when interrupted. The directory \
+            with their journals and logs is kept.
             """)
 
     @Option(

@@ -24,7 +24,10 @@ struct DevCommand: AsyncParsableCommand {
     var data: String?
 
     @Option(
-        number: "The first node's port. The others use the next ports; HTTP ports are 80 higher.", valueName: "port",
+        number: """
+            The first node's port. The other nodes use the following ports. Each node serves HTTP on its own port \
+            plus 80.
+            """, valueName: "port",
         in: 1...65_000)
     var port = 7_400
 

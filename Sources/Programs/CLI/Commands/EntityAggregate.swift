@@ -17,10 +17,10 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
               entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"
             """)
 
-    @Argument(help: "The entities' kind, as in counter.")
+    @Argument(help: "The entities' kind, such as `counter`.")
     var kind: String
 
-    @Flag(help: "Print the number of entities that have events and match.")
+    @Flag(help: "Print the number of entities that match the filters. Entities without events are not counted.")
     var count = false
 
     @Option(

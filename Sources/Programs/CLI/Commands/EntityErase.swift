@@ -9,22 +9,23 @@ import HoldfastProtocol
 struct EntityErase: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "erase",
-        abstract: "Erase the state, events and id of an entity, or of many, on all nodes.",
+        abstract: "Erase the state, events and ID of an entity, or of many, on all nodes.",
         discussion: """
-            The entity returns to its initial state, but its revision number is not reset. Events of other entities \
-            that mention it, and older backups, are not changed. Nodes that are down erase it when they return; the \
-            output lists them.
+            The entity returns to its initial state, but its revision number is not reset. Events of other \
+            entities that mention it, and older backups, are not changed. Nodes that are down erase it when they \
+            return; the output lists them.
 
-            With --prefix or --where, the command first counts the matching entities and shows some of them. Without \
-            --yes, it stops there. It erases only the entities that it counted, and skips any that have changed since. \
-            It is safe to interrupt and to run again. Ids whose commands were all refused are erased too, unless \
-            --where reads more than the id.
+            With --prefix or --where, the command first counts the matching entities and shows some of them. \
+            Without --yes, it stops there. It erases only the entities that it counted, and skips any that have \
+            changed since. It is safe to interrupt and to run again. An entity whose commands were all refused has \
+            no events, but its ID can still be in the log. Such IDs are erased too, unless the --where condition \
+            uses anything other than `id`.
             """)
 
-    @Argument(help: "The entity's kind, as in counter.")
+    @Argument(help: "The entity's kind, such as `counter`.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity's id, unless --prefix or --where is given.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's ID, unless --prefix or --where is given.", valueName: "id"))
     var id: String?
 
     @OptionGroup var filter: FilterOptions
@@ -46,8 +47,8 @@ struct EntityErase: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             """
-            An idempotency key of 1 to 255 bytes, so that a retry does not erase what was written since. Default: \
-            a random one.
+            An idempotency key of 1 to 255 bytes, so that a retry does not erase data that was written after the \
+            first attempt. By default, a random key is used.
             """,
             valueName: "id"))
     var requestID: String?

@@ -9,14 +9,14 @@ struct EntityErasure: AsyncParsableCommand {
         commandName: "erasure",
         abstract: "Show whether an erased entity has been removed from all journals.",
         discussion: """
-            This command erases nothing, so it is safe even if the id has been reused. Without an id it covers all \
+            This command erases nothing, so it is safe even if the ID has been reused. Without an ID it covers all \
             erasures of the kind.
             """)
 
-    @Argument(help: "The entity's kind, as in counter.")
+    @Argument(help: "The entity's kind, such as `counter`.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The erased entity's id. Default: all entities of the kind.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The erased entity's ID. Default: all entities of the kind.", valueName: "id"))
     var id: String?
 
     @Flag(help: "Wait until every node has completed the erasure.")

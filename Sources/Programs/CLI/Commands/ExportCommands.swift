@@ -75,7 +75,9 @@ struct JournalImport: ParsableCommand {
     @Option(help: ArgumentHelp("The export. Default: standard input.", valueName: "file"), completion: .file())
     var from: String?
 
-    @Option(help: ArgumentHelp("The directory to create, or an empty one.", valueName: "dir"), completion: .directory)
+    @Option(
+        help: ArgumentHelp("The destination directory, which must be empty or not exist yet.", valueName: "dir"),
+        completion: .directory)
     var data: String
 
     @Flag(

@@ -9,8 +9,9 @@ struct InitCommand: ParsableCommand {
         commandName: "init",
         abstract: "Create a package with an example entity and its tests.",
         discussion: """
-            The package builds a binary with Holdfast's commands for its own entities. Its tools/try runs three nodes \
-            with a dashboard, and `./tools/swift test` runs its tests, including a crash test.
+            The package builds a binary that runs your entities and has Holdfast's commands. Its script \
+            `tools/try` runs three nodes with a dashboard, and `./tools/swift test` runs its tests, including a \
+            crash test.
             """)
 
     @Argument(help: "The name of the binary and its directory: letters, digits, - and _.")
@@ -18,7 +19,10 @@ struct InitCommand: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Holdfast's checkout or repository (main branch). Default: where this binary was built.",
+            """
+            Where the new package gets Holdfast from: a local checkout, or the main branch of a Git repository. \
+            The default is the checkout in which this binary was built.
+            """,
             valueName: "path|url"),
         completion: .directory)
     var holdfast: String?

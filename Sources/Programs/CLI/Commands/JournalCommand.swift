@@ -36,7 +36,8 @@ struct JournalOption: ParsableArguments {
 struct JournalStatusCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
-        abstract: "Show a journal's node, whether its SQL views are complete, and the range of each shard's log.",
+        abstract:
+            "Show which node a journal belongs to, whether its data is complete, and which log entries it contains.",
         discussion: """
             COMMITTED is the index of the last log entry that the journal records as committed; the SQL views show \
             events up to that entry. CHECKPOINT is the index at which the entities' states were last saved.
@@ -114,9 +115,12 @@ struct JournalEvents: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "events",
         abstract: "List the committed events, in the order in which this node wrote them.",
-        discussion: "Prints time, entity, revision and event. The cluster's own events appear as `directory`.")
+        discussion: """
+            Prints time, entity, revision and event. Changes to the cluster's metadata appear under the name \
+            `directory`.
+            """)
 
-    @Option(help: ArgumentHelp("List only the events of this entity. Give its id, or KIND/ID.", valueName: "entity"))
+    @Option(help: ArgumentHelp("List only the events of this entity. Give its ID, or KIND/ID.", valueName: "entity"))
     var entity: String?
 
     @Flag(
@@ -180,10 +184,10 @@ struct JournalRetention: ShowingCommand {
         commandName: "retention",
         abstract: "Show how much history each shard has, and how much --retain would delete.",
         discussion: """
-            By default a node keeps the whole history. `holdfast node --retain N` keeps the newest N entries of each \
-            shard. Older entries are deleted once a majority of the shard's replicas has a checkpoint that includes \
-            them. Entities' states, request ids and revisions are kept, but their older events are deleted. `holdfast \
-            journal compact` then makes the file smaller.
+            By default a node keeps the whole history. `holdfast node --retain N` keeps the newest N entries of \
+            each shard. Older entries are deleted once a majority of the shard's replicas has a checkpoint that \
+            includes them. Entities' states, idempotency keys and revisions are kept, but their older events are \
+            deleted. `holdfast journal compact` then makes the file smaller.
             """)
 
     @Option(number: "Count the entries that --retain N would delete.")
@@ -239,7 +243,7 @@ struct JournalRetention: ShowingCommand {
 struct JournalCompact: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "compact",
-        abstract: "Rewrite a stopped node's journal without the space of deleted rows.",
+        abstract: "Shrink a stopped node's journal by reclaiming the space of deleted rows.",
         discussion: """
             The new file is verified before it replaces the old one, so the disk needs room for both. Use it to return \
             space to the file system after trimming (`holdfast node --retain`) or after many shards have moved away. A \

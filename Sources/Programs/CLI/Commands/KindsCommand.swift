@@ -112,7 +112,7 @@ struct KindsSet: AsyncParsableCommand {
             back forgotten keys, and a shorter one forgets older keys at once.
             """)
 
-    @Argument(help: "The kind, as in counter.")
+    @Argument(help: "The kind, such as `counter`.")
     var kind: String
 
     @Option(
@@ -143,12 +143,12 @@ struct KindsActivate: AsyncParsableCommand {
         commandName: "activate",
         abstract: "Activate a version of a kind before a majority of nodes run it.",
         discussion: """
-            A version is activated automatically once a majority of a shard's nodes run it. Use this command if some \
-            nodes cannot be upgraded. It cannot be undone: only nodes with this version or a newer one serve the \
-            kind, and while all of them are down, its commands and reads are refused.
+            A version is activated automatically once a majority of a shard's nodes run it. Use this command if \
+            some nodes cannot be upgraded. Activation cannot be undone. Afterwards, only nodes with this version \
+            or a newer one can serve the kind, so the kind is unavailable while all of those nodes are down.
             """)
 
-    @Argument(help: "The kind, as in order.")
+    @Argument(help: "The kind's name, such as `order`.")
     var kind: String
 
     @Argument(help: "The version number, as `kinds list` shows it.", transform: WholeNumber.option)

@@ -9,7 +9,7 @@ import HoldfastProtocol
 struct LedgerBalance: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "balance",
-        abstract: "Print a ledger's balance, and what is held and available.",
+        abstract: "Print a ledger's balance, the amount that its holds reserve, and the amount that is available.",
         discussion: """
             A ledger without events has the balance 0. The output also lists changes that this ledger sent with \
             --also and that their receivers refused.
@@ -87,7 +87,7 @@ struct LedgerHolds: AsyncParsableCommand, ShowingCommand {
 struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "statement",
-        abstract: "Print a ledger's events with their reasons, and the balance after each.")
+        abstract: "Print a ledger's events with their notes, and the balance after each event.")
 
     @OptionGroup var ledger: LedgerArgument
 

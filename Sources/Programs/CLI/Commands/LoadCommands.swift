@@ -10,13 +10,14 @@ struct EntityLoad: AsyncParsableCommand {
         commandName: "load",
         abstract: "Send a command exactly once for each line of a file.",
         discussion: """
-            The file has the columns id, one for each field of the command, and optionally key. Each entity receives \
-            its commands in the order of the file. For example: entity load account deposit deposits.csv
+            The file needs the column `id`, and a column for each field of the command. An optional column `key` \
+            gives each line an idempotency key. Each entity receives its commands in the order of the file. For \
+            example: entity load account deposit deposits.csv
 
             \(LoadOptions.discussion)
             """)
 
-    @Argument(help: "The entities' kind, as in counter.")
+    @Argument(help: "The entities' kind, such as `counter`.")
     var kind: String
 
     @Argument(help: ArgumentHelp("The command's name.", valueName: "command"))
@@ -31,7 +32,10 @@ struct CounterLoading: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "load",
         abstract: "Increment a counter exactly once for each line of a file.",
-        discussion: "The file has the columns id, by, and optionally key.\n\n\(LoadOptions.discussion)")
+        discussion: """
+            The file needs the columns `id` (the counter) and `by` (the amount). An optional column `key` gives \
+            each line an idempotency key.\n\n\(LoadOptions.discussion)
+            """)
 
     @OptionGroup var options: LoadOptions
 
@@ -40,11 +44,11 @@ struct CounterLoading: AsyncParsableCommand {
 
 struct LoadOptions: ParsableArguments, Sendable {
     static let discussion = """
-        All lines are checked before the first is sent. The cluster records the load, so loading the same file again \
-        only completes what is missing. A line that appears in several files is applied each time, unless it has an \
-        idempotency key. A file that may disagree with an earlier load gets a warning, and on a terminal you are asked \
-        to confirm it. The exit code is 65 if lines were refused. You can repeat --column, --ignore, --decimals, \
-        --skip-line and --key-from.
+        All lines are checked before the first is sent. The cluster records the load, so loading the same file \
+        again sends only the lines that have not been applied yet. A line that appears in several files is applied \
+        each time, unless it has an idempotency key. If the file may conflict with an earlier load, the command \
+        prints a warning, and asks for confirmation when it runs in a terminal. The exit code is 65 if lines were \
+        refused. You can repeat --column, --ignore, --decimals, --skip-line and --key-from.
         """
 
     @Argument(
@@ -57,9 +61,8 @@ struct LoadOptions: ParsableArguments, Sendable {
         name: .customLong("column"),
         help: ArgumentHelp(
             """
-            Map a field to a column with a different name. For example, id=customer reads the id from the column \
-            customer. \
-            You can repeat this option.
+            Map a field to a column with a different name. For example, id=customer reads the ID from the column \
+            customer. You can repeat this option.
             """, valueName: "name=header")
     )
     var columns: [String] = []
@@ -72,9 +75,8 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Option(
         help: ArgumentHelp(
             """
-            Convert a field's decimal numbers to integers by shifting this many places. For example, by=2 loads \
-            27.50 as 2750. \
-            You can repeat this option.
+            Convert a field's decimal numbers to integers by moving the decimal point this many places to the \
+            right. For example, by=2 loads 27.50 as 2750. You can repeat this option.
             """, valueName: "name=places"))
     var decimals: [String] = []
 
@@ -93,7 +95,7 @@ struct LoadOptions: ParsableArguments, Sendable {
             valueName: "line"))
     var skipLine: [String] = []
 
-    @Flag(help: "Skip lines whose id or a required value is empty.")
+    @Flag(help: "Skip lines whose ID or a required value is empty.")
     var skipEmpty = false
 
     @Flag(help: "Skip lines with a cell such as Total, Subtotal or “Total: Account”.")
@@ -104,8 +106,8 @@ struct LoadOptions: ParsableArguments, Sendable {
 
     @Flag(
         help: """
-            Load suspicious lines, such as apparent totals, literally. The command prints a note instead of rejecting \
-            the file.
+            Load lines that look like mistakes, such as a row of totals, as ordinary data. The command prints a \
+            note instead of rejecting the file.
             """)
     var asWritten = false
 
@@ -135,8 +137,9 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Option(
         help: ArgumentHelp(
             """
-            With --key-from or --key-from-line, declare that no line of this file was first loaded longer ago than \
-            this, such as 7d. By default, the file may overlap with any earlier load.
+            How far back this file can overlap with earlier loads. For example, 7d promises that it repeats no \
+            line that was first loaded more than seven days ago. Use it with --key-from or --key-from-line. By \
+            default, the file may overlap with any earlier load.
             """, valueName: "time"),
         transform: { text in
             guard let period = Period(text) else { throw ValidationError("it must be a time, as in 12h or 7d.") }
@@ -152,7 +155,7 @@ struct LoadOptions: ParsableArguments, Sendable {
     @Option(
         help: ArgumentHelp(
             """
-            A label, such as a date, that marks this as a new load, so that it is applied even if an earlier load \
+            Mark this as a new load with a label, such as a date. The file is then applied even if an earlier load \
             had the same lines.
             """, valueName: "text"))
     var label: String?
@@ -162,15 +165,15 @@ struct LoadOptions: ParsableArguments, Sendable {
 
     @Flag(
         help: """
-            Ignore unused columns when comparing this file with earlier loads. Use this if only those columns have \
-            changed.
+            When comparing this file with earlier loads, ignore the columns that the command does not read. Use \
+            this if only those columns have changed.
             """)
     var ignoreUnused = false
 
     @Flag(
         help: """
             When resuming a load, skip lines that may already have been applied but whose idempotency keys have \
-            expired. Requires --refused, whose file lists them.
+            expired. You must also pass --refused, and the skipped lines are written to that file.
             """)
     var skipDoubtful = false
 

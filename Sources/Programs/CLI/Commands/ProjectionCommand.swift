@@ -26,7 +26,7 @@ struct ProjectionRebuild: AsyncParsableCommand {
         commandName: "rebuild",
         abstract: "Rebuild the rows of a read model from the first event.",
         discussion: """
-            The read model's writer builds the rows in a second file. The old rows stay until it has caught up.
+            The new rows are built in a second file. Readers see the old rows until the rebuild has caught up.
             """)
 
     @Argument(help: "The projection's name, from `projection list`.")
@@ -45,10 +45,10 @@ struct ProjectionRebuild: AsyncParsableCommand {
 struct ProjectionSkip: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "skip",
-        abstract: "Skip the changes that block a read model.",
+        abstract: "Skip the events that a read model fails to apply, so that it can continue.",
         discussion: """
-            Prints the skipped changes. Later changes are applied within ten seconds. A rebuild tries the skipped \
-            changes again.
+            Prints the skipped events. Later events are applied within ten seconds. A rebuild tries the skipped \
+            events again.
             """)
 
     @Argument(help: "The projection's name, from `projection list`.")

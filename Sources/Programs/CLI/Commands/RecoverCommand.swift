@@ -8,17 +8,22 @@ import HoldfastPrimitives
 struct ClusterRecover: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "recover",
-        abstract: "Make the remaining nodes serve again after a majority is lost for good.",
+        abstract: "Resume service on the remaining nodes after a majority is permanently lost.",
         discussion: """
-            This may lose acknowledged commands: bring a node back instead if you can. Without --yes it only reports, \
-            shard by shard, what is kept and what may be lost. Every node must either respond or be named as lost. The \
-            named nodes can never rejoin the cluster. If it is interrupted, run it again.
+            A recovery may lose acknowledged commands, so bring a lost node back instead if you can. Without --yes \
+            it only reports, shard by shard, what is kept and what may be lost. Every node must either respond or \
+            be named as lost. The named nodes can never rejoin the cluster. If the command is interrupted, run it \
+            again.
             """)
 
     @Argument(help: ArgumentHelp("The lost nodes, by number or name.", valueName: "node"))
     var lost: [String] = []
 
-    @Flag(help: "Perform the recovery. You confirm that the named nodes are stopped, and not merely cut off.")
+    @Flag(
+        help: """
+            Perform the recovery. You confirm that the named nodes are stopped, and not merely isolated by a network \
+            partition.
+            """)
     var yes = false
 
     @OptionGroup var cluster: ClusterOptions

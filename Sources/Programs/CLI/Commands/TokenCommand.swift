@@ -28,15 +28,16 @@ struct TokenCreate: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create a token, print it, and store its hash.",
         discussion: """
-            The role read can read states, events, the cluster's status and metrics. The role write can also send \
-            commands to entities. The role operate can also change the cluster.
+            The role `read` can read states, events, the cluster's status and metrics. The role `write` can also \
+            send commands to entities. The role `operate` can also change the cluster.
 
-            --kind, --command and --prefix limit a token to some entities, each repeated as needed. Lists, feeds and \
-            the outbox then omit other entities, and the cluster's state, metrics and operations are refused.
+            --kind, --command and --prefix restrict a token to certain entities or commands. Lists, feeds and the \
+            outbox then omit all other entities. A restricted token cannot read the cluster's status or metrics, \
+            or change the cluster.
 
-            With --subtract-from or --add-to, the built-in ledgers accept only the amounts that these options allow, \
-            and the token cannot erase entities. A token with --subtract-from credit: --add-to quota: can spend \
-            credits and use quotas, but cannot grant credits.
+            With --subtract-from or --add-to, the built-in ledgers accept only the amounts that these options \
+            allow, and the token cannot erase entities. For example, a token with `--subtract-from credit: \
+            --add-to quota:` can spend credits and use quotas, but cannot grant credits.
             """)
 
     @Argument(help: "A name for the token, by which it can be revoked.")
@@ -61,19 +62,19 @@ struct TokenCreate: ParsableCommand {
     @Option(
         name: .customLong("prefix"),
         help: ArgumentHelp(
-            "Limit the token to entities whose ids begin with this prefix. You can repeat this option.",
+            "Limit the token to entities whose IDs begin with this prefix. You can repeat this option.",
             valueName: "text"))
     var prefixes: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Allow negative amounts only for ledgers whose ids begin with this prefix. You can repeat this option.",
+            "Allow negative amounts only for ledgers whose IDs begin with this prefix. You can repeat this option.",
             valueName: "text"))
     var subtractFrom: [String] = []
 
     @Option(
         help: ArgumentHelp(
-            "Allow positive amounts only for ledgers whose ids begin with this prefix. You can repeat this option.",
+            "Allow positive amounts only for ledgers whose IDs begin with this prefix. You can repeat this option.",
             valueName: "text"))
     var addTo: [String] = []
 

@@ -16,15 +16,19 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
         commandName: "list",
         abstract: "List undelivered messages and effects.",
         discussion: """
-            Prints id, entity, message or effect, failed attempts, the reason if it is parked, and the last error, \
-            separated by tabs. Items that are delivered at once do not appear. An effect's key, such as a webhook's \
-            webhook-id, begins with the id in this list.
+            Prints one line for each item, with tabs between the columns. The columns are the item's ID, the \
+            sending entity, the message or effect, the number of failed attempts, the reason for parking it, and \
+            the last error. Items that are delivered at once do not appear. An effect's idempotency key, which a \
+            webhook receives in the webhook-id header, begins with the item's ID.
 
             If a shard does not respond, the command lists the others and then fails.
             """)
 
     @Flag(
-        help: "List only parked items, which are no longer retried automatically and need outbox retry or outbox drop.")
+        help: """
+            List only parked items, which are no longer retried automatically and need `outbox retry` or `outbox \
+            drop`.
+            """)
     var parked = false
 
     @Option(help: ArgumentHelp("Include only items from entities of this kind.", valueName: "kind"))
@@ -72,9 +76,9 @@ struct OutboxList: AsyncParsableCommand, ShowingCommand {
 struct OutboxRetry: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "retry", abstract: "Retry parked messages and effects.",
-        discussion: "Give one id, or select parked items with --all, --kind and --handler.")
+        discussion: "Give one ID, or select parked items with --all, --kind and --handler.")
 
-    @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The item's ID from `outbox list`, such as account/3-17.", valueName: "id"))
     var id: String?
 
     @Flag(help: "Retry all parked items.")
@@ -84,7 +88,7 @@ struct OutboxRetry: AsyncParsableCommand {
     var kind: String?
 
     @Option(
-        help: ArgumentHelp("Retry only the effects of this handler, as effects list shows it.", valueName: "handler"))
+        help: ArgumentHelp("Retry only the effects of this handler, as named by `effects list`.", valueName: "handler"))
     var handler: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -124,7 +128,7 @@ struct OutboxDrop: AsyncParsableCommand {
             is lost.
             """)
 
-    @Argument(help: ArgumentHelp("An id from outbox list, such as account/3-17.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The item's ID from `outbox list`, such as account/3-17.", valueName: "id"))
     var id: String
 
     @Flag(help: "Confirm the operation, which cannot be undone.")
@@ -162,7 +166,7 @@ struct EffectsList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
         abstract: "List the handlers: where they run, how many effects wait, and which are paused.",
-        discussion: "A handler runs on the nodes that lead shards. outbox list shows the effects themselves.")
+        discussion: "A handler runs on the nodes that lead shards. To see the individual effects, run `outbox list`.")
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
@@ -208,7 +212,7 @@ struct EffectsResume: AsyncParsableCommand {
 }
 
 struct HandlerName: ParsableArguments {
-    @Argument(help: ArgumentHelp("The handler's name, from effects list.", valueName: "handler"))
+    @Argument(help: ArgumentHelp("The handler's name, from `effects list`.", valueName: "handler"))
     var name: String
 
     func setPaused(_ isPaused: Bool, _ options: ClusterOptions, _ output: OutputOptions) async throws {

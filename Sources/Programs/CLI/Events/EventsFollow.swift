@@ -14,33 +14,33 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
         commandName: "follow",
         abstract: "Print the events of a kind, or of one entity, and wait for new ones.",
         discussion: """
-            Events are ordered within a shard, but not across shards. If the cluster is unreachable, the command waits \
-            for it. Ctrl-C prints a position from which --after continues without gaps or duplicates. With --json, the \
-            last event of each batch of a kind includes that position.
+            Events are ordered within a shard, but not across shards. If the cluster is unreachable, the command \
+            waits for it. Ctrl-C prints a position from which --after continues without gaps or duplicates. If you \
+            follow a whole kind with --json, the last event of each batch also includes its position.
 
-            With --consumer, the cluster stores the position, and the next reader with that name continues after the \
-            last processed event. A new reader replaces the previous one, which exits with 65. With --shared, the \
-            readers divide the kind's shards instead.
+            With --consumer, the cluster stores the position, and the next reader with that name continues after \
+            the last processed event. A new reader replaces the previous one, which exits with 65. With --shared, \
+            the readers divide the kind's shards instead.
 
-            With --exec, your command gets batches of events on standard input, one per line. Exit code 0 acknowledges \
-            the batch; after any other exit code, the command gets the same batch again.
+            With --exec, your command gets batches of events on standard input, one per line. Exit code 0 \
+            acknowledges the batch; after any other exit code, the command gets the same batch again.
 
-            Without --exec, an event counts as processed when it is printed or, in a pipe, when the next one is read. \
-            A worker that reads ahead, with threads or through another pipe, loses events if it crashes: use --exec \
-            for it.
+            Without --exec, an event counts as processed as soon as it is printed. If the output is a pipe, it \
+            counts as processed when your worker reads the next event. A worker that reads ahead therefore loses \
+            events if it crashes, so run such a worker with --exec.
             """)
 
-    @Argument(help: "The entities' kind, as in counter.")
+    @Argument(help: "The entities' kind, such as `counter`.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("Follow only the entity with this id.", valueName: "id"))
+    @Argument(help: ArgumentHelp("Follow only the entity with this ID.", valueName: "id"))
     var id: String?
 
     @Option(
         help: ArgumentHelp(
             """
-            Start after this feed position, or use `now` for new events only. If you give an entity's id, this is \
-            a revision.
+            Start after this feed position, or use `now` for new events only. When you follow a single entity, \
+            give a revision instead of a position.
             """,
             valueName: "position"))
     var after: String?
@@ -50,7 +50,10 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Continue from this consumer's position; --after only applies to a new consumer.",
+            """
+            Read as this named consumer, and continue from the position that the cluster has stored for it. \
+            --after applies only if the consumer is new.
+            """,
             valueName: "name"))
     var consumer: String?
 

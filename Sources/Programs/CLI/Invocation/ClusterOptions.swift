@@ -14,9 +14,8 @@ struct ClusterOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             """
-            The addresses of the cluster's nodes. One reachable node is enough. Default: HOLDFAST_CONNECT, or \
-            \(defaultAddress). \
-            You can repeat this option.
+            The addresses of the cluster's nodes. One reachable node is enough. Default: the environment variable \
+            HOLDFAST_CONNECT, or \(defaultAddress). You can repeat this option.
             """,
             valueName: "host:port[,host:port…]"))
     var connect: [String] = []

@@ -20,14 +20,20 @@ struct Alert {
         ProblemType.allCases.map(Alert.init) + [
             Alert(
                 name: "HoldfastDown", severity: "critical", delay: "1m", expression: down,
-                summary: "Prometheus can scrape no node",
-                advice: "Start the nodes. If they run, check the token and CA of the scrape job, whose name must "
-                    + "contain `holdfast`. If the cluster is gone for good, silence the alert for a day."),
+                summary: "Prometheus cannot scrape any node",
+                advice: """
+                    Start the nodes. If they are already running, check the token and CA certificate of the \
+                    Prometheus scrape job. The job's name must contain `holdfast`. If you have shut the cluster \
+                    down permanently, silence this alert for a day.
+                    """),
             Alert(
                 name: "HoldfastRequestsFailing", severity: "critical", delay: "5m",
                 expression: #"sum by (\#(cluster)) (rate(holdfast_requests_failed_total{outcome!="invalid"}[2m])) > 0"#,
                 summary: "requests keep failing",
-                advice: "Run `holdfast cluster status`. If it shows no problem, look for overload in the metrics."),
+                advice: """
+                    Run `holdfast cluster status`. If it shows no problem, check the metric \
+                    `holdfast_requests_refused_overload_total` for overload.
+                    """),
             Alert(
                 name: "HoldfastCertificateLastDays", severity: "critical", delay: "1m",
                 expression: "holdfast_tls_certificate_expiry_timestamp_seconds - time() < 2 * 86400",
@@ -35,25 +41,35 @@ struct Alert {
                 advice: ProblemType.certificateExpiring.advice),
             Alert(
                 name: "HoldfastArchiveLongBehind", severity: "critical", delay: "5m", expression: archiveLongBehind,
-                summary: "a restore from the archive would lose more than an hour, or is not possible",
+                summary: "a restore from the archive would lose more than an hour of data, or is not possible at all",
                 advice:
-                    "Repair the archive's problem, which `holdfast cluster status` shows. Until then, keep a recent "
-                    + "copy elsewhere with `holdfast cluster backup --to FOLDER`."),
+                    """
+                    Run `holdfast cluster status` to see what is wrong with the archive, and fix it. Until the \
+                    archive has caught up, take regular backups with `holdfast cluster backup --to DIRECTORY`.
+                    """),
             Alert(
                 name: "HoldfastDiskFilling", severity: "warning", delay: "30m",
                 expression: "predict_linear(holdfast_disk_free_bytes[6h], 86400) < 0 and holdfast_disk_free_bytes",
-                summary: "at this rate a disk is full within a day", advice: ProblemType.diskLow.advice),
+                summary: "a disk will be full within a day if it keeps filling at the current rate",
+                advice: ProblemType.diskLow.advice),
             Alert(
                 name: "HoldfastNodeNotScraped", severity: "warning", delay: "2m", expression: notScraped,
-                summary: "Prometheus cannot scrape a node that the others reach, and misses its disk and certificate",
+                summary:
+                    "Prometheus cannot scrape a running node, so that node's disk and certificate are not monitored",
                 advice: "Read the target's error in Prometheus. Check the node's HTTP port, tokens and certificate."),
             Alert(
                 name: "HoldfastNodeFlapping", severity: "warning", delay: "15s", expression: flapping,
                 summary: "a node has restarted three times, or was unreachable four times, within 30 minutes",
-                advice: "Read the node's log, and check its memory and network. Stop no other node meanwhile."),
+                advice: """
+                    Read the node's log, and check its memory and network. Do not stop any other node until this \
+                    one is stable.
+                    """),
             Alert(
                 name: "HoldfastRulesMismatch", severity: "warning", delay: "30m", expression: mismatch,
-                summary: "these rules are for another version than a node runs, and may miss problems",
+                summary: """
+                    a node runs a different version of Holdfast than these alert rules were written for, so the \
+                    rules may miss problems
+                    """,
                 advice: "Finish the upgrade, and load the rules that `holdfast manual alert-rules` prints."),
         ]
 

@@ -8,12 +8,12 @@ struct ManualCommand: ShowingCommand {
         commandName: "manual",
         abstract: "Print the manual page, or a page of the reference.",
         discussion: """
-            The manual page is in mdoc(7), and has the same text as --help: `holdfast manual | man -l -` shows it, and \
-            `holdfast manual > /usr/local/share/man/man1/holdfast.1` installs it. Pages of the reference are in \
-            Markdown.
+            The man page is in mdoc(7) format, and has the same text as --help. `holdfast manual | man -l -` shows \
+            it, and `holdfast manual > /usr/local/share/man/man1/holdfast.1` installs it. Pages of the reference \
+            are in Markdown.
             """)
 
-    @Argument(help: "A page of the reference.")
+    @Argument(help: "The reference page to print. Omit it to print the man page.")
     var page: ReferencePage?
 
     func run() throws {

@@ -49,10 +49,12 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
         [
             "# Settings of a node",
             """
-            A setting comes from the option `--SETTING`, else from the variable `HOLDFAST_SETTING` (capitals, and `_` \
-            for `-`), else from the file that `--config` names: JSON or YAML, with these names as keys. `node \
-            --print-config` shows each value and its source. For a list, the option's name is singular and you repeat \
-            it for each item (`--seed` for `seeds`). In an environment variable, commas separate the items.
+            You can give each setting as a command-line option (`--log-level`), as an environment variable \
+            (`HOLDFAST_LOG_LEVEL`), or as a key in a configuration file (`log-level`). Options override variables, \
+            and variables override the file. The file is JSON or YAML, and you name it with `--config`. `node \
+            --print-config` shows each value and where it came from. If a setting is a list, such as `seeds`, \
+            repeat its singular option (`--seed`) for each item. In an environment variable, commas separate the \
+            items.
             """,
             list(
                 Setting.all.map {
@@ -62,10 +64,11 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             list(Setting.otherVariables.map { (code($0.0), $0.1) }),
             "## Switches for tests",
             """
-            `crash-test` and Holdfast's own tests set these. Never set them for real data: a node warns of each at its \
-            start, and `doctor` reports it. An empty value or `0` is off.
+            `crash-test` and Holdfast's own tests set these environment variables. Never set them on a node with \
+            real data. A node logs a warning at startup if one is set, and `doctor` reports it. An empty value or \
+            `0` turns a switch off.
             """,
-            list(TestSwitch.allCases.map { (code($0.rawValue), "It \($0.effect).") }),
+            list(TestSwitch.allCases.map { (code($0.rawValue), "This switch \($0.effect).") }),
         ]
     }
 
@@ -97,9 +100,10 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
         return [
             "# Commands",
             """
-            This page describes every command of `\(root.commandName)` and its options. \
-            `\(root.commandName) COMMAND --help` prints the same information. `node` and `node repair` also take \
-            [each setting](settings.md) as an option. The [exit codes](errors.md#exit-codes) are the same for all commands.
+            This page describes every command of `\(root.commandName)` and its options. `\(root.commandName) \
+            COMMAND --help` prints the same information. `node` and `node repair` also take [each \
+            setting](settings.md) as an option. The [exit codes](errors.md#exit-codes) are the same for all \
+            commands. The [glossary](../concepts/glossary.md) defines terms such as kind, shard and journal.
             """,
             "## Common options",
             "Every command except `manual` takes `--json`. Commands that connect to a cluster take all of these options:",
@@ -112,16 +116,19 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static var ofErrors: [String] {
         let introduction = """
-            An error's code is `Failure.code` in Swift, and `error.code` in HTTP and `--json`. **Nothing was changed, \
-            unless its entry says so.** A failed request ends with the heading's exit code.
+            Every error has a stable code. You find it in `error.code` in HTTP responses and `--json` output, and \
+            in `Failure.code` in Swift. **A failed request has changed nothing, unless the error's description \
+            says otherwise.** The errors below are grouped by their HTTP status and by the exit code of the \
+            command line.
             """
         let errors = sections(ErrorCode.all) { error in
-            let exit = error.exits.first.map { "exit \($0)" }
-            return [error.status.map { "HTTP \($0)" } ?? "Without HTTP", exit].compactMap { $0 }.joined(separator: ", ")
+            let exit = error.exits.first.map { "exit code \($0)" }
+            return [error.status.map { "HTTP \($0)" } ?? "No HTTP status", exit].compactMap { $0 }.joined(
+                separator: ", ")
         } entry: { error in
             let exits = error.exits.dropFirst().map { "\($0)" }.joined(separator: ", ")
             return (
-                error.names.map(code).joined(separator: ", ") + (exits.isEmpty ? "" : " (or exit \(exits))"),
+                error.names.map(code).joined(separator: ", ") + (exits.isEmpty ? "" : " (can also exit with \(exits))"),
                 error.meaning
             )
         }
@@ -131,14 +138,15 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static var ofMetrics: [String] {
         let introduction = """
-            `GET /metrics` responds in Prometheus' text format. Counters begin at 0 when the node starts. The \
-            application's metrics (swift-metrics) follow the node's. The [alerts](alerts.md) cover what should wake you.
+            `GET /metrics` responds in Prometheus' text format. Counters begin at 0 when the node starts. If your \
+            application records metrics with swift-metrics, they appear after the node's own. [Alerts](alerts.md) \
+            describes the conditions that need an operator.
             """
         let metrics = sections(Metric.all) {
             "\($0.type.rawValue.capitalized)s"
         } entry: { metric in
             let labels = metric.labels.isEmpty ? "" : "{\(metric.labels.joined(separator: ","))}"
-            let alert = metric.concern.isEmpty ? "" : " **Check** if \(metric.concern)."
+            let alert = metric.concern.isEmpty ? "" : " \(metric.concern)"
             return (code(metric.name + labels), metric.meaning + alert)
         }
         return ["# Metrics", introduction] + metrics
@@ -146,12 +154,21 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static var ofAlerts: [String] {
         let introduction = """
-            The runbook for the alert rules in `deploy/monitoring`. In parentheses are the problem's name in \
-            `cluster status`, if it has one, and how long it must last before the alert fires.
+            This runbook explains each Prometheus alert in `deploy/monitoring`, and what to do when it fires. Most \
+            alerts correspond to a *problem*, which is a condition that the cluster detects itself. `holdfast \
+            cluster status` lists the current problems, each with a message that gives the details. The \
+            [glossary](../concepts/glossary.md) defines the other terms.
             """
-        let alerts = sections(Alert.all, heading: \.severity.capitalized) { alert in
-            let problem = alert.problem.map { code($0.rawValue) + ", " } ?? ""
-            return ("**\(alert.name)** (\(problem)\(alert.delay))", "\(alert.summary). \(alert.advice)")
+        func paragraphs(_ alert: Alert) -> [String] {
+            let cause = alert.problem.map { "the problem \(code($0.rawValue))" } ?? "this condition"
+            let summary = alert.summary.prefix(1).uppercased() + String(alert.summary.dropFirst())
+            return [
+                "### \(alert.name)", "\(summary). The alert fires when \(cause) has lasted for \(alert.delay).",
+                alert.advice,
+            ]
+        }
+        let alerts = Dictionary(grouping: Alert.all, by: \.severity).sorted { $0.key < $1.key }.flatMap {
+            ["## \($0.key.capitalized)"] + $0.value.flatMap(paragraphs)
         }
         return ["# Alerts", introduction] + alerts
     }
@@ -171,7 +188,6 @@ extension CommandHelp.Argument {
                 sentences.append("Values: `\(allValues.joined(separator: "`, `"))`.")
             }
             if let defaultValue, !defaultValue.isEmpty { sentences.append("The default is `\(defaultValue)`.") }
-
         }
         return sentences.filter { !$0.isEmpty }.joined(separator: " ")
     }

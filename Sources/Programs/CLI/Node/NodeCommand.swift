@@ -16,16 +16,16 @@ struct NodeCommand: AsyncParsableCommand {
                 ? "Run a node that serves counters, and also ledgers if --kinds includes them."
                 : "Run a node with the entities of this program.",
             discussion: """
-                On an empty data directory, the node creates a new cluster, or joins the cluster of its --seed nodes, \
-                waiting for them if necessary. With --found, nodes that name each other as seeds create a cluster \
-                together. A node with data finds its cluster by itself.
+                On an empty data directory, the node creates a new cluster, or joins the cluster of its --seed \
+                nodes, waiting for them if necessary. With --found, nodes that name each other as seeds create a \
+                cluster together. A node that already has data rejoins its cluster automatically.
 
                 Options override environment variables (HOLDFAST_LISTEN for --listen), which override the \
                 configuration file. --print-config shows the result.
 
                 Prints `ready` on standard output once the node serves requests, and logs to standard error. On \
-                SIGTERM or SIGINT it hands over its shards, flushes, and exits with 0. A second signal ends it at \
-                once.
+                SIGTERM or SIGINT the node transfers the leadership of its shards, flushes its journal, and exits \
+                with 0. A second signal stops it immediately.
                 """,
             subcommands: [NodeRepair.self])
     }
@@ -96,7 +96,8 @@ struct NodeRepair: AsyncParsableCommand {
             deleted. A new node joins and copies the replicas from its peers, and the old node is removed from the \
             cluster. Then start the node as before.
 
-            Nothing is changed unless each of the old node's shards has a majority without it.
+            The repair starts only if every shard of the old node still has a majority of its replicas on other \
+            nodes.
             """)
 
     @OptionGroup var options: NodeOptions

@@ -113,20 +113,30 @@ extension Setting {
         Setting(
             "found", \.found, .flag, sets: \.node.foundsAsFirstSeed,
             """
-            Set this on all nodes of a new cluster. The first seed creates the cluster once all seeds are running \
-            with empty data directories.
+            Bootstrap a new cluster from the nodes in the list of seeds. Set this on all of those nodes. The first \
+            seed creates the cluster once all seeds are running with empty data directories.
             """
         ),
         Setting(
             "heal", \.heal, .flag, defaultText: "false",
-            "After joining on an empty data directory, remove the unreachable node that had this node's address."),
+            """
+            Automatically replace a node that lost its disk. If this node joins with an empty data directory, it \
+            removes the unreachable node that previously had the same address.
+            """),
         Setting("name", \.name, .text, "name", sets: \.node.name, "The node's name; generated if not set."),
         Setting(
-            "zone", \.zone, .text, "name", "The node's rack or data centre; a shard's replicas go to different zones."
+            "zone", \.zone, .text, "name",
+            """
+            The node's failure domain, such as its rack or data centre. The cluster places a shard's replicas \
+            in different zones.
+            """
         ) { $0.node.engine.zone = $1 },
         Setting(
             "preferred-zone", \.preferredZone, .text, "name",
-            "The zone whose nodes lead the shards while they are up. Use the same value on every node."
+            """
+            The zone in which to place the shards' leaders, as long as its nodes are available. Use the same value \
+            on every node.
+            """
         ) { $0.node.engine.preferredZone = $1 },
         Setting(
             "copy-bytes-per-second", \.copyBytesPerSecond, .number(1 << 16...1 << 40), "bytes",
@@ -141,14 +151,14 @@ extension Setting {
         Setting(
             "tagged-kinds", \.taggedKinds, .text, "names",
             """
-            The kinds to create with tags, separated by commas. Ids with the same tag, such as a:@acme and \
-            b:@acme, share a shard, which atomic requests require. An existing kind gets tags only through \
-            `journal restore --tagged-kinds`.
+            The kinds to create with tags enabled, separated by commas. A tag is a part of an ID, such as @acme in \
+            credit:@acme. Entities with the same tag are stored in the same shard, so one atomic request can \
+            change them together. To enable tags for an existing kind, use `journal restore --tagged-kinds`.
             """
         ) { $0.node.taggedKinds = Set(NodeSettings.names(in: $1)) },
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
-            defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
+            defaultText: "the cluster's current number, or \(NodeRun.shardsByDefault)",
             """
             The number of shards for each new kind. Only `journal restore --shards` can change it later, and you \
             need not update this setting after such a restore.
@@ -156,13 +166,16 @@ extension Setting {
         Setting(
             "retain", \.retain, .number(0...1 << 40), "entries",
             """
-            Keep this many of each shard's newest log entries, and all entries after its checkpoint. Without it, \
-            the whole history is kept.
+            Delete old history, and keep only this many of each shard's newest log entries. Entries after the \
+            shard's latest checkpoint are always kept. By default, the whole history is kept.
             """
         ) { $0.node.engine.retainedEntries = $1 },
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
-            "With --retain, keep up to this many more entries for consumers that have not acknowledged them."),
+            """
+            How many log entries a shard may keep beyond the --retain limit because a consumer has not processed \
+            them yet.
+            """),
         Setting(
             "archive", \.archive, .text, "dir|url",
             """
@@ -181,7 +194,7 @@ extension Setting {
         Setting(
             "archive-erase-within", \.archiveEraseWithin, .text, "time",
             defaultText: "\(Period(seconds: ArchiveSettings().eraseWithin.components.seconds))",
-            "How soon an erased entity is removed from the archive's objects."),
+            "The deadline for removing an entity's data from the archive after the entity was erased."),
         Setting("s3-endpoint", \.s3Endpoint, .text, "url", "The archive's S3 server, if it is not Amazon's."),
         Setting("s3-region", \.s3Region, .text, "name", "The region of the archive's bucket."),
         Setting(
@@ -202,7 +215,10 @@ extension Setting {
         Setting(
             "checkpoint-entries", \.checkpointEntries, .number(1...1 << 30), "entries",
             sets: \.node.engine.checkpointEntries,
-            "Write a shard's checkpoint after this many entries; a restart replays only later ones."),
+            """
+            The number of log entries between two checkpoints, which are snapshots of a shard's states. After a \
+            restart, a node replays only the entries since the last checkpoint.
+            """),
         Setting(
             "entity-memory-bytes", \.entityMemoryBytes, .number(1 << 20...1 << 40), "bytes",
             defaultText: "1/8 of the memory, up to 1 GiB",
@@ -215,14 +231,15 @@ extension Setting {
             "state-bytes-max", \.stateBytesMax, .number(1 << 10...1 << 29), "bytes",
             sets: \.node.engine.shard.stateBytesMax,
             """
-            The maximum size of an entity's state as JSON. A command that would grow a state beyond it fails. The \
-            setting of the shard's leader applies.
+            The maximum size of an entity's state as JSON. A command that would grow a state beyond it fails. If \
+            nodes have different values, each shard uses the value of its leader.
             """),
         Setting(
             "keys-max", \.keysMax, .number(1 << 18...1 << 32), "n", sets: \.node.engine.shard.keysMax,
             """
-            The maximum number of idempotency keys that a shard remembers. Commands with further keys get status \
-            503. The setting of the shard's leader applies.
+            The maximum number of idempotency keys that a shard remembers. Once the limit is reached, commands \
+            with a new key get status 503. If nodes have different values, each shard uses the value of its \
+            leader.
             """),
         Setting(
             "log-level", \.logLevelName, .word(Logger.Level.allCases.map(\.rawValue)), "level",
@@ -236,21 +253,21 @@ extension Setting {
         ) { $0.node.startTimeout = .seconds($1) },
         Setting(
             "join-timeout-seconds", \.joinTimeoutSeconds, time, "seconds", sets: \.node.joinTimeout.wholeSeconds,
-            "How long a node on an empty data directory looks for its seeds before it gives up."),
+            "How long a node with an empty data directory tries to reach its seed nodes before it gives up."),
         Setting(
             "hand-over-timeout-seconds", \.handOverTimeoutSeconds, time, "seconds",
             sets: \.node.handOverTimeout.wholeSeconds,
-            "How long a stopping node may take to hand over its shards."),
+            "How long a stopping node may take to transfer the leadership of its shards to other nodes."),
         Setting(
             "heartbeat-interval-milliseconds", \.heartbeatIntervalMilliseconds, time, "ms",
             sets: \.node.engine.raft.heartbeatInterval.wholeMilliseconds,
-            "The time between a leader's heartbeats; at most half of the election timeout."),
+            "The time between a leader's heartbeats. It must be at most half of the election timeout."),
         Setting(
             "election-timeout-milliseconds", \.electionTimeoutMilliseconds, time, "ms",
             sets: \.node.engine.raft.electionTimeout.wholeMilliseconds,
             """
-            Replicas that hear nothing from their shard's leader for this long, or up to twice as long, elect a \
-            new leader.
+            How long a follower waits to hear from its leader before it starts an election. The actual wait is a \
+            random time between this value and twice this value.
             """
         ),
         Setting(

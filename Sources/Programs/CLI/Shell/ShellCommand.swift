@@ -13,7 +13,8 @@ struct ShellCommand: AsyncParsableCommand {
         discussion: """
             Type `help` to list the shell's commands. Edit a line with the arrow keys, Ctrl-A/E/K/U/W and Tab. The \
             history is kept in ~/.holdfast_history, or in the file that HOLDFAST_HISTORY names. An empty value \
-            disables the file. Lines may also be piped in; then the exit code is that of the last one that failed.
+            disables the file. Lines may also be piped in. The shell then exits with the code of the last command \
+            that failed.
             """)
 
     @OptionGroup var cluster: ClusterOptions

@@ -10,7 +10,7 @@ struct SimulateCommand: AsyncParsableCommand {
         commandName: "simulate",
         abstract: "Simulate whole clusters with injected faults, and check all invariants after every step.",
         discussion: """
-            Each seed is one run: a cluster of three to seven nodes on the production core, with simulated disks, \
+            Each simulation runs the production code in a cluster of three to seven nodes, with simulated disks, \
             network, clocks and callers. The same seed gives the same run, on every machine. The exit code is 0 if \
             every invariant held; otherwise the seed is printed, with the command that runs it again.
 
@@ -22,13 +22,17 @@ struct SimulateCommand: AsyncParsableCommand {
     @Option(number: "Run one simulation with this random seed.")
     var seed: UInt64?
 
-    @Option(number: "Run this many seeds. Default: 100.", in: 1...100_000_000)
+    @Option(number: "Run this many simulations, each with a different random seed. Default: 100.", in: 1...100_000_000)
     var seeds: Int?
 
     @Option(number: "The first seed that --seeds runs. Default: 1.")
     var from: UInt64 = 1
 
-    @Flag(help: "Instead of running seeds, visit every state of a small group of three nodes, breadth first.")
+    @Flag(
+        help: """
+            Instead of running random simulations, explore every reachable state of a three-node Raft group, breadth \
+            first.
+            """)
     var exhaustive = false
 
     @Option(
