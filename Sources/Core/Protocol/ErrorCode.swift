@@ -283,7 +283,8 @@ package struct ErrorCode: Sendable {
             "unfinished", 504, [75],
             """
             The command took effect, but its messages or effects are still pending. Retry with the same \
-            idempotency key to keep waiting for them.
+            idempotency key to keep waiting for them. `cluster move` and `cluster remove` report this code if they \
+            time out while the operation continues.
             """),
         ErrorCode("unknown-command", 404, [66], "The kind has no such command."),
         ErrorCode(

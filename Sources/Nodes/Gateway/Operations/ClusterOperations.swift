@@ -22,7 +22,8 @@ extension HTTPOperation {
             role: .operate, label: "cluster", responses: .read(.record(["acts": .objects]))
         ) { Answer(json: ["acts": try await $0.backend.acts(timeout: $0.timeout).map(ActDocument.init)]) },
         HTTPOperation(
-            .post, "/v1/cluster/move", id: "move", "Make a node the leader of a shard",
+            .post, "/v1/cluster/move", id: "move",
+            "Make a node the leader of a shard, or let the cluster choose if `node` is null",
             role: .operate,
             body: .required(
                 .record(["shard": .matching(JSONValue.shardPattern)], optional: ["node": .nullable(nodeID)])),

@@ -16,7 +16,8 @@ extension HTTPOperation {
             responses: .read(
                 .record(["entities": .list(of: listedEntity), "next": .nullable(.text)], optional: ["note": .text]),
                 """
-                The body contains one page of entities
+                The body contains one page of entities, and `next` is null on the last page. With `select`, each \
+                state contains only the selected data
                 """),
             handler: list),
         HTTPOperation(
@@ -42,7 +43,7 @@ extension HTTPOperation {
                         "groups": .list(of: aggregateGroup),
                     ]
                 ).named("Aggregate"),
-                "The body contains the result over all shards"),
+                "The body contains the result over all shards. `min` and `max` are null if no entity has a value"),
             handler: aggregate),
         HTTPOperation(
             .get, "/v1/entities/{kind}/{id}", id: "{kind}-state", "Read an entity's current or earlier state",

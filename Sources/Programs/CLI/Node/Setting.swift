@@ -158,7 +158,7 @@ extension Setting {
         ) { $0.node.taggedKinds = Set(NodeSettings.names(in: $1)) },
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
-            defaultText: "the cluster's current number, or \(NodeRun.shardsByDefault)",
+            defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
             """
             The number of shards for each new kind. Only `journal restore --shards` can change it later, and you \
             need not update this setting after such a restore.
