@@ -47,6 +47,17 @@ import Testing
         #expect(renamed.stored(as: ["taken"]) == ["taken"])
     }
 
+    @Test(arguments: [
+        (#"{"tip":5}"#, #"{"extra":5}"#), (#"{"tip":5,"extra":null}"#, #"{"extra":5}"#),
+        (#"{"extra":7}"#, #"{"extra":7}"#), (#"{"tip":5,"extra":7}"#, #"{"tip":5,"extra":7}"#), ("{}", "{}"),
+    ])
+    func `renaming a field never discards a value`(line: String, expected: String) throws {
+        func event(_ line: String) -> [UInt8] { Array(#"{"paid":{"tip":1,"lines":[\#(line)]}}"#.utf8) }
+        let upcasts: Upcasts = [.renameField("paid.lines.*.tip", to: "extra", in: 2)]
+        #expect(try upcasts.upcast(event(line), of: 1) == [event(expected)])
+        #expect(try upcasts.upcast(event(line), of: 2) == [event(line)])
+    }
+
     @Test func `an upcast that throws names its event`() throws {
         struct Lost: Error {}
         let upcasts: Upcasts = [.change("added", in: 2) { _ in throw Lost() }]

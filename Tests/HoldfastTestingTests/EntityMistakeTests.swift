@@ -33,6 +33,11 @@ import Testing
             ])
     }
 
+    @Test func `a misspelt name in the renaming of a field fails the schema check`() throws {
+        #expect(try flaw(of: Second<Renamed, WrongSource>.self).contains("“deposited.tip”"))
+        #expect(try flaw(of: Second<Renamed, WrongTarget>.self).contains("“deposited.gratiuty”"))
+    }
+
     @Test func `the schema check looks into collections`() throws {
         struct Shorter: Codable { var id: UUID, at: Date }
         struct Different: Codable { var key: UUID, at: Date, note: String? }
@@ -105,12 +110,15 @@ private enum NoUpcasts: UpcastList { static let upcasts: Upcasts = [] }
 private enum Dropping: UpcastList { static let upcasts: Upcasts = [.dropField("deposited.tip", in: 2)] }
 
 private enum Moving: UpcastList {
-    static let upcasts: Upcasts = [
-        .change("deposited", in: 2) { fields in
-            if let tip = fields["tip"] { fields["gratuity"] = tip }
-            fields["tip"] = nil
-        }
-    ]
+    static let upcasts: Upcasts = [.renameField("deposited.tip", to: "gratuity", in: 2)]
+}
+
+private enum WrongSource: UpcastList {
+    static let upcasts: Upcasts = [.renameField("deposited.tpi", to: "gratuity", in: 2)]
+}
+
+private enum WrongTarget: UpcastList {
+    static let upcasts: Upcasts = [.renameField("deposited.tip", to: "gratiuty", in: 2)]
 }
 
 private enum Splitting: UpcastList {

@@ -11,6 +11,7 @@ public import HoldfastJSON
 ///     .change("itemAdded", in: 2) { $0["quantity"] = $0["quantity"] ?? 1 },
 ///     .split("paidAndSent", in: 3) { [("paid", $0), ("sent", [:])] },
 ///     .drop("viewed", in: 3),
+///     .renameField("itemAdded.sku", to: "article", in: 3),
 ///     .dropField("itemAdded.coupon", in: 3),
 /// ]
 /// ```
@@ -53,7 +54,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
             switch step.body {
             case .rename(let name) where !stored.contains(name): break
             case .rename, .split: stored.insert(step.name)
-            case .change, .drop, .dropField: break
+            case .change, .drop, .renameField, .dropField: break
             }
         }
         return stored
@@ -62,7 +63,7 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     /// Descriptions of the changes that none of these events uses.
     package func unused(by events: [(event: JSONValue, version: UInt32)]) -> [String] {
         // The events may lack an optional field. A misspelt path is found anyway, because its field stays unread.
-        var unused = Set(steps.indices.filter { !steps[$0].dropsField })
+        var unused = Set(steps.indices.filter { !steps[$0].namesField })
         for (event, version) in events {
             var forms = [event]
             for (index, step) in steps.enumerated() where step.version > version {
@@ -116,7 +117,7 @@ package struct EventUpcaster: Sendable {
 
 /// One change of an event. `in` is the first version that no longer writes the old event.
 public struct Upcast: Sendable {
-    /// The event's name, or the path of a dropped field.
+    /// The event's name, or the path of a renamed or dropped field.
     let name: String
     let version: UInt32
     let body: Body
@@ -126,6 +127,7 @@ public struct Upcast: Sendable {
         case change(@Sendable (inout JSONObject) throws -> Void)
         case split(@Sendable (JSONObject) throws -> [(String, JSONObject)])
         case drop
+        case renameField(String)
         case dropField
     }
 
@@ -153,6 +155,19 @@ public struct Upcast: Sendable {
         Upcast(name: name, version: version, body: .drop)
     }
 
+    /// Gives a field of stored events a new name.
+    ///
+    /// Prefer this to `change`, because it never discards a value. If either name is misspelt, or an event has values
+    /// under both names, the value stays in a field that no code reads, which `check` and `checkSchema` report.
+    ///
+    /// - Parameters:
+    ///   - path: the path of the old field, as for ``dropField(_:in:)``: `deposited.tip`.
+    ///   - newName: the new name without a path: `gratuity`.
+    ///   - version: the first version that no longer writes the old field.
+    public static func renameField(_ path: String, to newName: String, in version: UInt32) -> Upcast {
+        Upcast(name: path, version: version, body: .renameField(newName))
+    }
+
     /// Declares that a field of stored events is no longer needed. Without this, `check` and `checkSchema` fail for a
     /// stored field that the code does not read, and nodes log a warning.
     ///
@@ -164,16 +179,21 @@ public struct Upcast: Sendable {
         Upcast(name: path, version: version, body: .dropField)
     }
 
-    fileprivate var dropsField: Bool { if case .dropField = body { true } else { false } }
+    fileprivate var namesField: Bool {
+        switch body {
+        case .renameField, .dropField: true
+        case .rename, .change, .split, .drop: false
+        }
+    }
 
     fileprivate func concerns(_ event: JSONValue) -> Bool {
-        if dropsField { return event.hasField(name) }
+        if namesField { return event.hasField(name) }
         return event.object.map { $0.count == 1 && $0.members[0].key == name } ?? false
     }
 
     /// A quick check of the first bytes, so that events without changes need not be parsed.
     fileprivate func mayConcern(_ event: [UInt8]) -> Bool {
-        if dropsField { return (try? JSONValue.parse(event)).map(concerns) ?? false }
+        if namesField { return (try? JSONValue.parse(event)).map(concerns) ?? false }
         var name = name
         return name.withUTF8 { name in
             let end = 2 + name.count
@@ -197,12 +217,31 @@ public struct Upcast: Sendable {
                 return [.object([name: .object(members)])]
             case .split(let parts): return try parts(members).map { .object([$0.0: .object($0.1)]) }
             case .drop: return []
+            case .renameField(let newName): return [event.renamingField(name, to: newName)]
             case .dropField: return [event.removingField(name)]
             }
         } catch {
             throw JSONError(
                 .invalidValue, "the change of the event “\(name)” in version \(version) fails: \(error)", cause: error)
         }
+    }
+}
+
+extension JSONValue {
+    /// The value with the fields at `path` renamed, except where that would overwrite another value.
+    fileprivate func renamingField(_ path: String, to newName: String) -> JSONValue {
+        func renaming(in value: JSONValue, under key: String) -> JSONValue {
+            guard let step = [key + ".", "*."].first(where: path.hasPrefix) else { return value }
+            return value.renamingField(String(path.dropFirst(step.count)), to: newName)
+        }
+        if let array { return .array(array.map { renaming(in: $0, under: "*") }) }
+        guard let members = object?.members else { return self }
+        var fields = JSONObject(members.map { ($0.key, renaming(in: $0.value, under: $0.key)) })
+        if let value = fields[path], fields[newName]?.isNull ?? true {
+            fields[path] = .none
+            fields[newName] = value
+        }
+        return .object(fields)
     }
 }
 
