@@ -32,7 +32,9 @@ import Testing
         let run = EngineOutputs.EffectRun(
             group: GroupID(1), work: 1, effect: "print", payload: [1], entity: "a", key: "shop/0-1-7")
         let (loop, reports) = (loop, reports)
-        try await loop.executeInContext { EffectAttempt.begin(handler, run, on: loop) { reports.add($0) } }
+        try await loop.executeInContext {
+            EffectAttempt.begin(handler, run, on: loop, among: RunningEffects()) { reports.add($0) }
+        }
     }
 
     /// A handler's end reaches the loop some time after it: runs the loop until it is reported.

@@ -1,4 +1,5 @@
 import Holdfast
+import HoldfastProcesses
 import Synchronization
 import TestSupport
 import Testing
@@ -59,7 +60,14 @@ import Testing
         calls["atomically"] = { try await counters.atomically(commands) }
         calls["erase"] = { try await counters["gone"].erase() }
         calls["erase many"] = { try await counters.prepareErasure(prefix: "gone").erase() }
-        calls["fence"] = { try await cluster.liftFence(GroupID(1), on: NodeID(1), backup: 1, timeout: .seconds(1)) }
+        calls["fence"] = {
+            // The pause lets commands through between two fences.
+            try? await Task.sleep(for: .milliseconds(200))
+            return try await cluster.fence(GroupID(1), on: NodeID(1), backup: 1, milliseconds: 1, timeout: .seconds(1))
+        }
+        calls["lift fence"] = {
+            try await cluster.liftFence(GroupID(1), on: NodeID(1), backup: 1, timeout: .seconds(1))
+        }
         for name in ["single", "shared"] {
             calls["\(name) consumer"] = {
                 let consumer = counters.changes(as: name, shared: name == "shared")
@@ -73,6 +81,9 @@ import Testing
     private func inspections(of node: Node) -> [String: Call] {
         var calls: [String: Call] = [:]
         calls["lookup"] = { try await node.entities(Counter.self, timeout: Self.forever) }
+        calls["connect"] = {
+            try await withCluster(at: [node.address], timeout: .milliseconds(200), logger: node.logger) { _ in }
+        }
         calls["ready"] = { try await node.waitUntilReady() }
         calls["serving"] = { try await node.waitUntilServing() }
         calls["obstacles"] = { await node.obstacles() }
@@ -164,6 +175,76 @@ import Testing
                 #expect(allowed.contains(balance))
             }
         }
+    }
+
+    @Test(arguments: [false, true], [1, 2, 3] as [UInt64])
+    func `a cancelled start ends, and leaves the data directory free`(hasSeed: Bool, seed: UInt64) async throws {
+        var random = RandomGenerator(seed: seed)
+        let directory = NodeDirectory()
+        var configuration = directory.configuration()
+        configuration.joinTimeout = Self.forever
+        if hasSeed { configuration.seeds = ["127.0.0.1:\(try FreePorts.pick(1)[0])"] }
+        let start = Task { [configuration] in try await Node.start(configuration) }
+        try await Task.sleep(for: .milliseconds(Int.random(in: 0...50, using: &random)))
+        start.cancel()
+        let node = try? await start.value
+        #expect(node == nil || !hasSeed)
+        await node?.stop()
+        try await withNode(directory.configuration()) { try await $0.waitUntilReady() }
+    }
+
+    @Test func `a cancelled feed does not yield the changes that it has fetched`() async throws {
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration()) { node in
+            let counters = try await node.entities(Counter.self, shards: 1)
+            for _ in 1...3 { try await counters["a"].send(Counter.Increment(by: 1)) }
+            let reader = Task {
+                var count = 0
+                for try await _ in counters.changes() {
+                    count += 1
+                    withUnsafeCurrentTask { $0?.cancel() }
+                }
+                return count
+            }
+            #expect(try await reader.value == 1)
+        }
+    }
+
+    /// Sends changes to a client whose node has stopped. As without a majority, only reads get a response.
+    private struct ReadsOnly: ClusterAccess {
+        let node: Node
+        let unreachable: Cluster
+        let changeBegan = Latch()
+
+        func perform(_ request: HoldfastRequest, timeout: Duration) async -> HoldfastResponse {
+            guard case .command = request else { return await node.perform(request, timeout: timeout) }
+            changeBegan.open()
+            return await unreachable.perform(request, timeout: timeout)
+        }
+
+        func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
+            try await node.entities(kind, shards: shards)
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a cancelled consumer ends although its claim gets no response`(isShared: Bool) async throws {
+        let stopped = NodeDirectory()
+        let client = try await withNode(stopped.configuration()) { node in
+            try await node.waitUntilReady()
+            return try await Cluster.connect(to: [node.address])
+        }
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration()) { node in
+            _ = try await node.entities(Counter.self, shards: 1)
+            let cluster = ReadsOnly(node: node, unreachable: client)
+            let counters = EntityCollection<Counter>(channel: cluster, timeout: Self.forever)
+            let reader = Task { try await counters.changes(as: "reader", shared: isShared).contains { _ in true } }
+            try await cluster.changeBegan.wait()
+            reader.cancel()
+            #expect(try await !reader.value)
+        }
+        await client.close()
     }
 
     @Test func `a feed ends quietly when it is cancelled, and throws when its client is closed`() async throws {

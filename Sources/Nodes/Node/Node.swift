@@ -223,6 +223,8 @@ public final class Node: ClusterAccess, Service {
     /// until the shards are transferred. Those still in flight then end as *not committed* or *outcome unknown*, and
     /// later ones fail at once with the code `.closed`.
     ///
+    /// Effect handlers may run until `handOverTimeout` ends. They are then cancelled, and get one more second to return.
+    ///
     /// If the cluster has an archive, it waits up to `handOverTimeout` until that has all answered commands. It logs a
     /// warning if some may be missing there.
     public func stop() async { await beginStop(handingOver: true).value }
@@ -257,7 +259,9 @@ public final class Node: ClusterAccess, Service {
         archiving.withLock { $0 }?.cancel()
         while clock.now < end {
             let isBusy = try? await onLoop {
-                !$0.hasStopped && ($0.engine.isHandingOver || $0.engine.isWriting || $0.engine.isCheckpointing)
+                !$0.hasStopped
+                    && ($0.engine.isHandingOver || $0.engine.isWriting || $0.engine.isCheckpointing
+                        || !$0.runningEffects.isEmpty)
             }
             guard isBusy ?? false else { break }
             try? await clock.sleep(for: .milliseconds(10))
@@ -281,6 +285,14 @@ public final class Node: ClusterAccess, Service {
             core.value.node = nil
             return core.value.transport.close()
         }.get()
+        // The loop has stopped, so an error that the cancellation causes is not recorded as the effect's result.
+        if let effects = try? await onLoop({ $0.runningEffects }), case let count = await effects.cancelAndWait(),
+            count > 0
+        {
+            logger.warning(
+                "effect handlers are still running after their cancellation; their effects will be run again",
+                metadata: ["handlers": "\(count)"])
+        }
         for task in tasks { await task?.value }
         let error = await BlockingThread.value("holdfast-close") { [journal] in journal.close() }
         ready.open(.failure(NodeError(.fault, "the node was stopped before it was ready")))

@@ -35,7 +35,7 @@ package struct ConsumerTable: Sendable {
         _ = try await questions(feed)
         let command = ConsumerRecord.Open(
             feed: feed, reader: Self.ownProcess(), start: try await position(at: start, in: feed)?.description)
-        let lease = try await sendRegistering(command, to: name)
+        let lease = try await sendRegistering(command, to: name, isCancellable: true)
         return ConsumerLease(
             table: self, name: name, number: lease.number,
             position: try lease.position.map { (text) throws(Failure) in try FeedPosition(text) })
@@ -55,7 +55,8 @@ package struct ConsumerTable: Sendable {
     }
 
     func share(_ command: ConsumerRecord.Share, of name: String) async throws(Failure) -> ConsumerRecord.Assignment {
-        try await sendRegistering(command, to: name)
+        // An acknowledgement must be carried out in a cancelled task too, so that clean-up code can send it.
+        try await sendRegistering(command, to: name, isCancellable: command.position == nil)
     }
 
     func leave(_ name: String, _ member: String) async throws(Failure) {
@@ -160,9 +161,11 @@ package struct ConsumerTable: Sendable {
         try await records.channel.questions(about: kind, timeout: records.timeout)
     }
 
-    private func send<C: Command<ConsumerRecord>>(_ command: C, to name: String) async throws(Failure) -> C.Reply
+    private func send<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool = false)
+        async throws(Failure) -> C.Reply
     where C.Refusal == ConsumerRefusal {
-        do throws(CommandError<ConsumerRefusal>) { return try await records[name].send(command).reply } catch {
+        let record = isCancellable ? records[name].withCancellation() : records[name]
+        do throws(CommandError<ConsumerRefusal>) { return try await record.send(command).reply } catch {
             switch error {
             case .refused(let refusal): throw Self.failure(refusal, name)
             case .notCommitted(let failure): throw failure
@@ -174,19 +177,28 @@ package struct ConsumerTable: Sendable {
     }
 
     /// The first use of a consumer registers the kind.
-    private func sendRegistering<C: Command<ConsumerRecord>>(_ command: C, to name: String) async throws(Failure)
+    private func sendRegistering<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool)
+        async throws(Failure)
         -> C.Reply where C.Refusal == ConsumerRefusal
     {
-        do throws(Failure) { return try await send(command, to: name) } catch {
+        do throws(Failure) { return try await send(command, to: name, isCancellable: isCancellable) } catch {
             guard error.code == .unknownKind else { throw error }
             try await register()
-            return try await send(command, to: name)
+            return try await send(command, to: name, isCancellable: isCancellable)
         }
     }
 
     private func register() async throws(Failure) {
         let command = DirectoryCommand.registerKind(name: ConsumerRecord.kind, shards: Self.shards, replication: nil)
-        _ = try await records.channel.change(command, timeout: records.timeout)
+        // A change of the directory cannot be cancelled, but a cancelled reader need not wait for it.
+        let registered = Latch()
+        Task {
+            do {
+                _ = try await records.channel.change(command, timeout: records.timeout)
+                registered.open()
+            } catch { registered.open(.failure(error)) }
+        }
+        do { try await registered.wait() } catch { throw error as? Failure ?? .cancelled }
         // The other nodes learn of it a moment later.
         _ = try await questions(ConsumerRecord.kind)
     }

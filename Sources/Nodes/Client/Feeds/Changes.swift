@@ -124,6 +124,7 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         /// The next change; nil after the task was cancelled.
         @inlinable
         public mutating func next(isolation actor: isolated (any Actor)?) async throws -> Change<E>? {
+            if Task.isCancelled { return nil }
             if count == batch.count { guard try await fill() else { return nil } }
             defer { count += 1 }
             return batch[count]

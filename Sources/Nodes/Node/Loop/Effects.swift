@@ -3,6 +3,7 @@ public import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import NIOCore
+internal import Synchronization
 
 /// The handlers of entities' effects, by the effects' names.
 ///
@@ -22,6 +23,7 @@ internal import NIOCore
 /// | throws ``EffectFailure/later(_:)`` | is retried after exactly that time |
 /// | throws ``EffectFailure/givenUp(_:)`` | waits for an operator; if the entity gave a `failed` command, that follows instead |
 /// | does not return within 60 seconds | is retried, and the handler's task is cancelled. If the handler returns after all, the effect is done |
+/// | is still running when a stopping node's `handOverTimeout` ends | is retried by the shard's next leader, and the handler's task is cancelled |
 /// | crashes the process | is retried by the shard's next owner, five seconds after it takes over. `effects pause` stops that until the handler is repaired |
 ///
 /// So two attempts may run at the same time, after a time-out or a change of owner. Pass the key on to systems that
@@ -72,6 +74,37 @@ public enum EffectFailure: Error, Hashable, Sendable {
     case later(Duration)
 }
 
+/// The tasks of the handlers that have not returned, including those that have exceeded their time limit.
+final class RunningEffects: Sendable {
+    private let tasks = Mutex<[UInt64: Task<Void, Never>]>([:])
+    private let lastKey = Atomic<UInt64>(0)
+
+    /// How long a closing node waits for cancelled handlers. One may ignore that, or be waiting for `stop()` itself.
+    private static let cleanUpTime = Duration.seconds(1)
+
+    var isEmpty: Bool { tasks.withLock { $0.isEmpty } }
+
+    fileprivate func start(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+        let key = lastKey.add(1, ordering: .relaxed).newValue
+        return tasks.withLock { running in
+            let task = Task {
+                await body()
+                self.tasks.withLock { $0[key] = nil }
+            }
+            running[key] = task
+            return task
+        }
+    }
+
+    /// - Returns: how many handlers are still running.
+    func cancelAndWait() async -> Int {
+        for task in tasks.withLock({ Array($0.values) }) { task.cancel() }
+        let end = ContinuousClock.now + Self.cleanUpTime
+        while !isEmpty, ContinuousClock.now < end { try? await Task.sleep(for: .milliseconds(5)) }
+        return tasks.withLock { $0.count }
+    }
+}
+
 /// One call of a handler, which is application code and may never return.
 enum EffectAttempt {
     /// A longer attempt has failed, and its task is cancelled.
@@ -85,11 +118,11 @@ enum EffectAttempt {
     ///     returns without an error after that.
     static func begin(
         _ handler: @escaping EffectHandlers.Handler, _ run: EngineOutputs.EffectRun, on loop: any EventLoop,
-        then report: @escaping @Sendable (EffectEnd) -> Void
+        among running: RunningEffects, then report: @escaping @Sendable (EffectEnd) -> Void
     ) {
         // Nil after the result is reported.
         let timeout = NIOLoopBoundBox<Scheduled<Void>?>(nil, eventLoop: loop)
-        let handling = Task {
+        let handling = running.start {
             let end = await end(of: handler, run)
             loop.execute {
                 let isInTime = timeout.value != nil
@@ -134,7 +167,7 @@ extension NodeLoop {
             guard let node else { throw EffectFailure.later(.milliseconds(100)) }
             try await handler(payload, call, node)
         }
-        EffectAttempt.begin(attempt, run, on: loop) { end in bound.value.effectEnded(run, end) }
+        EffectAttempt.begin(attempt, run, on: loop, among: runningEffects) { end in bound.value.effectEnded(run, end) }
     }
 
     private func effectEnded(_ run: EngineOutputs.EffectRun, _ end: EffectEnd) {

@@ -59,6 +59,7 @@ final class NodeLoop {
     let watchdog: Watchdog
     /// Performs the effects that entities ask for.
     var effects = EffectHandlers()
+    let runningEffects = RunningEffects()
     /// For the handlers of effects; set until the node closes.
     var node: Node?
 

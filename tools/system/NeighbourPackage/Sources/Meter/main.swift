@@ -21,7 +21,11 @@ func makeRouter(_ counters: EntityCollection<Counter>) -> Router<BasicRequestCon
     }
     router.get("usage/:customer") { _, context -> String in
         let counter = counters[try context.parameters.require("customer")]
-        return "\(try await counter.ask(Counter.Balance()))\n"
+        do throws(Failure) {
+            return "\(try await counter.ask(Counter.Balance()))\n"
+        } catch {
+            throw HTTPError(error.code == .malformed ? .badRequest : .serviceUnavailable, message: error.message)
+        }
     }
     return router
 }
