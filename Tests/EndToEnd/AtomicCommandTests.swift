@@ -5,6 +5,34 @@ import Testing
 
 extension EndToEnd {
     @Suite struct AtomicCommandTests {
+        @Test func `the command line reports refused changes and ignored fields`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(
+                    arguments: ["--kinds", "counter,ledger", "--tagged-kinds", "counter,ledger", "--shards", "1"])
+                func send(_ kind: String, _ command: String, _ payload: String, _ options: String...) async throws
+                    -> Stage.Result
+                {
+                    let file = stage.folder + "/request.json"
+                    try #"{"kind":"\#(kind)","commands":[{"id":"@a","command":"\#(command)","payload":\#(payload)}]}"#
+                        .write(toFile: file, atomically: true, encoding: .utf8)
+                    return try await stage.run(["entity", "atomic", file] + options, at: node)
+                }
+                _ = try await stage.run(["cluster", "wait", "1", "--settled"], at: node)
+                let delivered = try await send("ledger", "add", #"{"by":-1,"also":[{"id":"b","by":1}]}"#)
+                #expect(delivered.exit == .code(0) && delivered.errors.isEmpty, "\(delivered)")
+                let refused = try await send("ledger", "add", #"{"by":-1,"also":[{"id":"b","by":1,"hold":"none"}]}"#)
+                #expect(refused.exit == .code(1) && refused.errors.contains("“b” has refused"), "\(refused)")
+                #expect(refused.output.hasPrefix("@a\t"))
+
+                let atomic = try await send("counter", "increment", #"{"by":1,"ttl":60}"#, "--wait", "60")
+                #expect(atomic.exit == .code(0) && atomic.errors.contains("ignored: “ttl”"), "\(atomic)")
+                let single = try await stage.run(
+                    ["entity", "send", "counter", "@a", "increment", #"{"by":1,"key":"k"}"#], at: node)
+                #expect(single.exit == .code(0) && single.output == "2\n", "\(single)")
+                #expect(single.errors.contains("ignored: “key”"), "\(single)")
+            }
+        }
+
         @Test func `the command line rejects a condition inside the payload of an increment`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()

@@ -1,5 +1,5 @@
 package import HoldfastEntities
-internal import HoldfastJSON
+package import HoldfastJSON
 package import HoldfastPrimitives
 package import HoldfastProtocol
 
@@ -12,13 +12,20 @@ package enum IgnoredFields {
         command.name == "increment" && command.payload.contains(UInt8(ascii: ","))
     }
 
+    /// The fields that have no effect, sorted by name. This rejects none of them.
+    package static func all(in payload: [UInt8], of command: String, code: (any Entity.Type)?) -> [(
+        key: String, value: JSONText
+    )] {
+        guard command == "increment", let code, code == Counter.self,
+            let fields = try? JSON.decode([String: JSONText].self, from: payload)
+        else { return [] }
+        return fields.filter { $0.key != "by" }.sorted { $0.key < $1.key }
+    }
+
     /// The names that the response lists.
     /// - Throws: if the caller evidently expects a field to have an effect, as with `"key": "call-17"`.
     static func of(_ command: EntityCommand, _ kind: KindNames.Names) throws(Failure) -> [String] {
-        guard let code = kind.code, code == Counter.self,
-            let fields = try? JSON.decode([String: JSONText].self, from: command.payload)
-        else { return [] }
-        let ignored = fields.filter { $0.key != "by" }.sorted { $0.key < $1.key }
+        let ignored = all(in: command.payload, of: command.name, code: kind.code)
         for (name, text) in ignored {
             guard let meant = batchFields[name.lowercased()] else { continue }
             // Nothing is lost if the field is null, or repeats what the request says in the right place.

@@ -21,8 +21,11 @@ struct EntityAtomic: AsyncParsableCommand {
             The kind must have tags (see `node --tagged-kinds`), and all ids must have the same tag, here @acme. With \
             "query" instead of "command" in every item, the entities are read at one instant.
 
-            Prints each id and its reply, separated by a tab. If an entity refuses its command, the exit code is 65. \
-            It does not wait for the messages and effects of the commands.
+            Prints each id and its reply, separated by a tab. If an entity refuses its command, the exit code is 65.
+
+            Like `ledger add`, it waits up to --timeout for the `also` changes of ledgers. Use --wait to wait for the \
+            messages and effects of any kind. The exit code is then 1 if a change was refused or dropped, and 75 if \
+            one is still pending. In both cases, the commands themselves have taken effect.
             """)
 
     @Argument(help: ArgumentHelp("The request as JSON, or - for standard input.", valueName: "file"))
@@ -31,17 +34,22 @@ struct EntityAtomic: AsyncParsableCommand {
     @Option(help: ArgumentHelp("An idempotency key for safe retries. Default: a random one.", valueName: "id"))
     var requestID: String?
 
+    @Option(
+        help: ArgumentHelp("How many seconds to wait for the commands' messages and effects.", valueName: "seconds"))
+    var wait: Seconds?
+
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let document = try AtomicDocument(json: try contents())
-        let reports = try await cluster.withCluster { connection in
+        try await cluster.withCluster { connection in
             try await document.isRead ? ask(document.request, connection) : send(document.request, connection)
         }
-        for report in reports {
-            output.show(report, text: "\(Printable.text(report.entity))\t\(report.reply?.description ?? "")")
-        }
+    }
+
+    private func show(_ report: EntityReport) {
+        output.show(report, text: "\(Printable.text(report.entity))\t\(report.reply?.description ?? "")")
     }
 
     /// The file as UTF-8. Editors and PowerShell may have written a byte order mark, or UTF-16.
@@ -63,22 +71,28 @@ struct EntityAtomic: AsyncParsableCommand {
         return Array(data.trimmingPrefix([0xEF, 0xBB, 0xBF]))
     }
 
-    private func send(_ request: AtomicRequest, _ connection: Cluster) async throws -> [EntityReport] {
+    private func send(_ request: AtomicRequest, _ connection: Cluster) async throws {
         let key = requestID ?? UniqueID.random().description
         let command = request.command(key: try RequestID(key: key))
         let code = Program.current.kinds.first { $0.kind == request.kind }
         // This rejects a condition or a key inside the payload of `increment`, where it would have no effect.
-        _ = try IgnoredFields.of(request, key: command.request, code: code)
+        let ignored = try IgnoredFields.of(request, key: command.request, code: code)
         switch AtomicResponse(await connection.perform(.command(command), timeout: cluster.limit), to: request) {
         case .succeeded(let responses):
-            return try zip(request.parts, responses).map { part, response in
+            let receipts = try responses.map { response in
                 guard case .replied(let receipt) = CommandResponse(response, kind: request.kind) else {
                     throw CommandFailure(unknown: .unexpectedAnswer, requestID: key)
                 }
-                return EntityReport(
-                    kind: request.kind, entity: part.id, reply: JSONText(checked: receipt.reply), requestID: key,
-                    receipt: ReceiptLine(receipt))
+                return receipt
             }
+            for (position, (part, receipt)) in zip(request.parts, receipts).enumerated() {
+                show(
+                    EntityReport(
+                        kind: request.kind, entity: part.id, reply: JSONText(checked: receipt.reply), requestID: key,
+                        receipt: ReceiptLine(receipt)))
+                output.noteIgnored(ignored[position], by: part.id)
+            }
+            try await confirmMessages(of: request, receipts, key: key, connection)
         case .refused(let position, let refusal):
             throw CommandFailure(.refused, "refused", request.message(of: refusal, at: position), requestID: key)
         case .failed(let failed) where failed.outcome == .unknown:
@@ -87,11 +101,36 @@ struct EntityAtomic: AsyncParsableCommand {
         }
     }
 
-    private func ask(_ request: AtomicRequest, _ connection: Cluster) async throws -> [EntityReport] {
+    /// Waits for the commands' messages and effects if that was requested, or if the kind reports refused messages.
+    private func confirmMessages(
+        of request: AtomicRequest, _ receipts: [Receipt<[UInt8]>], key: String, _ connection: Cluster
+    ) async throws {
+        let query = Program.current.allKinds.first { $0.kind == request.kind }?.refusedMessagesQuery
+        guard wait != nil || query != nil else { return }
+        let deadline = ContinuousClock.now + (wait?.duration ?? cluster.limit)
+        var notices: [String] = []
+        for (part, receipt) in zip(request.parts, receipts) {
+            do throws(Failure) {
+                let notice = try await connection.undeliveredMessages(
+                    of: part.entity, receipt, by: query, waiting: deadline - .now, timeout: cluster.limit)
+                if let notice { notices.append("“\(part.id)”: \(notice)") }
+            } catch {
+                notices.append("“\(part.id)”: \(error.message)")
+                throw CommandFailure(unknown: Failure(.unfinished, notices.joined(separator: "; ")), requestID: key)
+            }
+        }
+        guard notices.isEmpty else {
+            throw CommandFailure(.findings, "unfinished", notices.joined(separator: "; "), requestID: key)
+        }
+    }
+
+    private func ask(_ request: AtomicRequest, _ connection: Cluster) async throws {
         let replies = try request.replies(in: await connection.perform(.query(request.query), timeout: cluster.limit))
-        return zip(request.parts, replies).map { part, reply in
-            EntityReport(
-                kind: request.kind, entity: part.id, reply: JSONText(checked: reply.value), revision: reply.revision)
+        for (part, reply) in zip(request.parts, replies) {
+            show(
+                EntityReport(
+                    kind: request.kind, entity: part.id, reply: JSONText(checked: reply.value), revision: reply.revision
+                ))
         }
     }
 }

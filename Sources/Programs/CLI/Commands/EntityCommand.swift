@@ -1,6 +1,7 @@
 public import ArgumentParser
 import Foundation
 public import HoldfastEntities
+import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
@@ -53,6 +54,19 @@ struct EntitySend: AsyncParsableCommand {
             kind: entity.kind, entity: entity.id, reply: JSONText(checked: receipt.reply), requestID: request,
             receipt: ReceiptLine(receipt))
         output.show(report, text: String(decoding: receipt.reply, as: UTF8.self))
+        let code = Program.current.kinds.first { $0.kind == entity.kind }
+        output.noteIgnored(IgnoredFields.all(in: Array(payload.utf8), of: name, code: code).map(\.key), by: entity.id)
+    }
+}
+
+extension OutputOptions {
+    /// Warns on standard error about the fields of a command that had no effect.
+    func noteIgnored(_ fields: [String], by id: String) {
+        guard !fields.isEmpty else { return }
+        let names = fields.map { "“\($0)”" }.joined(separator: ", ")
+        StandardError.note(
+            Printable.text("the command to “\(id)” took effect, but these unknown fields were ignored: \(names)."),
+            asJSON: json)
     }
 }
 
