@@ -13,6 +13,11 @@ import Testing
     private struct Parcel: Entity {
         static let kind = "air-parcel"
         static let commands: Commands<Self> = [:]
+        static let queries: Queries<Self> = ["fits": Fits.self]
+        struct Fits: Query {
+            var grams: Int, label: String?, places: [Place]?, consistency: Bool?
+            func answer(_: Parcel) -> Bool { true }
+        }
         enum Size: Int, Codable { case small, large }
         enum Place: Codable { case depot, van(number: Int) }
         enum Event: Codable, Sendable { case weighed(grams: Int, by: String), moved(grams: Int?, by: Int) }
@@ -42,6 +47,8 @@ import Testing
     @Test func `every integer has a width, no schema is null, and every object with fields has a name`() throws {
         for part in parts(of: document) {
             #expect(!part.isNull)
+            // Generators support a list of types only for a nullable value.
+            if let types = part["type"]?.array { #expect(types.count == 2 && types[1] == "null", "\(part)") }
             let type = part["type"]?.string ?? part["type"]?.array?.first?.string
             if type == "integer" { #expect(["int32", "int64"].contains(part["format"]?.string), "\(part)") }
         }
@@ -58,6 +65,14 @@ import Testing
         let event = try fields(of: "AirParcelEventData")
         #expect(event["grams"]?["type"] == ["integer", "null"])
         #expect(event["by"] == [:])
+    }
+
+    @Test func `each field of a query is a parameter of its GET operation`() throws {
+        let operation = document["paths"]?["/v1/entities/air-parcel/{id}/fits"]?["get"]
+        let parameters = try #require(operation?["parameters"]?.array)
+        #expect(parameters.map { $0["name"]?.string } == ["consistency", "grams", "label", "places"])
+        #expect(parameters.map { $0["schema"]?["type"]?.string } == ["string", "integer", "string", "string"])
+        #expect(parameters.map { $0["required"]?.bool } == [nil, true, false, false])
     }
 
     @Test func `different schemas never share a name`() {

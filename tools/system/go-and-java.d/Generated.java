@@ -30,7 +30,14 @@ public class Generated {
             var failure = client.getObjectMapper().readValue(error.getResponseBody(), LedgerReserveFailure.class);
             var refusal = failure.getError().getRefusal();
             System.out.println("refused " + refusal.getReason() + " " + refusal.getAvailable());
+            var newer = error.getResponseBody().replace("\"reason\":\"limit\"", "\"reason\":\"new\"");
+            refusal = client.getObjectMapper().readValue(newer, LedgerReserveFailure.class).getError().getRefusal();
+            System.out.println("unknown reason " + refusal.getAvailable());
         }
+
+        var first = api.ledgerHoldsGet(id, null, null).getReply().getHolds();
+        var rest = api.ledgerHoldsGet(id, null, "call-1").getReply().getHolds();
+        System.out.println("holds " + first.size() + " " + rest.size());
 
         var event = api.ledgerEvents(id, null, null, null).getEvents().get(1).getData();
         System.out.println("event " + event.getHold() + " " + event.getEstimate());

@@ -2,7 +2,9 @@
 package main
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log"
@@ -41,6 +43,15 @@ func main() {
 	}
 	refusal := failure.Model().(holdfast.LedgerReserveFailure).Error.Refusal
 	fmt.Println("refused", refusal.Reason, refusal.Available)
+	var newer holdfast.LedgerReserveFailure
+	if err := json.Unmarshal(bytes.ReplaceAll(failure.Body(), []byte(`"reason":"limit"`), []byte(`"reason":"new"`)), &newer); err != nil {
+		log.Panic(err)
+	}
+	fmt.Println("unknown reason", newer.Error.Refusal.Available)
+
+	first := must(api.LedgerHoldsGet(ctx, id).Execute()).Reply.Holds
+	rest := must(api.LedgerHoldsGet(ctx, id).After("call-1").Execute()).Reply.Holds
+	fmt.Println("holds", len(first), len(rest))
 
 	event := must(api.LedgerEvents(ctx, id).Execute()).Events[1].Data
 	fmt.Println("event", event.GetHold(), event.GetEstimate())

@@ -88,7 +88,7 @@ private struct FeedQuery {
         "type": "object", "additionalProperties": false,
         "properties": [
             "after": .nullable(.text), "limit": .nullable(Parameter.limit.schema),
-            "type": ["type": ["string", "array", "null"], "items": .text],
+            "type": ["anyOf": [.text, .list(of: .text), ["type": "null"]]],
         ],
     ]
 

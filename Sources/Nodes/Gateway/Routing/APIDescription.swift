@@ -53,7 +53,12 @@ struct APIDescription {
             "summary": .string(placeholders.fill(text: operation.summary)),
         ]
         if !operation.parameters.isEmpty {
-            entry["parameters"] = .array(operation.parameters.map { describe($0, of: id) })
+            let named = operation.parameters.filter { $0.location != .restOfQuery }
+            var parameters = named.map { describe($0, of: id) }
+            if named.count < operation.parameters.count, let query = placeholders.message?.body {
+                parameters += describeFields(of: query, except: named.map(\.name), of: id)
+            }
+            entry["parameters"] = .array(parameters)
         }
         if let body = operation.body {
             // A command without required members needs no body.
@@ -103,8 +108,24 @@ struct APIDescription {
             "schema": components.publish(parameter.schema, as: "\(id)-\(parameter.name)"),
         ]
         if parameter.location == .path { (entry["in"], entry["required"]) = ("path", true) }
-        if parameter.location == .restOfQuery { (entry["style"], entry["explode"]) = ("form", true) }
         return .object(entry)
+    }
+
+    /// One parameter for each field of a query. Generated clients encode only numbers, Booleans and plain strings in
+    /// the way that a node reads them, so any other value is described as a string.
+    private mutating func describeFields(of query: JSONValue, except taken: [String], of id: String) -> [JSONValue] {
+        let required = query["required"]?.array?.compactMap(\.string) ?? []
+        let fields = query["properties"]?.object?.members ?? []
+        return fields.filter { !taken.contains($0.key) }.map { field in
+            let schema = field.value.wrappedSchema ?? field.value
+            let isPlain =
+                ["integer", "number", "boolean"].contains(schema["type"]?.string) || schema["enum"]?.array != nil
+            let isJSON = !isPlain && schema["type"]?.string != "string"
+            let parameter = Parameter(
+                field.key, isJSON ? "A field of the query, as JSON." : "A field of the query.", isPlain ? schema : .text
+            )
+            return describe(parameter, of: id).adding("required", .bool(required.contains(field.key)))
+        }
     }
 }
 
