@@ -62,6 +62,15 @@ import Testing
         #expect(throws: EntityFlaw.self) { try EntityTester<Customer>(after: [1]) }
     }
 
+    @Test func `an apply that depends on more than its event is a flaw`() {
+        struct Stamped: Entity {
+            static let kind = "stamped"
+            var stamp: UUID?
+            mutating func apply(_: Int) { stamp = UUID() }
+        }
+        #expect(throws: EntityFlaw.self) { try EntityTester<Stamped>(after: [1]) }
+    }
+
     @Test func `a command without a decide method is named instead of overflowing the stack`() async {
         let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
             _ = Customer.Misspelt().decide(Customer(), in: Context(id: "a"))

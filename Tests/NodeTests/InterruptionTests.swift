@@ -1,5 +1,6 @@
 import Holdfast
-import HoldfastProcesses
+import Logging
+import NIOCore
 import Synchronization
 import TestSupport
 import Testing
@@ -183,13 +184,17 @@ import Testing
         let directory = NodeDirectory()
         var configuration = directory.configuration()
         configuration.joinTimeout = Self.forever
-        if hasSeed { configuration.seeds = ["127.0.0.1:\(try FreePorts.pick(1)[0])"] }
-        let start = Task { [configuration] in try await Node.start(configuration) }
-        try await Task.sleep(for: .milliseconds(Int.random(in: 0...50, using: &random)))
-        start.cancel()
-        let node = try? await start.value
-        #expect(node == nil || !hasSeed)
-        await node?.stop()
+        try await LoopbackServer.run { connection in
+            try await connection.executeThenClose { _, _ in }
+        } during: { port in
+            if hasSeed { configuration.seeds = ["127.0.0.1:\(port)"] }
+            let start = Task { [configuration] in try await Node.start(configuration) }
+            try await Task.sleep(for: .milliseconds(Int.random(in: 0...50, using: &random)))
+            start.cancel()
+            let node = try? await start.value
+            #expect(node == nil || !hasSeed)
+            await node?.stop()
+        }
         try await withNode(directory.configuration()) { try await $0.waitUntilReady() }
     }
 
