@@ -89,6 +89,7 @@ WITH replicas AS MATERIALIZED (
 since_checkpoints AS MATERIALIZED (
   SELECT
     max(j.recorded_at) AS newest,
+    max(instr(j.actions, '"tell"')) AS may_have_messages,
     count(*) FILTER (WHERE j.entity = '' AND j.log_index > r.erased_through AND instr(j.actions, '{"erase":')) AS erasures
   FROM journal AS j CROSS JOIN replicas AS r ON r.replica = j.replica
   WHERE j.position >= (SELECT min(first_position) FROM replicas) AND r.group_id != 0),
@@ -116,9 +117,12 @@ shards AS MATERIALIZED (
       json_extract(event, '$.configurationsReported.configurations'), json_extract(event, '$.recovered.recovery.takeovers'))) AS s)
   WHERE group_id != 0 GROUP BY group_id),
 -- The actions since the checkpoints. An erased entry has none, but its third and fourth bytes from the end count its work.
+-- A backup without checkpoints has them for its whole history, and SQLite moves them to temporary files. So they are
+-- collected only if there are messages to count, and without their payloads.
 actions AS MATERIALIZED (
   SELECT
-    r.shard, j.log_index, a.key AS place, j.term / 1000000000 AS epoch, r.next_work, t.key AS name, t.value,
+    r.shard, j.log_index, a.key AS place, j.term / 1000000000 AS epoch, r.next_work, t.key AS name,
+    CASE WHEN t.key = 'park' THEN json_extract(t.value, '$.work') WHEN t.key IN ('done', 'retry', 'drop') THEN t.value END AS work,
     CASE
       WHEN t.key IN ('tell', 'timer', 'perform') THEN 1
       WHEN t.key = 'lineage' THEN 1 << 32
@@ -129,7 +133,8 @@ actions AS MATERIALIZED (
   CROSS JOIN json_each(CASE WHEN typeof(j.events) = 'blob' THEN '[{"erased":0}]' WHEN json_valid(j.actions) THEN j.actions ELSE '[]' END) AS a
   CROSS JOIN json_each(CASE a.type WHEN 'object' THEN a.value ELSE '{}' END) AS t
   WHERE j.position >= (SELECT min(first_position) FROM replicas) AND j.type = 2 AND (j.actions NOT NULL OR typeof(j.events) = 'blob')
-    AND r.group_id != 0 AND r.has_all_actions AND j.log_index > r.checkpoint_index AND j.log_index <= r.commit_index),
+    AND r.group_id != 0 AND r.has_all_actions AND j.log_index > r.checkpoint_index AND j.log_index <= r.commit_index
+    AND (SELECT may_have_messages OR EXISTS (SELECT 1 FROM open_work WHERE instr(item, '"tell":')) FROM since_checkpoints)),
 -- Each step of a message. Later actions name it by its number, which follows from counting as a shard does.
 message_steps AS (
   SELECT shard, json_extract(item, '$.id') AS id, 0 AS log_index, 1 AS is_sent, json_type(item, '$.parked') IS NULL AS is_open
@@ -144,8 +149,7 @@ message_steps AS (
   WHERE name = 'tell'
   UNION ALL
   SELECT a.shard, n.value, a.log_index, 0, a.name = 'retry'
-  FROM actions AS a CROSS JOIN json_each(iif(a.name = 'park', json_extract(a.value, '$.work'), a.value)) AS n
-  WHERE a.name IN ('done', 'park', 'retry', 'drop')),
+  FROM actions AS a CROSS JOIN json_each(a.work) AS n),
 facts AS MATERIALIZED (
   SELECT
     (SELECT count(*) FROM (SELECT sum(is_sent) AS sent, is_open, max(log_index) FROM message_steps GROUP BY shard, id)

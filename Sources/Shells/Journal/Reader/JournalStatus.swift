@@ -20,6 +20,17 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
     /// Uses this program's views, as temporary ones, so it also reads the files of earlier releases.
     /// - Complexity: reads the rows after the oldest checkpoint; in those files, all rows.
     package init(ofFile path: String) throws(JournalError) {
+        // In a backup without checkpoints, the view sorts the messages of the whole history, which may not fit in memory.
+        do throws(JournalError) {
+            self = try JournalStatus(ofFile: path, temporaryStore: "FILE")
+        } catch {
+            // The temporary directory may be full or read-only, as in a container.
+            guard [.noSpace, .cannotWrite, .failed].contains(error.code) else { throw error }
+            self = try JournalStatus(ofFile: path, temporaryStore: "MEMORY")
+        }
+    }
+
+    private init(ofFile path: String, temporaryStore: String) throws(JournalError) {
         let options = JournalOptions()
         let reader = try JournalReader(path: path, index: nil)
         defer { reader.close() }
@@ -27,7 +38,7 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
         let connection = try Connection(path: path, access: Connection.readingAccess(path, options.files))
         defer { connection.close() }
         sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
-        try connection.execute("PRAGMA temp_store = MEMORY")
+        try connection.execute("PRAGMA temp_store = \(temporaryStore)")
         for (table, column, substitute) in Self.additions where try !connection.hasColumn(column, in: table) {
             try connection.execute("CREATE TEMP " + substitute)
         }
