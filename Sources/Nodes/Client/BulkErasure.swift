@@ -22,6 +22,8 @@ public struct BulkErasure: Sendable {
 
     package var countWithoutEvents: Int { withoutEvents.count }
 
+    fileprivate var allTargets: FlattenSequence<[[Target]]> { [entities, withoutEvents].joined() }
+
     /// What became of the counted entities. `erased`, `changed`, `unknown` and `remaining` add up to `counted`.
     public struct Report: Encodable, Sendable {
         /// How many entities matched.
@@ -58,7 +60,7 @@ public struct BulkErasure: Sendable {
         -> Report
     {
         var incoming = IncomingMessages()
-        let targets = Set((entities + withoutEvents).map { Array($0.id.utf8) })
+        let targets = Set(allTargets.map { IncomingMessages.hash(of: $0.id) })
         do throws(Failure) {
             if !targets.isEmpty { incoming = try await questions.awaitMessages(toAny: targets) }
         } catch {
@@ -165,18 +167,18 @@ extension KindQuestions {
                 "\(counted(count, "entity matches", "entities match")), not \(expected); nothing was erased")
         }
         if text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
-        for entity in erasure.entities + erasure.withoutEvents where erasure.traces[entity.shard] == nil {
+        for entity in erasure.allTargets where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
         }
         return erasure
     }
 
     private func addIDsWithoutEvents(_ query: ListQuery, to erasure: inout BulkErasure) async throws(Failure) {
-        var known = Set(erasure.entities.map { Array($0.id.utf8) })
+        var found: Set<[UInt8]> = []
         do throws(Failure) {
             try await scan(EntitySelection(query, as: .idsWithoutEvents, limit: EntitySelection.limitMax)) {
                 shard, page in
-                for entity in page.entities where known.insert(Array(entity.id.utf8)).inserted {
+                for entity in page.entities where found.insert(Array(entity.id.utf8)).inserted {
                     erasure.withoutEvents.append((entity.id, entity.revision, shard))
                 }
             }
@@ -185,6 +187,10 @@ extension KindQuestions {
             guard error.code == .badExpression else { throw error }
             erasure.note = "ids whose commands were all refused may be left: \(error.message)"
         }
+        // Some of them have had events since. They are usually few, so the counted ids need no set of their own.
+        guard !found.isEmpty else { return }
+        for entity in erasure.entities { found.remove(Array(entity.id.utf8)) }
+        erasure.withoutEvents.removeAll { !found.contains(Array($0.id.utf8)) }
     }
 }
 

@@ -18,6 +18,9 @@ package struct IncomingMessages: Sendable {
 
     init() {}
 
+    /// A bulk erasure looks for hashes, which take far less memory than its ids. A collision only makes it wait.
+    static func hash(of entity: String) -> UInt64 { Checksum.xxh64(Array(entity.utf8), seed: 0) }
+
     /// What an erasure cannot promise; nil if all shards have answered.
     package var note: String? {
         guard !silent.isEmpty else { return nil }
@@ -41,14 +44,16 @@ extension KindQuestions {
     /// - Throws: `.overloaded` if they do not arrive.
     @discardableResult
     package func awaitMessages(to entity: String) async throws(Failure) -> IncomingMessages {
-        let incoming = try await awaitMessages(toAny: [try EntityID(entity).bytes])
+        _ = try EntityID(entity)
+        let incoming = try await awaitMessages(toAny: [IncomingMessages.hash(of: entity)])
         if let refusal = incoming.refusal(toErase: entity) { throw refusal }
         return incoming
     }
 
     /// The same for several entities. It does not wait for messages that are sent meanwhile, so it ends under any load.
+    /// - Parameter entities: their ids as `IncomingMessages.hash(of:)`.
     /// - Complexity: reads the outbox of every shard of every kind.
-    func awaitMessages(toAny entities: Set<[UInt8]>) async throws(Failure) -> IncomingMessages {
+    func awaitMessages(toAny entities: Set<UInt64>) async throws(Failure) -> IncomingMessages {
         let map: ClusterMap = try await ask(.cluster(.shardMap)).decoded()
         var incoming = IncomingMessages()
         var senders: [ShardID] = []
@@ -83,12 +88,13 @@ extension KindQuestions {
         return incoming
     }
 
-    private func messages(in shards: [ShardID], to entities: Set<[UInt8]>) async
+    private func messages(in shards: [ShardID], to entities: Set<UInt64>) async
         -> [(ShardID, Result<[ShardWork], Failure>)]
     {
         // A parked message has been answered.
         @Sendable func isIncoming(_ work: ShardWork) -> Bool {
-            work.toKind == kind && work.parked == nil && entities.contains(Array((work.toEntity ?? "").utf8))
+            work.toKind == kind && work.parked == nil
+                && entities.contains(IncomingMessages.hash(of: work.toEntity ?? ""))
         }
         var results: [Result<[ShardWork], Failure>] = []
         for start in stride(from: 0, to: shards.count, by: IncomingMessages.shardsAtOnce) {

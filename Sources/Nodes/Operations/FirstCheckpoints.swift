@@ -15,9 +15,9 @@ package struct FirstCheckpoints {
     private let progress: OperationProgress
     /// Fewer entries than these, in all shards together, are left to the start.
     var entriesMin = SmallSteps.areOn ? SmallSteps.restoreEntriesMin : 100_000
-    /// The changes between two checkpoints are in memory.
-    var dirtyEntriesMax = SmallSteps.areOn ? SmallSteps.restoreCheckpointEntries : 1 << 20
-    var dirtyBytesMax = 256 << 20
+    /// The changes between two checkpoints are in memory, at about 500 bytes for an entry that creates a counter.
+    var dirtyEntriesMax = SmallSteps.areOn ? SmallSteps.restoreCheckpointEntries : 1 << 17
+    var dirtyBytesMax = 32 << 20
     var settings = ShardSettings()
 
     package init(kinds: [KindRuntime] = [], progress: @escaping OperationProgress = { _, _ in }) {
@@ -64,6 +64,7 @@ package struct FirstCheckpoints {
         private var machine: ShardMachine
 
         private static let loadsMax = 4_096
+        private static let entityMemoryBytes = 32 << 20
 
         init(
             of group: GroupID, named name: String, _ runtime: KindRuntime, _ limits: FirstCheckpoints,
@@ -75,6 +76,7 @@ package struct FirstCheckpoints {
             self.file = file
             self.folder = folder
             machine = try ShardMachine(runtime: runtime, settings: limits.settings, restored: .newborn)
+            machine.limitEntityMemory(to: Self.entityMemoryBytes)
         }
 
         /// Applies the next entries, which must be in the file.

@@ -14,7 +14,7 @@ extension JournalReader {
     ///     compares the revisions. If nil, only the checksums of states are checked.
     ///   - progress: called regularly with the number of entries read.
     /// - Throws: only if the file is unreadable; problems in it are part of the result.
-    /// - Complexity: one pass over the file, and one over its pages. Beyond a million entities, the rows of the
+    /// - Complexity: one pass over the file, and one over its pages. Beyond 400,000 entities, the rows of the
     ///   other shards are read once more.
     public func verify(
         replaying kinds: [KindRuntime]? = nil, progress: @escaping (Int64) -> Void = { _ in }
@@ -168,7 +168,7 @@ final class Verifier {
     private var rowWeight = 1.0
 
     init(
-        _ reader: JournalReader, replaying kinds: [KindRuntime]? = nil, entitiesMax: Int64 = 1_000_000,
+        _ reader: JournalReader, replaying kinds: [KindRuntime]? = nil, entitiesMax: Int64 = 400_000,
         progress: @escaping (Int64) -> Void
     ) {
         self.reader = reader
@@ -226,7 +226,9 @@ final class Verifier {
         var twice = 0.0
         for replica in order {
             guard let chain = chains[replica], chain.hasEntities else { continue }
-            let count = try reader.connection.integer("SELECT count(*) FROM entities WHERE replica = \(replica)") ?? 0
+            let states = try reader.connection.integer("SELECT count(*) FROM entities WHERE replica = \(replica)") ?? 0
+            // Only entities with entries are kept in memory, and a trimmed log may have few of them.
+            let count = min(states, max(chain.entries, 0))
             if count <= room {
                 room -= count
                 once += Double(chain.entries)
