@@ -1,5 +1,6 @@
 import ArgumentParser
 import Foundation
+import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
 import HoldfastOperations
@@ -49,6 +50,29 @@ import Testing
             let failure = error as? CommandFailure
             #expect(failure?.kind == .usage && failure?.message.contains(word) ?? false, "line \(line): \(error)")
         }
+    }
+
+    @Test func `retention for each kind comes from options, a variable or a file`() async throws {
+        for resolved in [
+            try await resolve(nil, "--retain-kind", "counter=1e4", "--retain-kind", "ledger=0"),
+            try await resolve(nil, "--retain-kind", "counter=10000,ledger=0"),
+            try await resolve(environment: ["HOLDFAST_RETAIN_KINDS": "counter=10000, ledger=0"]),
+            try await resolve(#"{"retain-kinds": ["counter=10000", "ledger=0"]}"#),
+            try await resolve("retain-kinds: [counter=10000, ledger=0]", form: "yaml"),
+        ] {
+            let engine = try resolved.settings.configuration(logger: .silent).engine
+            #expect(engine.retainedEntriesByKind == ["counter": 10_000, "ledger": 0])
+            #expect(engine.retainedEntries == nil)
+        }
+    }
+
+    @Test func `a malformed or repeated retention of a kind is rejected`() async {
+        for text in ["", "counter", "counter=", "=5", "counter=-1", "counter=1.5", "counter=1e13", "counter=1=2"] {
+            await refuses("as in counter=10000") {
+                try await resolve(nil, "--data", "d", "--retain-kind", text).settings.check()
+            }
+        }
+        await refuses("twice") { try await resolve(nil, "--data", "d", "--retain-kind", "a=1,a=2").settings.check() }
     }
 
     @Test func `the archive's settings are checked, and none is ignored`() async throws {

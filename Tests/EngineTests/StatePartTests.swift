@@ -154,12 +154,14 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
 
     /// The first entry to keep of 1,000, of which 100 are retained, and 300 more for consumers.
     private mutating func trim(
-        checkpoints: [UInt64] = [1_000, 1_000, 1_000], _ consumed: Retention.Consumed = .noConsumers
+        checkpoints: [UInt64] = [1_000, 1_000, 1_000], _ consumed: Retention.Consumed = .noConsumers,
+        byKind: [String: Int] = [:]
     ) -> UInt64? {
         var settings = EngineSettings()
         (settings.retainedEntries, settings.unreadEntriesMax) = (100, 300)
+        settings.retainedEntriesByKind = byKind
         let log = Retention.Log(
-            first: LogIndex(1), applied: LogIndex(1_000), checkpoint: LogIndex(checkpoints[0]),
+            kind: "counter", first: LogIndex(1), applied: LogIndex(1_000), checkpoint: LogIndex(checkpoints[0]),
             votersCheckpoints: checkpoints.map { LogIndex($0) }, consumed: consumed)
         return retention.trim(log, settings)?.rawValue
     }
@@ -169,6 +171,11 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
             trim(checkpoints: $0)
         }
         #expect(kept == [nil, 201, 301, 901])
+    }
+
+    @Test mutating func `the retention of a kind overrides the general one, for that kind only`() {
+        let kept = [trim(byKind: ["counter": 400]), trim(byKind: ["ledger": 0]), trim(byKind: ["counter": 0])]
+        #expect(kept == [601, 901, 1_001])
     }
 
     @Test mutating func `the same entries are trimmed once`() {

@@ -5,6 +5,8 @@ import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
+import InMemoryLogging
+import Logging
 import TestSupport
 import Testing
 
@@ -36,6 +38,38 @@ struct RetentionTests {
             logs[shard.shard] = shard.firstIndex.rawValue...max(shard.firstIndex.rawValue, shard.lastIndex.rawValue)
         }
         return logs
+    }
+
+    private struct Credit: Entity {
+        static let kind = "credit"
+        static let commands: Commands<Self> = ["grant": Grant.self]
+        var total = 0
+        mutating func apply(_ event: Int) { total += event }
+
+        struct Grant: Command {
+            func decide(_ credit: Credit) -> Decision<Int, Int> { Decision(1, reply: credit.total) }
+        }
+    }
+
+    @Test func `only the named kind is trimmed, and a misspelt name is reported`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let log = InMemoryLogHandler()
+        var settings = configuration("one")
+        settings.logger = Logger(label: "test") { _ in log }
+        settings.engine.retainedEntries = nil
+        settings.engine.retainedEntriesByKind = ["counter": 10, "credits": 10]
+        let node = try await Node.start(settings, kinds: [Counter.self, Credit.self])
+        try await node.waitUntilReady()
+        let counters = try await node.entities(Counter.self, shards: 1)
+        let credits = try await node.entities(Credit.self, shards: 1)
+        while try logs("one")["counter/0"]?.lowerBound ?? 1 < 100 {
+            try await credits["alice"].send(Credit.Grant())
+            try await counters["alice"].send(Counter.Increment(by: 1))
+        }
+        await node.stop()
+        #expect(try logs("one").filter { $0.value.lowerBound > 1 }.map(\.key) == ["counter/0"])
+        let warnings = log.entries.filter { $0.message.description.hasPrefix("retention is set") }
+        #expect(warnings.map { $0.metadata["advice"]?.description } == ["did you mean credit?"])
     }
 
     @Test func `a trimmed shard has exact sums, and says which earlier states it no longer knows`() async throws {

@@ -97,6 +97,8 @@ public struct EngineSettings: Sendable {
     public var catchUpBytesMax = 1 << 20
     /// How many of its newest entries each shard keeps at least; nil keeps the whole history.
     public var retainedEntries: Int?
+    /// Overrides `retainedEntries` for the shards of these kinds, as in `["counter": 10_000]`.
+    public var retainedEntriesByKind: [String: Int] = [:]
     /// How many more entries a shard keeps for consumers that have not acknowledged them; 0 waits for no consumer.
     public var unreadEntriesMax = 1_000_000
     /// This node archives, so it trims nothing even before the cluster's archive has begun.

@@ -132,7 +132,9 @@ package struct PastState {
     private var unknown: String { "the state at \(Timestamp.iso8601(milliseconds: time.milliseconds)) is not known" }
 
     private var trimmed: Failure {
-        Failure(.historyTrimmed, "\(unknown): it needs events that are no longer kept, because of the setting `retain`")
+        Failure(
+            .historyTrimmed,
+            "\(unknown): it needs events that are no longer kept, because of the setting `retain` or `retain-kinds`")
     }
 
     private var erased: Failure {

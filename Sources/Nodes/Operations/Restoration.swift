@@ -207,9 +207,9 @@ package struct Restoration {
         guard let latest = starts.max(by: { $0.1 < $1.1 }), latest.1 > until else { return points }
         throw OperationFailure(
             .refused, "too-early",
-            "\(latest.0) is trimmed (--retain), so it cannot go back before its checkpoint: the states of earlier "
-                + "moments are gone, even where their events are kept. The oldest moment that this journal can be "
-                + "restored to is \(text(latest.1)). Nothing was made; restore an earlier backup.")
+            "\(latest.0) is trimmed (--retain or --retain-kind), so it cannot go back before its checkpoint: the "
+                + "states of earlier moments are gone, even where their events are kept. The oldest moment that this "
+                + "journal can be restored to is \(text(latest.1)). Nothing was made; restore an earlier backup.")
     }
 
     /// - Parameters:

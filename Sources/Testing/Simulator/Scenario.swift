@@ -138,6 +138,12 @@ struct Scenario {
         faults.append(PlannedFault(fault: fault, times: times, generator: own))
     }
 
+    /// Limits the run's retention to one kind. A run without retention gets it for a kind that does not exist.
+    mutating func trimOnly(_ kind: String) {
+        settings.retainedEntriesByKind = settings.retainedEntries.map { [kind: $0] } ?? ["absent": 0]
+        settings.retainedEntries = nil
+    }
+
     mutating func compareStatesOften() {
         settings.comparisonInterval = .milliseconds(400)
         settings.comparisonPatience = .milliseconds(1_500)

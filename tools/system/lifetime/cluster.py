@@ -127,6 +127,7 @@ class Cluster:
     def options(self, node: Node, seeds: Sequence[Node] | None = None) -> list[str]:
         words = ["--data", node.folder, "--listen", node.address, *(["--name", node.name] if node.is_named else [])]
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
+        words += self.settings.retention_options(is_current_release=node.program.startswith("bin/"))
         words += ["--zone", node.zone] if node.zone else []
         words += ["--kinds", "account,order,counter,ledger"] if node.program.startswith("bin/") else []
         words += ["--tagged-kinds", "counter"] if self.has_tags else []

@@ -45,6 +45,8 @@ class Settings:
     is_impatient: bool = False
     # Whether counters have tags from the beginning. Otherwise the first restore adds them.
     begins_with_tags: bool = False
+    # Whether `retain` is set for each kind, so that the directory and the system's kinds keep their history.
+    retains_by_kind: bool = False
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -79,11 +81,20 @@ class Settings:
         words += ["--archive-reach", "1d", "--archive-prune"] if self.is_archive_pruned else []
         return [word.replace("--archive-", prefix) for word in words]
 
+    def retention_options(self, is_current_release: bool) -> list[str]:
+        if self.retain is None:
+            return []
+        if not (self.retains_by_kind and is_current_release):
+            return ["--retain", str(self.retain)]
+        return [
+            "--retain-kind",
+            ",".join(f"{kind}={self.retain}" for kind in ("account", "order", "counter", "ledger")),
+        ]
+
     def options(self) -> list[str]:
         """The options that all nodes have in common."""
         values = {
             "--shards": self.shards,
-            "--retain": self.retain,
             "--retain-unread": self.retain_unread,
             "--checkpoint-entries": self.checkpoint_entries,
             "--entity-memory-bytes": self.entity_memory_bytes,
@@ -163,6 +174,7 @@ class Plan:
         if dice.random() < 0.4:
             steps.append(step("run_on_a_small_disk"))
         settings = replace(settings, begins_with_tags=seed % 5 != 0 and not settings.begins_with_earlier_release)
+        settings = replace(settings, retains_by_kind=seed % 2 == 1)
         # Every operation that meets any traffic also meets atomic requests.
         steps = [replace(step, traffic=[*step.traffic, "atomic_transfers"]) if step.traffic else step for step in steps]
         return cls(seed, settings, steps)

@@ -180,7 +180,7 @@ extension Engine {
     /// States that the serving code cannot read are no loss while their events are kept. Where events are trimmed, only
     /// the serving code writes states.
     private func mayWriteStates(of replica: Replica) -> Bool {
-        !needsMigration && (settings.retainedEntries == nil || mayServe(replica))
+        !needsMigration && (settings.retainedEntries(of: replica.kind) == nil || mayServe(replica))
     }
 
     /// A final checkpoint only shortens the next start, so it must not use up the reserve of a full disk.

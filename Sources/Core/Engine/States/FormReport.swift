@@ -46,7 +46,9 @@ extension Engine {
         let keepsStates = own.hasState(of: serving) && formatFloor >= FormatVersion.keptStates
         if !own.readsEvents(of: serving) {
             report.obstacle = "It cannot read all stored events: \(remedy) them in `upcasts`"
-        } else if !keepsStates, settings.retainedEntries != nil || replica.raft.firstAvailable > LogIndex(1) {
+        } else if !keepsStates,
+            settings.retainedEntries(of: replica.kind) != nil || replica.raft.firstAvailable > LogIndex(1)
+        {
             report.obstacle = "It cannot rebuild states, as events are trimmed: \(remedy) the states in `upgrade`"
         }
         return report

@@ -3,12 +3,20 @@ public import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastRaft
 
+extension EngineSettings {
+    /// How many entries a shard of this kind keeps at least; nil if it keeps the whole history.
+    package func retainedEntries(of kind: String) -> Int? { retainedEntriesByKind[kind] ?? retainedEntries }
+
+    package var trimsAnyKind: Bool { retainedEntries != nil || !retainedEntriesByKind.isEmpty }
+}
+
 /// Decides which entries of a replica are trimmed, on nodes that keep a limited history.
 ///
 /// It trims behind a checkpoint that a majority of the voters has, so that the state survives the loss of this disk.
 struct Retention {
     /// The replica's log as it is now.
     struct Log {
+        var kind: String
         var first: LogIndex
         var applied: LogIndex
         /// The newest durable checkpoint here, and on each voter.
@@ -37,7 +45,8 @@ struct Retention {
 
     /// - Returns: the first entry to keep; nil if there is nothing new to trim.
     mutating func trim(_ log: Log, _ settings: EngineSettings) -> LogIndex? {
-        guard let retained = settings.retainedEntries, log.applied.rawValue >= retained, !log.votersCheckpoints.isEmpty
+        guard let retained = settings.retainedEntries(of: log.kind), log.applied.rawValue >= retained,
+            !log.votersCheckpoints.isEmpty
         else { return nil }
         let expired = LogIndex(log.applied.rawValue - UInt64(max(retained, 0)))
         let unwanted = min(
@@ -77,7 +86,7 @@ struct ConsumerPositions {
 
 extension Engine {
     func trim() {
-        guard settings.retainedEntries != nil else { return }
+        guard settings.trimsAnyKind else { return }
         // Valid for one tick, as there may be new consumers.
         defer { consumers.through = nil }
         guard !consumers.backups.values.contains(where: { $0 > now }) else { return }
@@ -97,7 +106,8 @@ extension Engine {
 
     private func trim(_ replica: Replica) {
         let log = Retention.Log(
-            first: replica.raft.firstAvailable, applied: replica.raft.applied, checkpoint: replica.checkpoints.written,
+            kind: replica.kind, first: replica.raft.firstAvailable, applied: replica.raft.applied,
+            checkpoint: replica.checkpoints.written,
             votersCheckpoints: replica.raft.configuration.voters.map {
                 replica.checkpoints.written(on: $0, seenFrom: node)
             },

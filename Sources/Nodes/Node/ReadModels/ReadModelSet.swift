@@ -276,7 +276,8 @@ struct WriteProblem {
         case .positionOfAnotherHistory?:
             message =
                 "the read model's rows are of another history, of before a restore or of another cluster; rebuild them with `projection rebuild`, or \(location.removal)"
-        case .positionGone?: message = "the read model cannot go on: it needs events that are no longer kept (--retain)"
+        case .positionGone?:
+            message = "the read model cannot go on: it needs events that are no longer kept (--retain or --retain-kind)"
         case .some: (message, level) = ("the read model waits for the cluster", .warning)
         case nil where (fault as? ModelFault) == .overtaken: message = nil
         case nil: message = "the read model's rows cannot be written"

@@ -111,6 +111,7 @@ struct NodeStarter: Sendable {
             if let problem = configuration.engine.shard.keyWindowProblem(floor: floor) {
                 configuration.logger.error("\(problem)")
             }
+            warnOfUnknownRetainedKinds(known: runtimes.map(\.name) + (engine.directory?.kinds.map(\.name) ?? []))
             let core = NodeLoop(
                 loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog,
                 ready: ready, ended: ended)
@@ -242,6 +243,16 @@ struct NodeStarter: Sendable {
             return try await loop.submit { try PortReservation(listen) }.get()
         } catch let error as TransportError {
             throw NodeError(.listen, error.message)
+        }
+    }
+
+    /// This is not an error, because an application may register a kind after the node has started.
+    private func warnOfUnknownRetainedKinds(known: [String]) {
+        for kind in configuration.engine.retainedEntriesByKind.keys.sorted() where !known.contains(kind) {
+            let advice = NearestName.of(kind, among: known).map { "did you mean \($0)?" } ?? "check its spelling"
+            configuration.logger.warning(
+                "retention is set for a kind that this node does not know yet",
+                metadata: ["kind": "\(kind)", "advice": "\(advice)"])
         }
     }
 

@@ -203,7 +203,7 @@ struct FolderChecks {
         if freeBytes < Self.reserve * 16 {
             return .problem(
                 .space, "only \(free) are free for \(path); under \(reserve) a node accepts no new commands",
-                "Free some space, or keep less history (`--retain`).")
+                "Free some space, or keep less history (`--retain`, or `--retain-kind` for one kind).")
         }
         return .ok(.space, "\(free) are free for \(path)")
     }

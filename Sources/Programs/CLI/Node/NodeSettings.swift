@@ -15,7 +15,7 @@ import Logging
 struct NodeSettings {
     var data, listen, advertise, http, httpTokens, tlsCA, tlsCertificate, tlsKey, name: String?
     var heal, insecure, found: Bool?
-    var seeds, httpOrigins: [String]?
+    var seeds, httpOrigins, retainKinds: [String]?
     var shards, httpRequestsMax, retain, retainUnread, checkpointEntries: Int?
     var startTimeoutSeconds, joinTimeoutSeconds, handOverTimeoutSeconds, downAfterSeconds, replaceAfterSeconds: Int?
     var heartbeatIntervalMilliseconds, electionTimeoutMilliseconds: Int?
@@ -53,6 +53,7 @@ struct NodeSettings {
                 "tagged-kinds has “\(unknown)”, which this node does not run; it runs \(running.joined(separator: ",")). See --kinds"
             )
         }
+        _ = try retainedEntriesByKind()
         try checkHTTP()
         try checkHealing()
         var node = parts.node
@@ -83,6 +84,26 @@ struct NodeSettings {
             throw .usage("kinds must have counter, as ledgers can add to counters: write --kinds counter,ledger")
         }
         return program.allKinds.filter { names.contains($0.kind) }
+    }
+
+    static let retainedEntriesRange = 0...1 << 40
+
+    private func retainedEntriesByKind() throws(CommandFailure) -> [String: Int] {
+        var entries: [String: Int] = [:]
+        for item in (retainKinds ?? []).flatMap(Self.names) {
+            let sides = item.components(separatedBy: "=").map { $0.trimmingCharacters(in: .whitespaces) }
+            guard sides.count == 2, !sides[0].isEmpty, let count = WholeNumber.parse(sides[1], as: Int.self),
+                Self.retainedEntriesRange.contains(count)
+            else {
+                throw .usage(
+                    "retain-kinds contains “\(item)”; write a kind and a number of entries from 0 to "
+                        + "\(Self.retainedEntriesRange.upperBound), as in counter=10000")
+            }
+            guard entries.updateValue(count, forKey: sides[0]) == nil else {
+                throw .usage("retain-kinds names “\(sides[0])” twice; give each kind one number of entries")
+            }
+        }
+        return entries
     }
 
     /// Checked at every start, as the mistake would otherwise only show once the folder is lost.
@@ -182,6 +203,7 @@ struct NodeSettings {
             configuration.engine.optionalKinds[Ledger.kind] =
                 "For the built-in ledgers, start the nodes with --kinds counter,ledger"
         }
+        configuration.engine.retainedEntriesByKind = try retainedEntriesByKind()
         configuration.tls = try tls()
         try addArchive(to: &configuration)
         Program.current.configure(&configuration)

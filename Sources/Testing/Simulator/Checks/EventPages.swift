@@ -82,7 +82,8 @@ extension Simulation {
         // A trimmed shard has lost its oldest events, and shows this by the first revision.
         let kept = shown.first.map { first in Array(committed.drop { $0.revision < first.revision }) } ?? []
         guard shown == Array(kept.prefix(shown.count)),
-            scenario.settings.retainedEntries != nil || shown.first?.revision ?? asked.after + 1 == asked.after + 1
+            scenario.settings.retainedEntries(of: operation.kind) != nil
+                || shown.first?.revision ?? asked.after + 1 == asked.after + 1
         else {
             return fail("caller \(number) got the events \(shown) of \(name), of which \(committed) are committed")
         }
@@ -90,7 +91,7 @@ extension Simulation {
         // A reader that continues from here does not see those events again.
         let last = shown.last?.revision ?? asked.after
         if let missing = committed.last(where: { $0.index <= page.through && $0.revision > last }),
-            scenario.settings.retainedEntries == nil
+            scenario.settings.retainedEntries(of: operation.kind) == nil
         {
             fail("caller \(number) got \(name) through entry \(page.through), without revision \(missing.revision)")
         }

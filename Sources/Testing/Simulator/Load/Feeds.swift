@@ -84,7 +84,7 @@ extension Simulation {
             reader.cursors[shard] = page.through
             reader.events += page.events.count
         case .trimmed
-        where scenario.settings.retainedEntries != nil && scenario.settings.unreadEntriesMax == 0
+        where scenario.settings.retainedEntries(of: runtime.name) != nil && scenario.settings.unreadEntriesMax == 0
             && reader.asksOwner:
             reader.cursors[shard] = page.through
         case .trimmed, .otherLog:
@@ -111,13 +111,14 @@ extension Simulation {
         var from = LogCursor(index: .zero, term: .zero)
         if case .after(let cursor) = reader.question.start {
             from = cursor
-        } else if scenario.settings.retainedEntries != nil, let first = page.events.first {
+        } else if scenario.settings.retainedEntries(of: runtime.name) != nil, let first = page.events.first {
             // Events that were trimmed before may be missing.
             from.index = first.cursor.index.previous
         }
         // A trimmed shard may have no events left.
         let isTrimmed =
-            scenario.settings.retainedEntries != nil && reader.question.start == .oldest && page.events.isEmpty
+            scenario.settings.retainedEntries(of: runtime.name) != nil && reader.question.start == .oldest
+            && page.events.isEmpty
         guard page.through.index >= from.index, !isTrimmed else { return }
         let selection = EventSelection(start: .after(from), limit: EventSelection.limitMax)
         var walk = FeedWalk(selection, from: from)

@@ -126,6 +126,8 @@ public final class Simulation {
             scenario.settings.shard.workMax = 2
             scenario.settings.shard.timersMax = 1
         }
+        // Mutations keep the settings with which their seeds were found.
+        if mutation == nil, seed % 5 == 4 { scenario.trimOnly(runtime.name) }
         if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
         cluster = UniqueID(using: &scenario.generator)
         generators = [scenario.generator] + scenario.faults.map(\.generator)

@@ -181,12 +181,23 @@ extension Simulation {
             fail("node \(host.name) would write what its journal refuses: \(problem)")
         }
         for case .installSnapshot(let group, _, _) in batch.operations { checkRetained(host, group) }
+        for case .trim(let group, _) in batch.operations { checkMayTrim(host, group) }
         checkStoredCommits(after: batch, on: host)
+    }
+
+    /// Reads the settings themselves, so that it also checks `retainedEntries(of:)`.
+    private func checkMayTrim(_ host: SimulatedHost, _ group: GroupID) {
+        guard let kind = host.disk.groups[group]?.descriptor.kind else { return }
+        if scenario.settings.retainedEntries == nil, scenario.settings.retainedEntriesByKind[kind] == nil {
+            fail("node \(host.name) has trimmed group \(group), which must keep its whole history")
+        }
     }
 
     /// A replica that starts from a checkpoint must have as many entries as the others keep.
     private func checkRetained(_ host: SimulatedHost, _ group: GroupID) {
-        guard let retained = scenario.settings.retainedEntries, let disk = host.disk.groups[group] else { return }
+        guard let disk = host.disk.groups[group],
+            let retained = scenario.settings.retainedEntries(of: disk.descriptor.kind)
+        else { return }
         // Nobody has applied more than was committed. A recovery that shortens the log brings no trimmed entry back.
         let expired = max(0, max(watch.count(group), recovery.committedBefore[group] ?? 0) - retained)
         if disk.before.index.rawValue > expired {
