@@ -5,38 +5,43 @@
 
 local LAG = 256
 
--- In the result, # stands for the customer and $ for the name of the call.
+-- The result is a format that takes the customer and the name of the call, once for each entity.
 local function template(kind, command, payloads)
     local items = {}
     for i, pair in ipairs(payloads) do
-        items[i] = ('{"id":"%s:@#","command":"%s","payload":{%s}}'):format(pair[1], command, pair[2])
+        items[i] = ('{"id":"%s:@%%d","command":"%s","payload":{%s}}'):format(pair[1], command, pair[2])
     end
     return ('{"kind":"%s","commands":[%s]}'):format(kind, table.concat(items, ","))
 end
 
-local ADD = '"by":1,"max":1000000000'
-local QUOTA = '"hold":"$","by":100,"max":1000000000000000'
+-- %.0s skips the name.
+local ADD = '%.0s"by":1,"max":1000000000'
+local QUOTA = '"hold":"%s","by":100,"max":1000000000000000'
 local METER = template("counter", "add", { { "rate", ADD }, { "quota", ADD }, { "usage", ADD } })
 local RESERVE = template("ledger", "reserve", {
-    { "credit", '"hold":"$","by":-100,"min":-1000000000000000' }, { "org", QUOTA }, { "user", QUOTA } })
+    { "credit", '"hold":"%s","by":-100,"min":-1000000000000000' }, { "org", QUOTA }, { "user", QUOTA } })
 local SETTLE = template("ledger", "settle", {
-    { "credit", '"hold":"$","by":-37' }, { "org", '"hold":"$","by":37' }, { "user", '"hold":"$","by":37' } })
+    { "credit", '"hold":"%s","by":-37' }, { "org", '"hold":"%s","by":37' }, { "user", '"hold":"%s","by":37' } })
 
 local threads = {}
-local isPaid, customers, prefix
+local isPaid, customers, prefix, head
 local sent, isSettling = 0, false
--- Global, so that `done` can read them.
-finished, refused = 0, 0
+-- Global, so that `done` can read it.
+settled = nil
 
 function setup(thread) table.insert(threads, thread) end
 
-function init(arguments) isPaid, customers, prefix = arguments[1] == "paid", tonumber(arguments[2]), arguments[3] end
+function init(arguments)
+    isPaid, customers, prefix = arguments[1] == "paid", tonumber(arguments[2]), arguments[3]
+    head = "POST /v1/atomic HTTP/1.1\r\nHost: " .. wrk.headers.Host .. "\r\nContent-Type: application/json\r\n"
+    -- wrk shares the CPUs with the node, and needs less of them if it does not pass responses to Lua.
+    if isPaid then settled = 0 else response = nil end
+end
 
-local function post(body, number, keyPrefix)
-    local name = ("%s%08d"):format(prefix, number)
-    local headers = { ["Content-Type"] = "application/json", ["Idempotency-Key"] = keyPrefix .. name }
-    local filled = body:gsub("[#$]", { ["#"] = number * 7919 % customers, ["$"] = name })
-    return wrk.format("POST", "/v1/atomic", headers, filled)
+local function post(format, number, keyPrefix)
+    local customer, name = number * 7919 % customers, ("%s%08d"):format(prefix, number)
+    local body = format:format(customer, name, customer, name, customer, name)
+    return ("%sIdempotency-Key: %s%s\r\nContent-Length: %d\r\n\r\n%s"):format(head, keyPrefix, name, #body, body)
 end
 
 function request()
@@ -53,18 +58,15 @@ function request()
 end
 
 function response(status, _, body)
-    if status ~= 200 then
-        refused = refused + 1
-    elseif not isPaid or body:find('"overrun"', 1, true) then
-        finished = finished + 1
-    end
+    if status == 200 and body:find('"overrun"', 1, true) then settled = settled + 1 end
 end
 
 function done(summary, latency)
-    local errors, count = summary.errors, threads[1]:get("finished")
+    local errors = summary.errors
+    local count = threads[1]:get("settled") or summary.requests - errors.status
     print(string.format(
         '{"operations":%d,"operations_per_second":%f,"p50_milliseconds":%f,"p99_milliseconds":%f,' ..
         '"errors":{"refused":%d,"broken":%d}}',
         count, count / summary.duration * 1e6, latency:percentile(50) / 1e3, latency:percentile(99) / 1e3,
-        threads[1]:get("refused"), errors.connect + errors.read + errors.write + errors.timeout))
+        errors.status, errors.connect + errors.read + errors.write + errors.timeout))
 end

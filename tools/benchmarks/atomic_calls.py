@@ -1,7 +1,8 @@
-"""The part of tools/measure for atomic requests."""
+"""The parts of tools/measure for atomic requests."""
 
 import json
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
@@ -20,14 +21,19 @@ class Job:
     # The SQL query that counts the calls that PostgreSQL has finished.
     count: str
 
+    def label(self, customers: int) -> str:
+        return f"{self.name} calls, {customers:,} customer{'s' * (customers > 1)}"
+
 
 METERED = Job("metered", "counter", {"rate": 1, "quota": 1, "usage": 1}, "SELECT sum(balance) / 3 FROM keyed_counters")
 PAID = Job("paid", "ledger", {"credit": -37, "org": 37, "user": 37}, "SELECT count(cost) FROM calls")
+# Each job with its number of customers.
+CASES = ((METERED, 1_000), (PAID, 1_000), (PAID, 1))
 
 
 class TaggedNode(Holdfast):
-    def __init__(self, run: Run, job: Job, customers: int) -> None:
-        super().__init__(run, 1, has_http=True, environment=DEPLOYED)
+    def __init__(self, run: Run, job: Job, customers: int, program: str = "holdfast") -> None:
+        super().__init__(run, 1, program=program, has_http=True, environment=DEPLOYED)
         self.job, self.customers = job, customers
         self.calls = self.in_flight = 0
 
@@ -57,7 +63,7 @@ class TaggedNode(Holdfast):
 
 
 def _beside_postgres(run: Run, job: Job, customers: int) -> None:
-    label = f"{job.name} calls, {customers:,} customer{'s' * (customers > 1)}"
+    label = job.label(customers)
     script, seconds = f"{job.name}-call", 2 * run.seconds
     with TaggedNode(run, job, customers) as node, KeyedPostgres(run, 0) as postgres:
         postgres.psql("-v", f"keys={customers}", "-f", HERE / f"postgres/{script}-schema.sql")
@@ -81,5 +87,26 @@ def _beside_postgres(run: Run, job: Job, customers: int) -> None:
 
 def atomic_calls(run: Run) -> None:
     """Metered calls on three counters and paid calls on three ledgers, as atomic requests, beside PostgreSQL."""
-    for job, customers in ((METERED, 1_000), (PAID, 1_000), (PAID, 1)):
+    for job, customers in CASES:
         _beside_postgres(run, job, customers)
+
+
+def against_atomic(run: Run) -> None:
+    """Like `against`, for the calls of `atomic-calls`. Stores nothing."""
+    def measure(name: str, node: TaggedNode) -> None:
+        run.measure(name, node, partial(node.call, 2 * run.seconds))
+
+    for job, customers in CASES:
+        label = job.label(customers)
+        names = (f"{label}, this build", f"{label}, the other")
+        nodes = (TaggedNode(run, job, customers), TaggedNode(run, job, customers, run.options.other))
+        with nodes[0], nodes[1], ThreadPoolExecutor() as pool:
+            list(pool.map(lambda node: node.call(1), nodes))
+            for _ in run.rounds:
+                list(pool.map(measure, names, nodes))
+            for name, node in zip(names, nodes, strict=True):
+                node.check_calls()
+                run.figure(f"{name}: µs of CPU time", [1e6 * seconds for seconds in run.values(name, "cpu")])
+        run.ratio(f"{label}, this build against the other: CPU time", *names, field="cpu")
+    # Their profiles mix both load generators.
+    run.samples.clear()
