@@ -29,11 +29,12 @@ final class RowInsert {
             ($0 == 0 ? "(?" : "(NULL") + String(repeating: ", ?", count: Self.parametersPerRow) + ")"
         }
         // OR FAIL needs no record for undoing the statement. After any error the journal commits nothing.
+        // Unless all columns are listed in the order of the table, SQLite copies every value once more.
         statement = try connection.prepare(
             """
-            INSERT OR FAIL INTO journal (position, replica, term, log_index, type, checksum, events, entity,
-            first_revision, request_key, session_client, session_opened, request_number, acknowledged_below,
-            fingerprint, reply, recorded_at, age, version, salt, metadata, actions, continues)
+            INSERT OR FAIL INTO journal (position, replica, log_index, term, type, entity, first_revision, events,
+            request_key, session_client, session_opened, request_number, acknowledged_below, fingerprint, reply,
+            recorded_at, checksum, age, version, salt, metadata, actions, continues)
             VALUES \(values.joined(separator: ", "))
             """)
         bound = .allocate(capacity: 2 + rows * Self.parametersPerRow)
@@ -59,11 +60,10 @@ final class RowInsert {
         var row = Parameters(handle: statement.handle, bound: bound, next: 2 + boundRows * Self.parametersPerRow)
         let end = row.next + Self.parametersPerRow
         row.bind(replica)
-        row.bind(entry.term.rawValue)
         row.bind(entry.index.rawValue)
+        row.bind(entry.term.rawValue)
         row.bind(Int64(entry.type.rawValue))
-        row.bind(entry.checksum)
-        let hash = row.bind(copy(entry.payload), of: entry.type)
+        let hash = row.bind(copy(entry.payload), of: entry.type, checksum: entry.checksum)
         row.bindNulls(end - row.next)
         guard row.result == SQLITE_OK else { throw statement.failure(row.result) }
 
@@ -97,24 +97,29 @@ final class RowInsert {
         var result = SQLITE_OK
 
         @inline(__always)
-        mutating func bind(_ payload: UnsafeRawBufferPointer, of type: EntryType) -> UInt32 {
+        mutating func bind(_ payload: UnsafeRawBufferPointer, of type: EntryType, checksum: UInt64) -> UInt32 {
             var record = BorrowedRecord()
-            switch type {
-            case .record where record.read(payload, isIntact: true):
-                bind(record)
+            if type == .record, record.read(payload, isIntact: true) {
+                bind(record, checksum: checksum)
                 return JournalRow.entityHash(record.entity)
+            }
+            // Any other payload is stored whole in `events`.
+            bindNulls(2)
+            switch type {
             case .configuration: bind(text: payload)
-            case .empty where payload.isEmpty: break
+            case .empty where payload.isEmpty: bindNulls(1)
             case .record, .empty: bind(blob: payload)
             }
+            bindNulls(8)
+            bind(checksum)
             return 0
         }
 
         @inline(__always)
-        private mutating func bind(_ record: BorrowedRecord) {
-            bind(text: record.events)
+        private mutating func bind(_ record: BorrowedRecord, checksum: UInt64) {
             bind(text: record.entity)
             bind(record.firstRevision)
+            bind(text: record.events)
             switch record.request {
             case .none: bindNulls(5)
             case .session(let client, let opened, let number, let acknowledgedBelow):
@@ -130,6 +135,7 @@ final class RowInsert {
             bind(record.fingerprint)
             bind(text: record.reply)
             bind(record.recordedAt)
+            bind(checksum)
             guard let details = record.details else { return }
             bind(details.age)
             bind(Int64(details.version))
