@@ -91,6 +91,8 @@ extension JournalFile {
     func append(_ entries: [Entry], to group: StoredGroup, _ entriesLeft: inout Int) throws(JournalError) {
         guard !entries.isEmpty, let replica = group.replica else { return }
         let (single, several) = (statements.insertEntry, statements.insertEntries)
+        // The previous append may have left a statement that waits for more rows.
+        var insert = several.first { $0.boundRows > 0 } ?? single
         let start = nextPosition
         var last = group.last
         hashes.removeAll(keepingCapacity: true)
@@ -103,7 +105,7 @@ extension JournalFile {
             }
             if version < Migrations.details, entry.hasDetails { try requireVersion(Migrations.details) }
             if version < Migrations.runs, mayHaveTags || entry.continuesRun { try requireVersion(Migrations.runs) }
-            let insert = several.boundRows > 0 || entriesLeft >= several.rows ? several : single
+            if insert.boundRows == 0 { insert = several.first { $0.rows <= entriesLeft } ?? single }
             hashes.append(try insert.add(entry, of: replica, at: nextPosition))
             bytesSinceFlush += entry.payload.count
             entriesLeft -= 1

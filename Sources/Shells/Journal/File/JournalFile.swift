@@ -391,8 +391,9 @@ struct WriterStatements {
     let begin: Statement
     let commit: Statement
     let insertEntry: RowInsert
-    /// Starting and ending a statement costs a fifth of a row. More than four rows save little more.
-    let insertEntries: RowInsert
+    /// For several rows, the longest first. Starting and ending a statement costs almost as much as a row, but each row
+    /// of a statement keeps a buffer for its largest payload.
+    let insertEntries: [RowInsert]
     let deleteRow: Statement
     let replaceFile: Statement
     let replaceGroup: Statement
@@ -417,7 +418,7 @@ struct WriterStatements {
         begin = try connection.prepare("BEGIN IMMEDIATE")
         commit = try connection.prepare("COMMIT")
         insertEntry = try RowInsert(rows: 1, on: connection)
-        insertEntries = try RowInsert(rows: 4, on: connection)
+        insertEntries = try [8, 4, 2].map { (rows) throws(JournalError) in try RowInsert(rows: rows, on: connection) }
         deleteRow = try connection.prepare("DELETE FROM journal WHERE position = ?1 AND replica = ?2")
         replaceFile = try connection.prepare(FileRow.replace)
         replaceGroup = try connection.prepare(GroupRow.replace)
