@@ -91,6 +91,18 @@ import Testing
         #expect(try JSON.canonical(Array(left.utf8)) != JSON.canonical(Array(right.utf8)))
     }
 
+    @Test(
+        "The canonical spelling never changes, because journals store its hash",
+        arguments: [
+            ("[0, -0, 7, -7, 10, -1200, 1001, 1.50]", "[0,0,7,-7,1e1,-12e2,1001,15e-1]"),
+            ("100000000000000000000000", "1e23"),
+            (#"{"é":"é","b":"","a!":null,"a":true,"":{}}"#, #"{"":{},"a":true,"a!":null,"b":"","é":"é"}"#),
+            (#"{"\u0062":"\u000a","a":"\/"}"#, #"{"a":"/","b":"\n"}"#),
+        ])
+    func permanentSpelling(_ text: String, _ expected: String) throws {
+        #expect(try JSON.canonical(Array(text.utf8)) == Array(expected.utf8))
+    }
+
     @Test("An error deep within names the whole path")
     func namesTheWholePath() {
         let cases: [(String, String)] = [

@@ -82,38 +82,6 @@ public enum JSON {
     }
 }
 
-extension Document {
-    /// As deep as the document, which the scanner has bounded.
-    fileprivate func appendCanonical(_ index: Int, to output: inout [UInt8]) {
-        let token = tokens[index]
-        switch token.kind {
-        case .null, .isFalse, .isTrue: output += bytes[token.range]
-        case .integer, .fraction:
-            guard let number = Decimal(bytes[token.range]) else { return output += bytes[token.range] }
-            number.append(to: &output)
-        case .string, .escapedString: output.appendJSON(text(at: index))
-        case .array:
-            output.append(ASCII.openBracket)
-            for element in children(of: index) {
-                if element > index + 1 { output.append(ASCII.comma) }
-                appendCanonical(element, to: &output)
-            }
-            output.append(ASCII.closeBracket)
-        case .object:
-            var members = children(of: index).map { (key: text(at: $0), index: $0) }
-            members.sort { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
-            output.append(ASCII.openBrace)
-            for (position, member) in members.enumerated() {
-                if position > 0 { output.append(ASCII.comma) }
-                output.appendJSON(member.key)
-                output.append(ASCII.colon)
-                appendCanonical(member.index + 1, to: &output)
-            }
-            output.append(ASCII.closeBrace)
-        }
-    }
-}
-
 extension JSON {
     /// The most members of an object of texts.
     public static let textsMax = 64
