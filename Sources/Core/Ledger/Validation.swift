@@ -5,8 +5,9 @@ import HoldfastEntities
 
 extension Ledger.Add {
     /// Refuses values beyond ``Ledger/Limit``, and a `min` above `max`.
-    public init(from decoder: any Decoder) throws {
-        let values = try decoder.container(keyedBy: Member.self)
+    public init(from decoder: any Decoder) throws { try self.init(decoder.container(keyedBy: Member.self)) }
+
+    init(_ values: some CommandFields) throws {
         let by = try values.decode(Int64.self, forKey: .by)
         let (min, max) = try values.limits()
         self.init(by: by, min: min, max: max, note: try values.note(), also: try values.changes())
@@ -15,8 +16,9 @@ extension Ledger.Add {
 
 extension Ledger.Reserve {
     /// Refuses values beyond ``Ledger/Limit``, a `min` above `max`, an estimate of 0, and one that moves away from its only limit.
-    public init(from decoder: any Decoder) throws {
-        let values = try decoder.container(keyedBy: Member.self)
+    public init(from decoder: any Decoder) throws { try self.init(decoder.container(keyedBy: Member.self)) }
+
+    init(_ values: some CommandFields) throws {
         let hold = try values.hold()
         let by = try values.decode(Int64.self, forKey: .by)
         guard by != 0 else { throw values.invalid(.by, "must not be 0, as its sign says which way the hold goes") }
@@ -35,8 +37,9 @@ extension Ledger.Reserve {
 
 extension Ledger.Settle {
     /// Refuses values beyond ``Ledger/Limit``.
-    public init(from decoder: any Decoder) throws {
-        let values = try decoder.container(keyedBy: Member.self)
+    public init(from decoder: any Decoder) throws { try self.init(decoder.container(keyedBy: Member.self)) }
+
+    init(_ values: some CommandFields) throws {
         self.init(
             hold: try values.hold(), by: try values.decode(Int64.self, forKey: .by), note: try values.note(),
             also: try values.changes())
@@ -46,9 +49,9 @@ extension Ledger.Settle {
 
 extension Ledger.Release {
     /// Refuses a name that no hold can have.
-    public init(from decoder: any Decoder) throws {
-        self.init(hold: try decoder.container(keyedBy: Member.self).hold())
-    }
+    public init(from decoder: any Decoder) throws { try self.init(decoder.container(keyedBy: Member.self)) }
+
+    init(_ values: some CommandFields) throws { self.init(hold: try values.hold()) }
 }
 
 extension Ledger.Change {
@@ -66,11 +69,9 @@ extension Ledger.Change {
     }
 }
 
-private enum Member: CodingKey { case hold, by, min, max, releaseIn, note, also, strict, kind, id }
-
-extension KeyedDecodingContainer<Member> {
+extension CommandFields {
     fileprivate func invalid(_ member: Member, _ reason: String) -> DecodingError {
-        .dataCorruptedError(forKey: member, in: self, debugDescription: reason)
+        .dataCorrupted(DecodingError.Context(codingPath: codingPath + [member], debugDescription: reason))
     }
 
     fileprivate func limits() throws -> (min: Int64?, max: Int64?) {
