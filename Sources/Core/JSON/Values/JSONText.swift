@@ -115,7 +115,7 @@ extension [UInt8] {
         }
     }
 
-    mutating func appendJSON(_ value: String) {
+    package mutating func appendJSON(_ value: String) {
         append(ASCII.quote)
         var value = value
         value.withUTF8 { utf8 in

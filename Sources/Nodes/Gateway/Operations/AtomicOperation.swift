@@ -34,29 +34,20 @@ private let resultSchema = JSONValue.record(
 
 private let resultsSchema = JSONValue.record(["results": .list(of: resultSchema)])
 
-private let atomicResponses = Responses.common.errors(413, 415)
-    .adding(200, "All commands are durable on a majority of the shard's replicas", resultsSchema)
-    .adding(
-        202,
-        """
-        The request is durable, but a message or effect is still pending, or was refused or dropped. The field \
-        `unfinished` has the details.
-        """,
-        resultsSchema
-    )
-    .adding(409, "The idempotency key was already used for other commands, or the cluster's upgrade is not finalized")
-    .adding(410, "An entity was erased after the request with this key")
-    .adding(412, "An entity is not at the revision in its `ifRevision`")
-    .adding(
-        422,
-        """
-        The command at `index` was refused, so none took effect. The response has a Retry-After header if an \
-        expiry is pending
-        """,
-        .error(["refusal": [:], "id": .entityID, "index": .count])
-    )
-    .adding(500, "An entity's code produced a value that cannot be stored")
-    .adding(504, "The outcome is unknown. Retry with the same idempotency key to find out.")
+private let atomicResponses = Responses.write(
+    resultsSchema, "All commands are durable on a majority of the shard's replicas"
+)
+.adding(409, "The idempotency key was already used for other commands, or the cluster's upgrade is not finalized")
+.adding(410, "An entity was erased after the request with this key")
+.adding(412, "An entity is not at the revision in its `ifRevision`")
+.adding(
+    422,
+    """
+    The command at `index` was refused, so none took effect. The response has a Retry-After header if an \
+    expiry is pending
+    """,
+    .error(["refusal": [:], "id": .entityID, "index": .count])
+)
 
 /// Handles `POST /v1/atomic`. Like a single command, it needs no task unless it waits for messages.
 private struct AtomicOperation: Sendable {
@@ -104,8 +95,13 @@ private struct AtomicOperation: Sendable {
 
     private static func read(_ request: AtomicRequest, for http: APIRequest) -> AnswerStep {
         .call(Request.query(request.query).traced(by: http.fields.traceparent)) { response in
-            let results = try request.replies(in: response).map { try QueryResult(.answered($0)).answer }
-            return .answer(Answer(joining: results, of: request))
+            let replies = try request.replies(in: response)
+            let answer = Answer(resultsOf: request) { position, json in
+                json.append(text: #""reply":"#)
+                json.append(contentsOf: replies[position].value)
+                json.append(text: #","revision":"#, replies[position].revision)
+            }
+            return .answer(answer)
         }
     }
 
@@ -137,9 +133,11 @@ private struct AtomicOperation: Sendable {
             let response = key == nil ? response.replayed(false) : response
             switch AtomicResponse(response, to: request) {
             case .succeeded(let responses):
-                guard let seconds else { return .answer(success(responses, unfinished: [:])) }
+                guard let seconds else { return .answer(try success(responses, unfinished: [:])) }
                 let deadline = http.responder.beginWait(of: http.open, seconds: seconds, commands: responses.count)
-                return .task { success(responses, unfinished: await unfinishedFlows(of: responses, until: deadline)) }
+                return .task {
+                    try success(responses, unfinished: await unfinishedFlows(of: responses, until: deadline))
+                }
             case .refused(let position, let refusal):
                 return refuse(refusal, at: position, isReplayed: response.isReplayed)
             case .failed(let failure):
@@ -162,13 +160,13 @@ private struct AtomicOperation: Sendable {
         }
     }
 
-    private func success(_ responses: [Response], unfinished: [Int: String]) -> Answer {
-        let results = responses.enumerated().map { position, response in
-            Answer(
-                toCommand: response, kind: request.kind, hasKey: key != nil, id: http.id,
-                unfinished: unfinished[position], ignored: ignored[position])
+    private func success(_ responses: [Response], unfinished: [Int: String]) throws -> Answer {
+        var answer = try Answer(resultsOf: request) { position, json in
+            guard case .replied(let receipt) = CommandResponse(responses[position], kind: request.kind) else {
+                throw GatewayError.outcomeUnknown("the response to the atomic request cannot be read")
+            }
+            json.append(fieldsOf: receipt, unfinished: unfinished[position], ignored: ignored[position])
         }
-        var answer = Answer(joining: results, of: request)
         if !unfinished.isEmpty { answer.status = .accepted }
         if responses[0].isReplayed { answer.fields[.idempotentReplayed] = "true" }
         return answer
@@ -186,17 +184,19 @@ private struct AtomicOperation: Sendable {
 }
 
 extension Answer {
-    /// The bodies that the parts would get as single requests, each with its id as the first field.
-    fileprivate init(joining results: [Answer], of request: AtomicRequest) {
+    /// One result for each part: its id, and then the fields that it would get as a single request.
+    fileprivate init(resultsOf request: AtomicRequest, appendFields: (_ position: Int, inout [UInt8]) throws -> Void)
+        rethrows
+    {
         var json: [UInt8] = []
-        json.reserveCapacity(160 * results.count)
+        json.reserveCapacity(256 * request.parts.count)
         json.append(text: #"{"results":["#)
-        for (position, result) in results.enumerated() {
-            guard case .bytes(let body) = result.body else { continue }
+        for position in request.parts.indices {
             json.append(text: position == 0 ? #"{"id":"# : #",{"id":"#)
-            json += JSONValue.string(request.parts[position].id).serialized()
-            json.append(text: ",")
-            json += body.dropFirst()
+            json.appendJSON(request.parts[position].id)
+            json.append(UInt8(ascii: ","))
+            try appendFields(position, &json)
+            json.append(UInt8(ascii: "}"))
         }
         json.append(text: "]}")
         self.init(encoded: json)

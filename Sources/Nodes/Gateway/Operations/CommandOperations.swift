@@ -57,25 +57,33 @@ extension JSONValue {
 /// One schema for 200 and 202, because a generated client decodes every success into the same type.
 private let commandResult = JSONValue.record(
     ["reply": "{reply}", "receipt": .receipt], optional: ["unfinished": .text, "ignored": .list(of: .text)])
-private let commandResponses = Responses.common.errors(413, 415)
-    .adding(200, "The command is durable on a majority of the shard's replicas", commandResult)
-    .adding(
-        202,
-        """
-        The request is durable, but a message or effect is still pending, or was refused or dropped. The field \
-        `unfinished` has the details.
-        """,
-        commandResult
-    )
-    .adding(409, "The idempotency key was already used for another command")
-    .adding(410, "The entity was erased after the command with this key")
-    .adding(412, "The entity's revision does not satisfy If-Match or If-None-Match")
-    .adding(
-        422, "The entity refused the command. The response has a Retry-After header if an expiry is pending",
-        .error(["refusal": "{refusal}"])
-    )
-    .adding(500, "The entity's code produced a value that cannot be stored")
-    .adding(504, "The outcome is unknown. Retry with the same idempotency key to find out.")
+private let commandResponses = Responses.write(
+    commandResult, "The command is durable on a majority of the shard's replicas"
+)
+.adding(409, "The idempotency key was already used for another command")
+.adding(410, "The entity was erased after the command with this key")
+.adding(412, "The entity's revision does not satisfy If-Match or If-None-Match")
+.adding(
+    422, "The entity refused the command. The response has a Retry-After header if an expiry is pending",
+    .error(["refusal": "{refusal}"])
+)
+
+extension Responses {
+    /// The responses that single commands and atomic requests have in common.
+    static func write(_ schema: JSONValue, _ description: String) -> Responses {
+        common.errors(413, 415).adding(200, description, schema)
+            .adding(
+                202,
+                """
+                The request is durable, but a message or effect is still pending, or was refused or dropped. The field \
+                `unfinished` has the details.
+                """,
+                schema
+            )
+            .adding(500, "The entity's code produced a value that cannot be stored")
+            .adding(504, "The outcome is unknown. Retry with the same idempotency key to find out.")
+    }
+}
 
 private func command(_ request: APIRequest) throws -> AnswerStep {
     let target = request.target
@@ -228,15 +236,7 @@ extension Answer {
         case .replied(let receipt):
             var body: [UInt8] = []
             body.reserveCapacity(128 + receipt.reply.count)
-            body.append(receipt)
-            if let unfinished {
-                body.insert(
-                    contentsOf: #","unfinished":"#.utf8 + JSONValue.string(unfinished).serialized(), at: body.count - 1)
-            }
-            if !ignored.isEmpty {
-                let names = JSONValue.array(ignored.map { .string($0) }).serialized()
-                body.insert(contentsOf: #","ignored":"#.utf8 + names, at: body.count - 1)
-            }
+            body.append(receipt, unfinished: unfinished, ignored: ignored)
             self = Answer(unfinished == nil ? .ok : .accepted, encoded: body)
         case .refused(let json, let message):
             self = GatewayError.refused(message, json: json).answer(requestID: id)
@@ -266,8 +266,15 @@ func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
 
 extension [UInt8] {
     /// Appends the body of a command's answer.
-    mutating func append(_ receipt: Receipt<[UInt8]>) {
-        append(text: #"{"reply":"#)
+    mutating func append(_ receipt: Receipt<[UInt8]>, unfinished: String? = nil, ignored: [String] = []) {
+        append(UInt8(ascii: "{"))
+        append(fieldsOf: receipt, unfinished: unfinished, ignored: ignored)
+        append(UInt8(ascii: "}"))
+    }
+
+    /// Appends that body without its braces.
+    mutating func append(fieldsOf receipt: Receipt<[UInt8]>, unfinished: String?, ignored: [String]) {
+        append(text: #""reply":"#)
         append(contentsOf: receipt.reply)
         append(text: #","receipt":{"shard":""#)
         // A kind's name needs no escaping.
@@ -276,7 +283,15 @@ extension [UInt8] {
         append(text: #"","index":"#, receipt.index.rawValue)
         append(text: #","term":"#, receipt.term.rawValue)
         append(text: #","revision":"#, receipt.revision)
-        append(text: "}}")
+        append(UInt8(ascii: "}"))
+        if let unfinished {
+            append(text: #","unfinished":"#)
+            appendJSON(unfinished)
+        }
+        if !ignored.isEmpty {
+            append(text: #","ignored":"#)
+            append(contentsOf: JSONValue.array(ignored.map { .string($0) }).serialized())
+        }
     }
 }
 
