@@ -58,6 +58,7 @@ import Testing
             ([], 400, "is empty"), ([first, item("b")], 400, "has no tag"),
             ([first, item("b:@u")], 400, "different tags"),
             ([first, first], 400, "twice"), ((0...100).map { item("\($0):@t") }, 413, "the limit is 100"),
+            ((0..<9).map { item("\($0 % 7):@t") }, 400, "“0:@t” twice"),
             ([first, item("b:@t", #""query":"balance""#)], 400, "both commands and queries"),
             ([first, item("b:@t", #""command":"add","key":"k""#)], 400, "key"),
             ([first, item("b:@t", #""command":"double""#)], 404, "b:@t"),

@@ -126,6 +126,8 @@ struct OpenRequest {
     var arrived: Instant
     /// It has waited for something to be loaded.
     var wasParked = false
+    /// The parsed `request`, once it has waited for a load. It is submitted again after each of its loads.
+    var atomic: AtomicRequest?
     /// The result of its trial in a forked copy.
     var trial = Trial.none
     /// The shard's work item that it completes; only the shard's owner may decide it.

@@ -15,7 +15,7 @@ extension Engine {
                 pending, isFinalized ? RequestFailure(.invalid, .notTagged(replica.kind)) : .atomicNeedsFinalize)
         }
         do throws(Failure) {
-            let request = try AtomicRequest(pending.request)
+            let request = if let parsed = pending.atomic { parsed } else { try AtomicRequest(pending.request) }
             guard isLoaded(request, for: pending, in: replica) else { return }
             switch pending.request {
             case .command(let command): try decide(request, sentAs: command, pending, replica)
@@ -36,6 +36,8 @@ extension Engine {
         let loads = replica.shard!.loadsForAtomicRequest(to: request.parts.map(\.entity), key: pending.request.key)
         guard let first = loads.first else { return true }
         for load in loads { want(load, replica) }
+        var pending = pending
+        pending.atomic = request
         // Results are accepted in this order, so the request pins each one before the next can evict it.
         replica.callers.park(pending, until: first, isOrdered: false)
         return false

@@ -51,6 +51,13 @@ public struct JSONReader {
             checked: document.bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[span])) })
     }
 
+    /// The bytes of `string()`.
+    package func utf8() throws -> [UInt8] {
+        let token = document.tokens[index]
+        guard token.kind == .string else { return Array(try string().utf8) }
+        return document.bytes.withUnsafeBufferPointer { Array(UnsafeBufferPointer(rebasing: $0[token.range])) }
+    }
+
     /// The value, of any type.
     func any() throws -> JSONValue {
         document.markRead(index)

@@ -9,11 +9,17 @@ package struct AtomicDocument: Sendable {
 
     /// Rejects unknown fields, because a misspelt `ifRevision` or a `key` for one command must not be ignored.
     package init(json bytes: [UInt8]) throws(Failure) {
-        var parts: [(part: AtomicRequest.Part, isQuery: Bool)] = []
+        var parts: [AtomicRequest.Part] = []
+        parts.reserveCapacity(AtomicRequest.usualPartsMax)
+        var queries = 0
         let kind: String
         do throws(JSONError) {
             kind = try JSON.read(bytes, isWhole: true) { json in
-                try json.member("commands").forEachElement { parts.append(try Self.part(in: $0)) }
+                try json.member("commands").forEachElement { item in
+                    let (part, isQuery) = try Self.part(in: item)
+                    parts.append(part)
+                    if isQuery { queries += 1 }
+                }
                 return try json.member("kind").string()
             }
         } catch {
@@ -22,9 +28,9 @@ package struct AtomicDocument: Sendable {
                 "the atomic request cannot be read: \(error). It needs a “kind” and a list of “commands”, each with "
                     + "an “id”, a “command” or “query”, and optionally a “payload” and “ifRevision”")
         }
-        request = try AtomicRequest(kind: kind, parts.map(\.part))
-        isRead = parts[0].isQuery
-        guard parts.allSatisfy({ $0.isQuery == parts[0].isQuery }) else {
+        request = try AtomicRequest(kind: kind, parts)
+        isRead = queries > 0
+        guard queries == 0 || queries == parts.count else {
             throw Failure(
                 .malformed,
                 "the atomic request has both commands and queries; nothing happened. Send the queries in a request "
@@ -41,7 +47,7 @@ package struct AtomicDocument: Sendable {
         }
         guard query == nil || revision == nil else { throw JSONError(.invalidValue, "a query takes no “ifRevision”") }
         let message = EncodedMessage(name: name, payload: try json.optionalMember("payload")?.text().bytes ?? [])
-        let id = try json.member("id").string()
-        return (AtomicRequest.Part(entity: Array(id.utf8), message, expectedRevision: revision), query != nil)
+        let id = try json.member("id").utf8()
+        return (AtomicRequest.Part(entity: id, message, expectedRevision: revision), query != nil)
     }
 }

@@ -29,6 +29,8 @@ package struct AtomicRequest: Hashable, Sendable {
 
     /// What logs and traces call the request.
     private static let name = "atomic"
+    /// Most requests have no more parts than this.
+    static let usualPartsMax = 4
 
     /// - Throws: if the parts break a rule of atomic requests, with the cause and the remedy.
     package init(kind: String, _ parts: [Part]) throws(Failure) {
@@ -63,6 +65,7 @@ package struct AtomicRequest: Hashable, Sendable {
 
     private func checkIDs() throws(Failure) {
         let first = Sharding.tag(of: parts[0].entity)
+        let repeated = firstRepetition
         for (position, part) in parts.enumerated() {
             try EntityID.validate(part.entity)
             guard let tag = Sharding.tag(of: part.entity) else {
@@ -77,13 +80,23 @@ package struct AtomicRequest: Hashable, Sendable {
                     "the ids “\(parts[0].id)” and “\(part.id)” have different tags; nothing happened. Give them the "
                         + "same tag, or use a message to change entities with different tags")
             }
-            guard !parts[..<position].contains(where: { $0.entity == part.entity }) else {
+            guard position != repeated else {
                 throw Failure(
                     .malformed,
                     "the atomic request names “\(part.id)” twice; nothing happened. Send one command or query for "
                         + "each entity")
             }
         }
+    }
+
+    /// The position of the first part whose entity an earlier part names too.
+    private var firstRepetition: Int? {
+        // Comparing a few ids costs less than hashing them.
+        if parts.count <= Self.usualPartsMax {
+            return parts.indices.first { later in (0..<later).contains { parts[$0].entity == parts[later].entity } }
+        }
+        var seen = Set<[UInt8]>(minimumCapacity: parts.count)
+        return parts.firstIndex { !seen.insert($0.entity).inserted }
     }
 
     // MARK: On the wire
@@ -135,6 +148,7 @@ package struct AtomicRequest: Hashable, Sendable {
     private static func parts(in payload: [UInt8]) throws(Failure) -> [Part] {
         var reader = ByteReader(payload)
         var parts: [Part] = []
+        parts.reserveCapacity(usualPartsMax)
         do throws(MalformedBytes) {
             while !reader.isAtEnd {
                 var part = Part(
