@@ -129,15 +129,28 @@ extension ShardMachine {
 
     // MARK: Decisions
 
-    /// One command, with the newest state of its entity.
-    private struct Step {
-        var position: Int
-        var command: CommandRequest
-        var fingerprint: CommandFingerprint
-        var salt: UniqueID
-        var slot: Int
-        var value: any EntityValue
-        var revision: UInt64
+    /// One command, with the newest state of its entity. It is a class because each phase would copy all its fields.
+    private final class Step {
+        let position: Int
+        let command: CommandRequest
+        let fingerprint: CommandFingerprint
+        let salt: UniqueID
+        let slot: Int
+        let value: any EntityValue
+        let revision: UInt64
+
+        init(
+            position: Int, command: CommandRequest, fingerprint: CommandFingerprint, salt: UniqueID, slot: Int,
+            value: any EntityValue, revision: UInt64
+        ) {
+            self.position = position
+            self.command = command
+            self.fingerprint = fingerprint
+            self.salt = salt
+            self.slot = slot
+            self.value = value
+            self.revision = revision
+        }
     }
 
     private mutating func step(
