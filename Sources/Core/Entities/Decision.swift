@@ -261,6 +261,8 @@ public protocol Effect: Codable, Sendable {
 ///     guard lease.isFree(at: context.now) else { throw .taken }
 /// ```
 public struct Context: Sendable {
+    // Unlike `T?`, `Optional<T>` does not start as nil. Overwriting that nil makes `init` copy the whole value.
+
     /// UTF-8.
     package var entity: [UInt8]
     /// The entity's revision before the command.
@@ -269,7 +271,7 @@ public struct Context: Sendable {
     public var now: Moment
     /// Who sent the command: the name of a token or certificate, or, for a message of another entity, the sender's kind
     /// and a slash, as in `account/`; nil if authentication is off.
-    public var caller: String?
+    public var caller: Optional<String>
     /// Whether the entity sent the command itself, by a timer or as the answer to a message or effect. Callers cannot
     /// forge this.
     public var isOwn = false
@@ -277,9 +279,9 @@ public struct Context: Sendable {
     /// For `ExpiringRefusal`. Not recorded, so `decide` must not see it.
     package var expiry: Moment?
     package var hasUncheckedTargets = false
-    package var request: RequestID?
+    package var request: Optional<RequestID>
     package var salt: UniqueID
-    private var span: Traceparent?
+    private var span: Optional<Traceparent>
     /// The type of the command whose default `decide(_:)` has made this context.
     @usableFromInline var defaultedCommand: ObjectIdentifier?
 

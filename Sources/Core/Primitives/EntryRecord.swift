@@ -3,6 +3,8 @@
 /// Equal records have equal bytes, so the journal can keep the fields in columns and restore the same payload with the
 /// same checksum. Entries of the directory's group use it too, with an empty `entity`.
 public struct EntryRecord: Hashable, Sendable {
+    // Unlike `T?`, `Optional<T>` does not start as nil. Overwriting that nil makes `init` copy the whole value.
+
     /// UTF-8, `Limits.entityIDBytes` long; empty in the directory's group, and in a record that concerns only the
     /// shard.
     public var entity: [UInt8]
@@ -10,7 +12,7 @@ public struct EntryRecord: Hashable, Sendable {
     public var firstRevision: UInt64
     /// A JSON array of the events, in order, as UTF-8.
     public var events: [UInt8]
-    public var request: RequestID?
+    public var request: Optional<RequestID>
     /// A hash of (entity, command name, command payload): detects a request id that is reused for another command.
     public var fingerprint: UInt64
     /// The command's reply as JSON.
@@ -18,7 +20,7 @@ public struct EntryRecord: Hashable, Sendable {
     /// The shard's time at the decision.
     public var recordedAt: WallTime
     /// The fields of format 2; nil in the directory's records, and in those of release 0.1.
-    public var details: Details?
+    public var details: Optional<Details>
     /// As `Entry.continuesRun`. It is stored only together with `details`.
     package var continuesRun = false
 

@@ -17,6 +17,8 @@ public indirect enum Request: Hashable, Sendable {
 
 /// A command for an entity, encoded.
 public struct EntityCommand: Hashable, Sendable {
+    // Unlike `T?`, `Optional<T>` does not start as nil. Overwriting that nil makes `init` copy the whole value.
+
     public var kind: String
     /// UTF-8, `Limits.entityIDBytes` long.
     public var entity: [UInt8]
@@ -24,12 +26,12 @@ public struct EntityCommand: Hashable, Sendable {
     public var name: String
     /// The command as JSON, at most `Limits.payloadBytesMax` bytes.
     public var payload: [UInt8]
-    public var request: RequestID?
+    public var request: Optional<RequestID>
     public var attempt: Attempt
     /// The entity's expected revision; nil for any.
-    public var expectedRevision: UInt64?
+    public var expectedRevision: Optional<UInt64>
     /// As `Context.caller`. The node that a client is connected to sets it.
-    public var caller: String?
+    public var caller: Optional<String>
     /// The caller's span, if it traces.
     public var traceparent: Traceparent?
     /// As `CommandRequest.firstSentAfter`; from wire version 4 on.

@@ -5,6 +5,8 @@ public import HoldfastPrimitives
 
 /// A command from the wire: neither typed nor checked.
 public struct CommandRequest: Hashable, Sendable {
+    // Unlike `T?`, `Optional<T>` does not start as nil. Overwriting that nil makes `init` copy the whole value.
+
     /// UTF-8, `Limits.entityIDBytes` long.
     public var entity: [UInt8]
     /// The command's stable name.
@@ -12,16 +14,16 @@ public struct CommandRequest: Hashable, Sendable {
     /// The command as JSON, at most `Limits.payloadBytesMax` bytes.
     public var payload: [UInt8]
     /// Nil if the caller does not need exactly-once.
-    public var request: RequestID?
+    public var request: Optional<RequestID>
     public var attempt: Attempt
     /// The entity's expected revision; nil for any. Not part of the fingerprint.
-    public var expectedRevision: UInt64?
+    public var expectedRevision: Optional<UInt64>
     /// Whether it may have reached a process that was then lost.
     public var isDoubtful = false
     /// The caller, if known.
-    public var caller: String?
+    public var caller: Optional<String>
     /// The caller's span, if it traces.
-    public var traceparent: Traceparent?
+    public var traceparent: Optional<Traceparent>
     /// The shard's work item that this command belongs to; nil for a caller's command.
     @usableFromInline package var work: UInt64?
     /// No attempt under its key is at or before this entry. If the shard has forgotten later keys and does not know this
