@@ -39,9 +39,8 @@ extension Engine {
                 arrived: pending.arrived, isChange: !settings.broken.contains(.calledNotCommitted)), in: replica)
     }
 
-    private func confirm(_ answer: UnconfirmedAnswer, in replica: Replica) {
-        if replica.callers.joinRound(answer) { return }
-        let token = replica.callers.beginRound(answer)
+    private func confirm(_ answer: consuming UnconfirmedAnswer, in replica: Replica) {
+        guard let token = replica.callers.joinRound(answer) else { return }
         replica.raft.read(token: token, into: &replica.outputs)
         touch(replica)
     }

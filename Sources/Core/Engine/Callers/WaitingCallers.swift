@@ -67,21 +67,26 @@ struct WaitingCallers {
 
     // MARK: For proof that the replica leads
 
-    /// Adds an answer to the round that is not sent yet; false if there is none.
-    mutating func joinRound(_ answer: UnconfirmedAnswer) -> Bool {
-        guard let last = rounds.indices.last, rounds[last].isOpen else { return false }
-        rounds[last].answers.append(answer)
-        return true
-    }
-
-    /// - Returns: the round's token.
-    mutating func beginRound(_ answer: UnconfirmedAnswer) -> UInt64 {
+    /// Adds an answer to the round that is not sent yet, or begins a round with it.
+    /// - Returns: the round's token if it is new.
+    mutating func joinRound(_ answer: consuming UnconfirmedAnswer) -> UInt64? {
+        if let last = rounds.indices.last, rounds[last].isOpen {
+            rounds[last].answers.append(answer)
+            return nil
+        }
         lastRound += 1
-        rounds.append(ReadRound(token: lastRound, answers: [answer], isOpen: true))
+        // Under load, more answers join before the round is sent.
+        var answers: [UnconfirmedAnswer] = []
+        answers.reserveCapacity(8)
+        answers.append(answer)
+        rounds.append(ReadRound(token: lastRound, answers: answers, isOpen: true))
         return lastRound
     }
 
-    mutating func confirm(_ answers: [UnconfirmedAnswer]) { confirmed += answers }
+    mutating func confirm(_ answers: [UnconfirmedAnswer]) {
+        // Appending to an empty array would copy every answer.
+        if confirmed.isEmpty { confirmed = answers } else { confirmed += answers }
+    }
 
     mutating func takeConfirmed() -> [UnconfirmedAnswer] { exchange(&confirmed, with: []) }
 
