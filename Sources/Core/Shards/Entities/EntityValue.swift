@@ -333,6 +333,15 @@ final class TypedKind<E: Entity>: Sendable {
         let refusals = JSONCoder<C.Refusal>()
         let hasTargets = C.self is any TargetedCommand.Type
         let expires = C.Refusal.self is any ExpiringRefusal.Type
+        // Not inlined, as every command would then look up the metadata of the tuple.
+        @inline(never) @Sendable
+        func refuse(_ command: C, with error: C.Refusal, in context: Context) throws(Failure) -> UnappliedDecision {
+            let (refusal, advice) = expires ? C.refusal(error, expiringAt: context.expiry) : (error, nil)
+            let outcome = CommandResult(
+                json: try write(refusal, refusals, as: "the refusal of \(name)"),
+                refusalMessage: String(describing: refusal) + (advice.map { ". \($0)" } ?? ""))
+            return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, [])
+        }
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
             let command = try read(commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers)
             if hasTargets, context.hasUncheckedTargets { throw .uncheckedTargets(of: name) }
@@ -340,11 +349,7 @@ final class TypedKind<E: Entity>: Sendable {
             do throws(C.Refusal) {
                 decision = try command.decide(entity, in: context)
             } catch {
-                let (refusal, advice) = expires ? C.refusal(error, expiringAt: context.expiry) : (error, nil)
-                let outcome = CommandResult(
-                    json: try write(refusal, refusals, as: "the refusal of \(name)"),
-                    refusalMessage: String(describing: refusal) + (advice.map { ". \($0)" } ?? ""))
-                return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, [])
+                return try refuse(command, with: error, in: context)
             }
             if let problem = decision.problem {
                 throw Failure(
@@ -412,6 +417,17 @@ private func unknownMember(_ path: String, of type: (some Decodable).Type, named
 
 /// Decodes a query. After a `?`, its members are texts from a URL; each is converted to its member's type.
 private func ask<Message>(
+    _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8]
+) throws(Failure) -> Message {
+    guard payload.first != UInt8(ascii: "?") else { return try askLeniently(coder, named: name, from: payload) }
+    do throws(JSONError) { return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: true) } catch {
+        return try askLeniently(coder, named: name, from: payload)
+    }
+}
+
+/// Handles URLs, unknown fields and errors. It is separate because its captured variable costs an allocation.
+@inline(never)
+private func askLeniently<Message>(
     _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8]
 ) throws(Failure) -> Message {
     var withUnknownMembers: [UInt8]?
