@@ -118,6 +118,9 @@ public final class Engine {
     var tally = EngineCounters()
     var kindCounters: [String: KindCounters] = [:]
     /// Whether new requests must wait because the loop has other work. Asked before each one.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
     public var isTurnOver: () -> Bool = { false }
     /// Nil unless the program has a tracer.
     #if !DEBUG && !CHECKED_ACCESS

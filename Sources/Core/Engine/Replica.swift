@@ -39,6 +39,9 @@ final class Replica {
     /// How often this node will still stand for election in a new group that it should lead.
     var campaigns = 0
     /// The last record that this process has applied.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
     var lastRecord = LogIndex.zero
     /// The commit index that the journal has been given.
     var journaledCommit: LogIndex

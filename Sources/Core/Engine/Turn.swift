@@ -201,7 +201,10 @@ extension Engine {
         let followsMessages = replica.isShard && !peers.order.isEmpty
         if followsMessages, replica.shard!.messageSteps == nil { replica.shard!.messageSteps = [] }
         while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
-            guard let outcome = apply(entry, to: replica) else { return }
+            let outcome: Applied?
+            do throws(MalformedBytes) { outcome = try apply(entry, to: replica) } catch {
+                return fail("entry \(entry.index) of group \(replica.group) is committed and cannot be read: \(error)")
+            }
             if let outcome {
                 if !watches.isEmpty { reportChange(of: outcome.entity, in: replica) }
             } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
@@ -224,19 +227,13 @@ extension Engine {
         work(on: replica)
     }
 
-    /// Applies one entry; nil after a fault.
-    private func apply(_ entry: Entry, to replica: Replica) -> Applied?? {
-        do throws(MalformedBytes) {
-            if replica.isShard {
-                defer { crashGuard.didRun() }
-                return .some(try replica.shard!.apply(entry) { crashGuard.willLoad($0, of: replica.kind) })
-            }
+    private func apply(_ entry: Entry, to replica: Replica) throws(MalformedBytes) -> Applied? {
+        guard replica.isShard else {
             try replica.directory?.apply(entry)
-            return .some(nil)
-        } catch {
-            fail("entry \(entry.index) of group \(replica.group) is committed and cannot be read: \(error)")
             return nil
         }
+        defer { crashGuard.didRun() }
+        return try replica.shard!.apply(entry) { crashGuard.willLoad($0, of: replica.kind) }
     }
 
     private func answerWaiters(of replica: Replica, at entry: Entry, with applied: Applied?) {

@@ -37,7 +37,8 @@ package enum EventArray {
         guard last >= 2, bytes[0] == UInt8(ascii: "["), bytes[last] == UInt8(ascii: "]") else { return nil }
         return bytes.withUnsafeBytes { bytes in
             guard !hasComma(bytes) || endOfElement(in: bytes, from: 1, before: last) == last else { return nil }
-            return Array(UnsafeRawBufferPointer(rebasing: bytes[1..<last]))
+            // An array is created faster from a typed buffer than from a raw one.
+            return Array(UnsafeRawBufferPointer(rebasing: bytes[1..<last]).assumingMemoryBound(to: UInt8.self))
         }
     }
 

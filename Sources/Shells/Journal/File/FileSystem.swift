@@ -82,7 +82,8 @@ private struct Statx: Sendable {
         // `STATX_INO | STATX_SIZE`, and `struct statx` as words. Both are the same on all architectures.
         let wanted: UInt32 = 0x100 | 0x200
         return withUnsafeTemporaryAllocation(of: UInt64.self, capacity: 32) { words in
-            guard function(AT_FDCWD, path, 0, wanted, words.baseAddress) == 0 else { return nil }
+            // Passing the string itself would copy it into a new array.
+            guard path.withCString({ function(AT_FDCWD, $0, 0, wanted, words.baseAddress) }) == 0 else { return nil }
             return FileStatus(device: words[17], inode: words[4], bytes: Int(clamping: words[5]))
         }
     }
