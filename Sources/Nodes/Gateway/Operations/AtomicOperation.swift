@@ -11,8 +11,8 @@ extension HTTPOperation {
     static let atomic = HTTPOperation(
         .post, "/v1/atomic", id: "atomic",
         """
-        Send up to \(Limits.atomicCommandsMax) commands atomically, or as many queries that read at one point in \
-        time
+        Send up to \(Limits.atomicCommandsMax) commands that all take effect or all fail, or send queries that \
+        read the entities at one point in time
         """,
         role: .read, scope: .entities, label: "atomic", parameters: [.flowLimit, .idempotencyKey],
         body: .required(.record(["kind": .name, "commands": commandsSchema]).closed), responses: atomicResponses,
@@ -43,8 +43,8 @@ private let atomicResponses = Responses.write(
 .adding(
     422,
     """
-    The command at `index` was refused, so none took effect. The response has a Retry-After header if an \
-    expiry is pending
+    One command was refused, so none took effect. The error's field `index` identifies that command. The response \
+    has a Retry-After header if the entity's limit is due to reset
     """,
     .error(["refusal": [:], "id": .entityID, "index": .count])
 )

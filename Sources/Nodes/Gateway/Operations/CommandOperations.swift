@@ -30,8 +30,11 @@ extension HTTPOperation {
 extension Parameter {
     static let idempotencyKey = Parameter(
         "Idempotency-Key", in: .header,
-        "The request takes effect once under this key, and every retry gets the first response. A repeated command "
-            + "also gets `Idempotent-Replayed: true`.",
+        """
+        A unique string that makes retries safe. The request takes effect only once, and every retry with this key \
+        gets the first response. The response to a retried command also has the header `Idempotent-Replayed: \
+        true`.
+        """,
         ["type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$"])
     static let flowLimit = Parameter(
         "wait",
@@ -43,8 +46,8 @@ extension Parameter {
     static let ifMatch = Parameter(
         "If-Match", in: .header,
         """
-        The request is applied only if the entity is at one of these revisions. Use the ETag from reading its \
-        state. Weak tags never match.
+        The request is applied only if the entity is at one of these revisions. Pass the ETag header that you \
+        received when you read the entity. Weak ETags, which begin with W/, never match.
         """,
         .matching(#"((W/)?"[0-9]{1,19}"(, ?(W/)?"[0-9]{1,19}")*|\*)"#))
 }
@@ -64,7 +67,7 @@ private let commandResponses = Responses.write(
 .adding(410, "The entity was erased after the command with this key")
 .adding(412, "The entity's revision does not satisfy If-Match or If-None-Match")
 .adding(
-    422, "The entity refused the command. The response has a Retry-After header if an expiry is pending",
+    422, "The entity refused the command. The response has a Retry-After header if the entity's limit is due to reset",
     .error(["refusal": "{refusal}"])
 )
 

@@ -11,12 +11,12 @@ extension HTTPOperation {
     static let feeds: [HTTPOperation] = [
         HTTPOperation(
             .get, "/v1/events/{kind}", id: "{kind}-feed-get",
-            "List a kind's events; follow them with `Accept: text/event-stream`",
+            "List a kind's events, or stream them with `Accept: text/event-stream`",
             role: .read, scope: .entities, label: "feed", parameters: [.after, .limit, .type], responses: feedResponses
         ) { try await feed(FeedQuery(url: $0), $0) },
         HTTPOperation(
             .post, "/v1/events/{kind}", id: "{kind}-feed",
-            "List a kind's events from a position that is too long for a URL",
+            "List a kind's events with the parameters in the body, in case the feed position is too long for a URL",
             role: .read, scope: .entities, label: "feed", body: .optional(FeedQuery.schema), responses: feedResponses,
             allowsForeignPages: true
         ) { try await feed(FeedQuery(body: $0.body()), $0) },
@@ -35,7 +35,8 @@ extension HTTPOperation {
             .post, "/v1/projections/rebuild", id: "rebuildProjection", "Rebuild one of this node's read models",
             role: .operate, body: .required(.record(["name": .text])), handler: rebuildReadModel),
         HTTPOperation(
-            .post, "/v1/projections/skip", id: "skipChanges", "Skip the changes that block a read model",
+            .post, "/v1/projections/skip", id: "skipChanges",
+            "Skip the events that a read model fails to apply, so that it can continue",
             role: .operate, body: .required(.record(["name": .text])), handler: skipChanges),
     ]
 }
@@ -44,7 +45,7 @@ extension HTTPOperation {
 
 extension Parameter {
     fileprivate static let after = Parameter(
-        "after", "Start after this `position` of an earlier response, or at `now`.")
+        "after", "The `position` of an earlier response, to continue from there, or `now` for new events only.")
     fileprivate static let type = Parameter("type", "Include only events with these names, separated by commas.")
 }
 
@@ -54,9 +55,10 @@ private let eventSchema = JSONValue.record(
 ).named("{kind}-feed-event")
 private let feedResponses = Responses.read(
     .record(["events": .list(of: eventSchema), "position": .text, "more": .flag]).named("{kind}-feed-page"),
-    "Events, and the position after them"
+    "The body contains a page of events, and the position from which to continue"
 )
-.errors(413, 415).adding(409, "The position is from another cluster or kind, or from before a restore")
+.errors(413, 415).adding(
+    409, "The feed position in `after` belongs to another cluster or kind, or dates from before a restore")
 
 private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Answer {
     guard query.types.count <= EventSelection.typesMax else {

@@ -31,7 +31,8 @@ struct EntityAtomic: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The request as JSON, or - for standard input.", valueName: "file"))
     var path: String
 
-    @Option(help: ArgumentHelp("An idempotency key for safe retries. Default: a random one.", valueName: "id"))
+    @Option(
+        help: ArgumentHelp("An idempotency key for safe retries. By default, a random key is used.", valueName: "id"))
     var requestID: String?
 
     @Option(

@@ -28,9 +28,9 @@ struct EntitySend: AsyncParsableCommand {
         discussion: """
             For example: entity send counter alice increment '{"by": 10}'
 
-            A command that is repeated with the same --request-id takes effect once, and prints its first reply. A \
-            request id is remembered for ten minutes, or for the period set with `kinds set`, and beyond that while it \
-            is among the newest 100,000 of its shard.
+            A command that is repeated with the same --request-id takes effect once, and prints its first reply. \
+            This idempotency key is remembered for ten minutes, or for the period set with `kinds set`. Each shard \
+            also keeps its newest 100,000 keys, however old they are.
             """)
 
     @OptionGroup var entity: EntityArguments
@@ -127,26 +127,29 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         commandName: "list",
         abstract: "List the entities of a kind that have events.",
         discussion: """
-            Prints id, revision and state, separated by tabs. The list is read shard by shard, not at one point in \
-            time, and ordered by the ids' bytes within a shard. For example:
+            Prints ID, revision and state, separated by tabs. The list is read shard by shard, not at one point in \
+            time, and ordered by the IDs' bytes within a shard. For example:
               entity list account --where "balance < 10"
               entity list counter --order-by "balance desc" --limit 10
             """)
 
-    @Argument(help: "The entities' kind, as in counter.")
+    @Argument(help: "The entities' kind, such as `counter`.")
     var kind: String
 
     @OptionGroup var filter: FilterOptions
 
     @Option(
         help: ArgumentHelp(
-            "Print only these fields of each state, as in title,free, or the value of an SQLite expression.",
+            "Print only these fields of each state (separated by commas), or the value of an SQLite expression.",
             valueName: "fields"))
     var select = ""
 
     @Option(
         help: ArgumentHelp(
-            "Sort by a field or an SQLite expression; add desc to reverse the order. Needs a --limit of 1,024 at most.",
+            """
+            Sort by a field or an SQLite expression; add desc to reverse the order. Sorting requires a --limit of \
+            1,024 at most.
+            """,
             valueName: "value"))
     var orderBy: String?
 
@@ -155,7 +158,9 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         transform: WholeNumber.option)
     var limit: Int?
 
-    @Option(help: ArgumentHelp("Continue from the cursor that a list with --limit printed.", valueName: "cursor"))
+    @Option(
+        help: ArgumentHelp(
+            "Print the next page. Pass the cursor that the previous call with --limit printed.", valueName: "cursor"))
     var after: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -271,16 +276,16 @@ struct EntityRebuild: AsyncParsableCommand {
         commandName: "rebuild",
         abstract: "Rebuild the states of a kind, or of one entity, from their events.",
         discussion: """
-            The rebuild runs on every node. Use it when states are wrong but their events are right; it also ends the \
-            quarantine of an entity if its stored state was the cause. Events are not changed. An entity whose events \
-            are trimmed keeps its state.
+            The rebuild runs on every node. Use it when states are wrong but their events are right. If an entity \
+            was quarantined because of its stored state, the rebuild also ends that quarantine. Events are not \
+            changed. An entity whose events are trimmed keeps its state.
             """,
         aliases: ["remake"])
 
-    @Argument(help: "The entity's kind, as in counter.")
+    @Argument(help: "The entity's kind, such as `counter`.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity's id. Default: all entities of the kind.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's ID. Default: all entities of the kind.", valueName: "id"))
     var id: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -298,10 +303,10 @@ struct EntityRebuild: AsyncParsableCommand {
 
 /// Selects an entity.
 struct EntityArguments: ParsableArguments {
-    @Argument(help: "The entity's kind, as in counter.")
+    @Argument(help: "The entity's kind, such as `counter`.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
     /// Connects to the cluster, and runs `body` with the entity.
@@ -314,8 +319,8 @@ struct SendOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             """
-            An idempotency key of 1 to 255 bytes. A retry with the same key takes effect only once. Default: a random \
-            one.
+            An idempotency key of 1 to 255 bytes. A retry with the same key takes effect only once. By default, a \
+            random key is used.
             """, valueName: "id"))
     var requestID: String?
 
@@ -350,13 +355,16 @@ struct PastOptions: ParsableArguments {
 
 /// Selects some entities of a kind.
 struct FilterOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("Include only entities whose ids begin with this prefix.", valueName: "text"))
+    @Option(help: ArgumentHelp("Include only entities whose IDs begin with this prefix.", valueName: "text"))
     var prefix: String?
 
     @Option(
         name: .customLong("where"),
         help: ArgumentHelp(
-            "Include only entities that match this SQLite expression over id, revision, state and its fields.",
+            """
+            Include only entities that match this SQLite condition. It can use `id`, `revision`, `state` and the \
+            state's fields.
+            """,
             valueName: "expression"))
     var condition: String?
 

@@ -11,9 +11,10 @@ struct LedgerCommand: AsyncParsableCommand {
         commandName: "ledger",
         abstract: "Change and read the built-in ledgers: balances with holds.",
         discussion: """
-            The nodes need --kinds counter,ledger. Amounts are signed: spend credits with negative amounts down to \
-            --min, or use a quota with positive amounts up to --max. A refusal has exit code 65, and changes nothing. \
-            To sum balances or load a file, use `entity aggregate ledger` and `entity load ledger`.
+            To use ledgers, start the nodes with --kinds counter,ledger. To spend credits, add a negative amount, \
+            and set the lowest allowed balance with --min. To use up a quota, add a positive amount, and set the \
+            quota with --max. A refusal has exit code 65, and changes nothing. To sum balances or load a file, use \
+            `entity aggregate ledger` and `entity load ledger`.
             """,
         subcommands: [
             LedgerAdd.self, LedgerReserve.self, LedgerSettle.self, LedgerRelease.self, LedgerBalance.self,
@@ -24,7 +25,7 @@ struct LedgerCommand: AsyncParsableCommand {
 struct LedgerAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
-        abstract: "Add to a ledger.",
+        abstract: "Add an amount to a ledger's balance.",
         discussion: #"A transfer: ledger add acme --by -50 --min 0 --also '{"id": "zeta", "by": 50}'"#)
 
     @OptionGroup var ledger: LedgerArgument
@@ -51,7 +52,7 @@ struct LedgerAdd: AsyncParsableCommand {
 struct LedgerReserve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reserve",
-        abstract: "Reserve an amount with a hold, or extend an open hold of the same amount.")
+        abstract: "Reserve an amount with a hold, or renew an open hold that has the same name and amount.")
 
     @OptionGroup var ledger: LedgerArgument
     @OptionGroup var hold: HoldArgument
@@ -134,7 +135,7 @@ struct LedgerRelease: AsyncParsableCommand {
 // MARK: Shared options
 
 struct LedgerArgument: ParsableArguments {
-    @Argument(help: ArgumentHelp("The ledger's id: 1 to 512 bytes of UTF-8.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The ledger's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 }
 
@@ -175,9 +176,9 @@ struct LedgerChanges: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             """
-            A change to another ledger or counter, as a JSON object with the fields id and by, and optionally hold \
-            or kind. The command waits for these changes, and exits with 1 if a receiver refuses one. \
-            You can repeat this option.
+            A change to another ledger or counter, as a JSON object with the fields `id` and `by`, and optionally \
+            `hold` or `kind`. The command waits for these changes, and exits with 1 if a receiver refuses one. You \
+            can repeat this option.
             """, valueName: "json"),
         transform: { text in
             do { return try JSON.decode(Ledger.Change.self, from: Array(text.utf8), isWhole: true) } catch {
