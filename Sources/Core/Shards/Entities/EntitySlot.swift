@@ -203,7 +203,10 @@ enum CompactID: Sendable {
 
     @inline(__always)
     func equals(_ other: [UInt8]) -> Bool {
-        if case .long(let bytes) = self { return bytes == other }
-        return withBytes { own in own.count == other.count && other.withUnsafeBytes { own.elementsEqual($0) } }
+        switch (self, CompactID(other)) {
+        case (.short(let own, let count), .short(let others, let otherCount)): count == otherCount && own == others
+        case (.long(let own), .long(let others)): own == others
+        default: false
+        }
     }
 }
