@@ -76,7 +76,7 @@ public final class Node: ClusterAccess, Service {
         loop.execute { [self] in core.value.node = self }
         runUntilClosed { await $0.monitor.run($0) }
         runUntilClosed { await $0.watchArchive() }
-        if configuration.engine.retainedEntries != nil { runUntilClosed { await $0.watchConsumers() } }
+        if configuration.engine.trimsAnyKind { runUntilClosed { await $0.watchConsumers() } }
         if let reporter = MetricsReporter(node: id) { runUntilClosed { await reporter.run($0) } }
         if let archiver = configuration.archiver { archiving.withLock { $0 = Task { await archiver(self) } } }
     }

@@ -164,12 +164,18 @@ extension Setting {
             need not update this setting after such a restore.
             """),
         Setting(
-            "retain", \.retain, .number(0...1 << 40), "entries",
+            "retain", \.retain, .number(NodeSettings.retainedEntriesRange), "entries",
             """
             Delete old history, and keep only this many of each shard's newest log entries. Entries after the \
             shard's latest checkpoint are always kept. By default, the whole history is kept.
             """
         ) { $0.node.engine.retainedEntries = $1 },
+        Setting(
+            "retain-kinds", \.retainKinds, .list, "kind=entries",
+            """
+            Delete old history of one entity kind, as in counter=10000. It works like --retain, and overrides that \
+            setting for this kind's shards.
+            """),
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
             """
