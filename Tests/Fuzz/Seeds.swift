@@ -194,7 +194,7 @@ extension FuzzTarget {
         var versioned = wholeCheckpoint
         versioned.entities.append(EntityRow(entity: [67], stored: StoredState(revision: 1, state: [49], version: 2)))
         var working = versioned
-        working.work = [
+        working.work += [
             #"{"tell":{"kind":"k","id":"b","command":"c","payload":{},"replied":{"command":"r","payload":1}}}"#,
             #"{"timer":{"name":"n","after":9,"every":9,"command":"c","payload":{}}}"#,
             #"{"perform":{"effect":"e","payload":[],"nonce":1,"shard":2}}"#,
