@@ -156,6 +156,26 @@ import Testing
         try expectOnlyKept()
     }
 
+    @Test func `a scan for ids begins near the previous match, and wraps around`() throws {
+        func steps(toFind name: String) throws -> Int {
+            let hash = Erasure.hash(Array(name.utf8), Self.pepper)
+            var search = NameSearch([
+                Scrub(entity: nil, hash: hash, pepper: Self.pepper, revision: 4, index: log.last.index, entries: [])
+            ])
+            var steps = 0
+            while !search.isDone {
+                try search.step(in: file.active(group1), of: file, rows: 10)
+                steps += 1
+            }
+            #expect(search.names[hash] == Array(name.utf8))
+            return steps
+        }
+        let names = (0..<Self.count).map(Self.name).sorted()
+        // The last one is the id after which its scan begins, so it is found at the very end.
+        let counts = try [155, 156, 165, 159].map { try steps(toFind: names[$0]) }
+        #expect(counts == [16, 1, 2, 21])
+    }
+
     @Test(arguments: [true, false]) func `entries that arrived blank cause no scan`(hasSeenAll: Bool) throws {
         var blank = log.record(.increment("replayed", 1))
         blank.payload = try #require(BlankRecord.payload(erasing: blank.payload))

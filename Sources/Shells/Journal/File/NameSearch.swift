@@ -6,6 +6,9 @@ import HoldfastShards
 ///
 /// An erasure has only a hash of the id. If the replica did not have the entity in memory, one of the listed entries
 /// names it. If those are trimmed, a state or a key does, which takes a scan.
+///
+/// A bulk erasure goes through the ids in their order, and causes many checkpoints. So the scan of the states begins near
+/// the previous search's first match and wraps around. Otherwise each checkpoint would read most of the shard.
 struct NameSearch {
     /// By `Scrub.hash`. An entity of which the replica has nothing is missing.
     private(set) var names: [UInt64: [UInt8]] = [:]
@@ -16,11 +19,16 @@ struct NameSearch {
     private var maybeStored: Set<UInt64> = []
     /// Their listed entries that are not read yet, the oldest last.
     private var entries: [(index: LogIndex, entity: UInt64)] = []
-    /// The tables that are left to scan, and the key after which the first one goes on.
-    private var tables: ArraySlice<(name: String, key: String, after: SQLValue)> = [
-        ("entities", "entity", .text([])), ("request_keys", "entity", .text([])),
-        ("key_answers", "log_index", .integer(0)),
-    ]
+    /// The rows that are left to scan; nil until the scan begins.
+    private var ranges: ArraySlice<RowRange>?
+    private var hasFoundState = false
+
+    private struct RowRange {
+        var table: String
+        var key = "entity"
+        var after = SQLValue.text([])
+        var through: SQLValue?
+    }
 
     init(_ scrubs: [Scrub]) {
         peppers = Set(scrubs.lazy.map(\.pepper))
@@ -33,13 +41,13 @@ struct NameSearch {
         entries.sort { $0.index > $1.index }
     }
 
-    var isDone: Bool { missing.isEmpty || (entries.isEmpty && (maybeStored.isEmpty || tables.isEmpty)) }
+    var isDone: Bool { missing.isEmpty || (entries.isEmpty && (maybeStored.isEmpty || ranges?.isEmpty == true)) }
 
     /// Reads about `rows` rows.
     mutating func step(in group: StoredGroup, of file: JournalFile, rows: Int) throws(JournalError) {
         guard let replica = group.replica else { return missing.removeAll() }
         if entries.isEmpty {
-            try scan(replica, file.connection, rows: rows)
+            try scan(group, replica, file.connection, rows: rows)
         } else {
             try readEntries(of: group, replica, file.log, rows: rows)
         }
@@ -65,20 +73,39 @@ struct NameSearch {
         }
     }
 
-    private mutating func scan(_ replica: Int64, _ connection: Connection, rows: Int) throws(JournalError) {
-        guard var table = tables.popFirst() else { return }
+    private static func allRanges(statesAfter start: [UInt8]) -> ArraySlice<RowRange> {
+        var ranges = [RowRange(table: "entities", after: .text(start))]
+        if !start.isEmpty { ranges.append(RowRange(table: "entities", through: .text(start))) }
+        ranges.append(RowRange(table: "request_keys"))
+        ranges.append(RowRange(table: "key_answers", key: "log_index", after: .integer(0)))
+        return ranges[...]
+    }
+
+    private mutating func scan(_ group: StoredGroup, _ replica: Int64, _ connection: Connection, rows: Int)
+        throws(JournalError)
+    {
+        if ranges == nil { ranges = Self.allRanges(statesAfter: group.nameScanStart) }
+        guard var range = ranges?.popFirst() else { return }
+        let end = range.through.map { [$0] } ?? []
         let row = try connection.prepare(
             """
-            SELECT entity, \(table.key) FROM \(table.name) WHERE replica = \(replica) AND \(table.key) > ?1
-            ORDER BY \(table.key)
-            """, [table.after])
+            SELECT entity, \(range.key) FROM \(range.table) WHERE replica = \(replica) AND \(range.key) > ?1
+            \(end.isEmpty ? "" : "AND \(range.key) <= ?2") ORDER BY \(range.key)
+            """, [range.after] + end)
         defer { row.reset() }
-        for _ in 0..<rows {
-            guard try row.step() else { return }
+        let known = names.count
+        var left = rows
+        while left > 0, try row.step() {
             note(row.borrowed(0))
+            left -= 1
         }
-        table.after = if case .text = table.after { .text(row.bytes(1)) } else { .integer(row.integer(1)) }
-        tables.insert(table, at: tables.startIndex)
+        if !hasFoundState, names.count > known, range.table == "entities", case .text(let start) = range.after {
+            hasFoundState = true
+            group.nameScanStart = start
+        }
+        guard left == 0 else { return }
+        range.after = if case .text = range.after { .text(row.bytes(1)) } else { .integer(row.integer(1)) }
+        ranges = ArraySlice([range] + Array(ranges ?? []))
     }
 
     private mutating func note(_ name: UnsafeRawBufferPointer) {
