@@ -252,7 +252,13 @@ extension Dictionary: PlainSchema where Key: Decodable, Value: Decodable {
     /// Keys other than text are written in an array, each before its value, or as object members with
     /// `CodingKeyRepresentable`.
     static func schema(in derivation: Derivation) -> JSONValue {
-        guard Key.self == String.self || Key.self == Int.self || derivation.describesAllDictionaries else { return [:] }
+        guard Key.self == String.self || Key.self == Int.self || derivation.describesAllDictionaries else {
+            guard derivation.describesKeys else { return [:] }
+            return [
+                "type": .string(Key.self is any CodingKeyRepresentable.Type ? "object" : "array"),
+                "keys": derivation.schema(of: Key.self), "values": derivation.schema(of: Value.self),
+            ]
+        }
         return ["type": "object", "additionalProperties": derivation.schema(of: Value.self)]
     }
     static var neutral: [Key: Value] { [:] }

@@ -66,6 +66,14 @@ public enum Schema {
     /// The schema; `{}` if it cannot be derived.
     public static func of<Value: Decodable>(_ type: Value.Type) -> JSONValue { Derivation().schema(of: type) }
 
+    /// Like `of`, but a dictionary with other keys than strings and integers has `keys` and `values` instead of `{}`.
+    /// These are not JSON Schema keywords.
+    package static func detailed<Value: Decodable>(_ type: Value.Type) -> JSONValue {
+        var derivation = Derivation()
+        derivation.describesKeys = true
+        return derivation.schema(of: type)
+    }
+
     /// Sample values: one for each case of an enum; empty if the schema cannot be derived.
     public static func examples<Value: Decodable>(of type: Value.Type) -> [Value] {
         (try? Derivation().derive(type))?.values ?? []
@@ -77,6 +85,8 @@ struct Derivation {
     private var types: [ObjectIdentifier] = []
     /// Describes a dictionary's values whatever its keys are, though its JSON may then be an array.
     let describesAllDictionaries: Bool
+    /// See `Schema.detailed`.
+    var describesKeys = false
 
     init(describesAllDictionaries: Bool = false) { self.describesAllDictionaries = describesAllDictionaries }
 

@@ -17,16 +17,19 @@ extension EntityTester {
     /// needs that.
     ///
     /// It also fails if an earlier version stored a field that the current code neither reads nor removes in `upcasts`
-    /// or `upgrade`. To give up a field of an event on purpose, add `Upcast.dropField`.
+    /// or `upgrade`. To give up a field of an event on purpose, add `Upcast.dropField`. It fails as well if a type can no
+    /// longer hold what it could before, such as an enum without one of its cases or a narrower number.
     ///
     /// Changes are not noticed in types that check or encode their values themselves.
     /// - Parameter file: of the test.
     /// - Throws: ``EntityFlaw``
     public static func checkSchema(file: String = #filePath) throws {
         let folder = URL(fileURLWithPath: file).deletingLastPathComponent().deletingLastPathComponent()
-        let isRecording = !(ProcessInfo.processInfo.environment["HOLDFAST_RECORD_SCHEMAS"] ?? "").isEmpty
+        let isRecording = isOn(ProcessInfo.processInfo.environment["HOLDFAST_RECORD_SCHEMAS"] ?? "")
         try checkSchema(at: folder.appendingPathComponent("\(E.kind).schema.json").path, isRecording: isRecording)
     }
+
+    static func isOn(_ setting: String) -> Bool { !["", "0", "false", "no", "off"].contains(setting.lowercased()) }
 
     static func checkSchema(at path: String, isRecording: Bool) throws {
         if let flaw = E.flawOfKind { throw EntityFlaw(.schema, flaw) }
@@ -72,27 +75,45 @@ extension EntityTester {
     {
         let coder = JSONCoder<E.Event>()
         var unread: [UnreadField] = []
-        for event in form.examples + SchemaSamples.all(of: form.event, known: form.examples) {
+        let schema = form.detailedEvent ?? form.event
+        let samples = form.examples + SchemaSamples.all(of: schema, known: form.examples)
+        // An upcast that computes with integers could trap on values that were never stored.
+        let computed = samples.filter { changesIntegers(of: $0, version) }.map { $0.object?.keys.first }
+        let limits = SchemaSamples.all(of: schema, known: form.examples, integers: SchemaSamples.integerLimits)
+        for event in samples + limits.filter({ !computed.contains($0.object?.keys.first) }) {
             do throws(JSONError) {
                 unread += try E.unreadFields(inEvent: E.upcasts.upcast(event.serialized(), of: version), by: coder)
             } catch {
-                // The code may reject a made-up value, but not the structure around it.
-                guard error.code == .missing || error.code == .typeMismatch, SchemaSamples.isWellTyped(event) else {
-                    continue
-                }
+                guard SchemaSamples.isWellTyped(event), isCausedByType(error, schema) else { continue }
                 throw EntityFlaw(
                     .schema,
                     "version \(version) can store events such as \(event), and version \(E.version) cannot read that: "
-                        + "\(error). Convert it in `upcasts`, or add a real example with these fields to \(path)")
+                        + "\(error). Convert it in `upcasts`, or add a real example with these fields to \(path). "
+                        + "If such a value was never stored, throw an error for it in an upcast")
             }
         }
         return unread
     }
 
+    private static func changesIntegers(of event: JSONValue, _ version: UInt32) -> Bool {
+        let parts = try? E.upcasts.upcast(event.serialized(), of: version).map { try JSONValue.parse($0) }
+        return SchemaSamples.integers(in: .array(parts ?? [])) != SchemaSamples.integers(in: event)
+    }
+
+    /// The application's own validation may reject a made-up value, but the new types must hold all that the old ones did.
+    private static func isCausedByType(_ error: JSONError, _ schema: JSONValue) -> Bool {
+        guard error.code == .invalidValue else { return [.missing, .typeMismatch, .outOfRange].contains(error.code) }
+        // Only the message distinguishes an unknown case of an enum from a failed validation.
+        let message = "\(error)"
+        if message.contains("expected one key that names a case") { return true }
+        return message.contains("Cannot initialize")
+            && SchemaSamples.rawValues(in: schema).contains { message.hasSuffix(" value \($0)") }
+    }
+
     /// A state that `upgrade` does not convert is rebuilt from its events, so its fields do not matter.
     private static func unreadInStates(of form: StoredForms.Form, _ version: UInt32) -> [UnreadField] {
         let coder = JSONCoder<E>()
-        let states = SchemaSamples.all(of: form.state).compactMap(\.object)
+        let states = SchemaSamples.all(of: form.detailedState ?? form.state).compactMap(\.object)
         return states.compactMap { try? E.upgrade($0, from: version) }.flatMap {
             E.unreadFields(inState: $0, by: coder)
         }
@@ -126,12 +147,18 @@ private struct StoredForms {
     struct Form {
         var state: JSONValue
         var event: JSONValue
+        /// As `Schema.detailed`. Nil if that adds nothing, or if a release before 0.7 recorded the form.
+        var detailedState: JSONValue?
+        var detailedEvent: JSONValue?
         /// An example of each event, as in the journal.
         var examples: [JSONValue]
 
         init<E: Entity>(_: E.Type) throws {
             state = Schema.of(E.self).sorted
             event = Schema.of(E.Event.self).sorted
+            let detailed = (state: Schema.detailed(E.self).sorted, event: Schema.detailed(E.Event.self).sorted)
+            if detailed.state != state { detailedState = detailed.state }
+            if detailed.event != event { detailedEvent = detailed.event }
             guard state != [:], event != [:] else {
                 throw EntityFlaw(
                     .schema,
@@ -149,13 +176,22 @@ private struct StoredForms {
             self.state = state
             self.event = event
             self.examples = examples
+            detailedState = json["detailedState"]
+            detailedEvent = json["detailedEvent"]
         }
 
-        var json: JSONValue { ["state": state, "event": event, "examples": .array(examples)] }
+        var json: JSONValue {
+            var fields: JSONObject = ["state": state, "event": event, "examples": .array(examples)]
+            if let detailedState { fields["detailedState"] = detailedState }
+            if let detailedEvent { fields["detailedEvent"] = detailedEvent }
+            return .object(fields)
+        }
 
         /// The first difference of the current form; nil if there is none.
         func difference(from own: Form) -> String? {
             state.difference(from: own.state, at: "the state") ?? event.difference(from: own.event, at: "an event")
+                ?? detailedState?.difference(from: own.detailedState ?? own.state, at: "the state")
+                ?? detailedEvent?.difference(from: own.detailedEvent ?? own.event, at: "an event")
         }
     }
 

@@ -9,35 +9,83 @@ enum SchemaSamples {
     ///
     /// Each one varies a single field, so that a made-up value that the code rejects hides no other field.
     /// - Parameter known: recorded values, which are used instead of made-up ones as far as they go.
+    /// - Parameter integers: further values for each integer whose range includes them.
     /// - Returns: at least one value.
-    static func all(of schema: JSONValue, known: [JSONValue] = []) -> [JSONValue] {
+    static func all(of schema: JSONValue, known: [JSONValue] = [], integers: [JSONValue] = []) -> [JSONValue] {
+        // A field that is nil is omitted, but an element that is nil is stored.
+        func elements(of schema: JSONValue, known: [JSONValue] = []) -> [JSONValue] {
+            all(of: schema, known: known, integers: integers) + (schema["anyOf"]?.array == nil ? [] : [JSONValue.null])
+        }
         let choices = ((schema["anyOf"] ?? schema["oneOf"])?.array ?? []).filter { $0["type"]?.string != "null" }
-        if !choices.isEmpty { return choices.flatMap { all(of: $0, known: known) } }
+        if !choices.isEmpty { return choices.flatMap { all(of: $0, known: known, integers: integers) } }
         if let fields = schema["properties"]?.object {
             let required = schema["required"]?.array?.compactMap(\.string) ?? []
-            return objects(with: fields, required: required, known: known.compactMap(\.object))
+            return objects(with: fields, required: required, known: known.compactMap(\.object), integers: integers)
         }
         if let element = schema["items"] {
-            return all(of: element, known: known.flatMap { $0.array ?? [] }).map { .array([$0]) }
+            return elements(of: element, known: known.flatMap { $0.array ?? [] }).map { .array([$0]) }
         }
         if let value = schema["additionalProperties"] {
             let entries = known.flatMap { $0.object?.members ?? [] }
             let key = entries.first?.key ?? "1"
-            return all(of: value, known: entries.map(\.value)).map { .object([key: $0]) }
+            return elements(of: value, known: entries.map(\.value)).map { .object([key: $0]) }
         }
-        return [known.first { !$0.isNull } ?? scalar(of: schema)]
+        if let key = schema["keys"], let value = schema["values"] {
+            let (keys, values) = (elements(of: key), elements(of: value))
+            let pairs = values.map { (keys[0], $0) } + keys.dropFirst().map { ($0, values[0]) }
+            let isArray = schema["type"]?.string == "array"
+            return pairs.map { isArray ? .array([$0, $1]) : .object([$0.string ?? $0.description: $1]) }
+        }
+        let first = known.first { !$0.isNull } ?? scalar(of: schema)
+        if let cases = schema["enum"]?.array, cases.contains(first) { return [first] + cases.filter { $0 != first } }
+        switch schema["type"]?.string {
+        case "number": return [first, .number(0.5)]
+        case "integer": return [first] + integers.filter { fits($0, schema) }
+        default: return [first]
+        }
+    }
+
+    /// For each integer type, a value just outside its range.
+    static let integerLimits: [JSONValue] =
+        [-1, 128, 256, 32_768, 65_536, 2_147_483_648, 4_294_967_296, .unsigned(1 << 63)]
+
+    private static func fits(_ value: JSONValue, _ schema: JSONValue) -> Bool {
+        guard case .integer(let least)? = schema["minimum"] else { return false }
+        // Only unsigned 64-bit types have no recorded maximum.
+        guard case .integer(let most)? = schema["maximum"] else { return value != -1 }
+        guard case .integer(let number) = value else { return false }
+        return least <= number && number <= most
+    }
+
+    /// The raw values of all enums in a schema.
+    static func rawValues(in schema: JSONValue) -> [String] {
+        schema["enum"]?.array?.map { $0.string ?? $0.description } ?? parts(of: schema).flatMap(rawValues)
+    }
+
+    /// The integers in a sample, in ascending order.
+    static func integers(in sample: JSONValue) -> [Int64] {
+        if case .integer(let number) = sample { return [number] }
+        return parts(of: sample).flatMap(integers).sorted()
+    }
+
+    private static func parts(of value: JSONValue) -> [JSONValue] {
+        value.array ?? value.object?.members.map(\.value) ?? []
     }
 
     /// Whether each part of a sample has the type that was stored there.
     static func isWellTyped(_ sample: JSONValue) -> Bool {
-        let parts = sample.array ?? sample.object?.members.map(\.value) ?? []
-        return sample != placeholder && parts.allSatisfy(isWellTyped)
+        sample != placeholder && parts(of: sample).allSatisfy(isWellTyped)
     }
 
-    private static func objects(with fields: JSONObject, required: [String], known: [JSONObject]) -> [JSONValue] {
+    private static func objects(with fields: JSONObject, required: [String], known: [JSONObject], integers: [JSONValue])
+        -> [JSONValue]
+    {
         let known = known.filter { object in required.allSatisfy { object[$0] != nil } }
         let samples = fields.members.map { field in
-            (key: field.key, values: all(of: field.value, known: known.compactMap { $0[field.key] }))
+            (
+                key: field.key,
+                values: all(of: field.value, known: known.compactMap { $0[field.key] }, integers: integers)
+            )
         }
         let base =
             known.first ?? JSONObject(samples.filter { required.contains($0.key) }.map { ($0.key, $0.values[0]) })
