@@ -40,6 +40,9 @@ package struct SentMessages {
         }
     }
 
+    /// The messages, timers and effects that are neither completed nor parked.
+    package var pending: [WorkItem] { work.items().filter { $0.parked == nil } }
+
     package mutating func follow(_ entry: Entry) { follow(entry) { _, _, _ in } }
 
     /// - Parameter note: gets each message that the entry concerns, with its number.

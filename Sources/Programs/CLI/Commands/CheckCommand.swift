@@ -4,6 +4,8 @@ import HoldfastEntities
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
+import HoldfastPrimitives
+import HoldfastShards
 
 struct CheckCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
@@ -13,7 +15,9 @@ struct CheckCommand: AsyncParsableCommand {
             Run the new binary's `check` on a data directory, a backup, or a cluster (of which it takes a \
             temporary backup). It compares the fields of states and events with the recorded schema, reads every \
             event, and rebuilds every stored state. The check fails if stored data has a field that the new code \
-            would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration).
+            would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration). \
+            It also fails if the command of a pending timer, message or follow-up can no longer be read. Kinds \
+            that this binary does not include are not checked, and a warning names them.
 
             Exits with 0 if all data is readable and every rebuilt state equals the stored one. If you have \
             increased a kind's version number, its states are allowed to differ. The exit code is 1 if the check \
@@ -36,20 +40,54 @@ struct CheckCommand: AsyncParsableCommand {
     private func check(_ reader: JournalReader) throws {
         defer { reader.close() }
         let found = try output.verify(reader, label: "checking")
-        let isHarmful = found.reviews.contains { $0.isHarmful }
         let damage = found.damage
+        let commands = damage.isEmpty ? try unreadableCommands(in: reader) : []
+        let isHarmful = found.reviews.contains { $0.isHarmful } || !commands.isEmpty
+        let stored = damage.isEmpty ? try reader.shards().compactMap { ShardID($0.shard)?.kind } : []
+        let unchecked = Set(stored).subtracting(found.reviews.map(\.kind)).filter { !StableName.isReserved($0) }
+            .sorted()
         let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
         let report = CheckReport(
             sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
-            problems: damage)
+            unchecked: unchecked, unreadableCommands: commands, problems: damage)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
-        output.show(report, lines: found.reviews.flatMap(\.lines) + notes + damage)
+        output.show(report, lines: found.reviews.flatMap(\.lines) + commands.map(\.line) + notes + damage)
+        for kind in unchecked where !output.json {
+            StandardError.line(
+                "warning: the stored kind “\(Printable.text(kind))” was not checked, because this binary does not "
+                    + "include it. Run `check` with the program that does. If you renamed the kind, restore its name.")
+        }
         guard damage.isEmpty else {
             throw CommandFailure.corrupt("\(reader.path) is damaged; `holdfast journal verify` says what to do.")
         }
         guard isHarmful else { return }
         throw CommandFailure(
             .findings, "not-ready", "this program is not compatible with this data: do not roll it out.")
+    }
+
+    /// Follows each log from its checkpoint, because later entries add and complete work.
+    private func unreadableCommands(in reader: JournalReader) throws -> [PendingCommands.Finding] {
+        var commands = PendingCommands(for: try reader.applicable(Verification.kinds))
+        try reader.withSnapshot {
+            for replica in try reader.shards() {
+                guard let kind = ShardID(replica.shard)?.kind else { continue }
+                var work = try SentMessages(after: reader.residentCheckpoint(of: replica.group)?.state)
+                try reader.forEachBatch(of: replica, from: replica.checkpointIndex.next) { entries in
+                    for entry in entries { work.follow(entry) }
+                }
+                for item in work.pending { commands.check(item, of: kind) }
+            }
+        }
+        return commands.unreadable
+    }
+}
+
+extension PendingCommands.Finding {
+    fileprivate var line: String {
+        Printable.text(
+            "\(kind): \(counted(count, "pending command")) “\(command)” of timers, messages or follow-ups cannot be "
+                + "read and would be parked, for example for \(entity): \(reason). Keep the old command until none is pending"
+        )
     }
 }
 
@@ -58,6 +96,9 @@ private struct CheckReport: Encodable {
     var kinds: [KindFindings]
     /// The program's kinds that the data does not have.
     var absent: [String]
+    /// The stored kinds that the program does not have.
+    var unchecked: [String]
+    var unreadableCommands: [PendingCommands.Finding]
     var problems: [String]
 }
 

@@ -109,16 +109,15 @@ final class StateReplay {
         }
 
         /// Applies all events of a command or none, as a node does.
-        /// - Returns: false if the kind cannot read them.
+        /// - Returns: false if they were not applied, because they are unreadable or the state is unknown.
         func apply(_ run: EventRun) -> Bool {
             if (try? state?.apply(all: run)) != nil {
                 revision = state!.revision
                 return true
             }
-            let wasKnown = state != nil
             state = nil
             revision &+= UInt64(KindRuntime.count(ofEvents: run.events) ?? 0)
-            return !wasKnown
+            return false
         }
     }
 
@@ -189,10 +188,10 @@ final class StateReplay {
 
     private func apply(_ run: EventRun, to replayed: ReplayedEntity, in shard: ShardReplay) {
         let revision = replayed.revision
-        let isRead = replayed.apply(run)
+        let isApplied = replayed.apply(run)
         guard let kind = shard.kind else { return }
         if run.version > kind.review.newest { kind.review.newest = run.version }
-        if !isRead { noteUnreadable(run, of: replayed.entity, from: revision &+ 1, kind) }
+        if !isApplied { noteUnreadable(run, of: replayed.entity, from: revision &+ 1, kind) }
     }
 
     private func noteUnreadable(_ run: EventRun, of entity: [UInt8], from first: UInt64, _ kind: Kind) {
