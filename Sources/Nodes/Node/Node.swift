@@ -159,7 +159,11 @@ public final class Node: ClusterAccess, Service {
     }
 
     /// Waits until the node is a member of its cluster and answers requests.
-    public func waitUntilReady() async throws { try await ready.wait() }
+    /// - Throws: `NodeError` if the node has stopped or stops first, or `CancellationError`.
+    public func waitUntilReady() async throws {
+        try await ready.wait()
+        if await hasStopped { throw failure ?? NodeError(.fault, "the node has been stopped") }
+    }
 
     /// Waits until the next request of any kind that this process runs is answered here.
     ///

@@ -43,6 +43,9 @@ struct NodeStarter: Sendable {
 
     /// Checks the configuration, without touching the folder or a port.
     init(_ configuration: NodeConfiguration, defaultShards: Int = Node.shardsByDefault) async throws(NodeError) {
+        guard !configuration.dataDirectory.isEmpty else {
+            throw NodeError(.configuration, "the path of the data directory is empty. Name a directory, such as “data”")
+        }
         self.defaultShards = defaultShards
         self.configuration = configuration
         listen = try Self.address(configuration.listenAddress, "the address to listen on")

@@ -35,6 +35,7 @@ package enum Sockets {
         _ connection: Connection, isShuffled: Bool = false
     ) -> EventLoopFuture<Void> {
         var bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.nanoseconds))
+            .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try closeOnExec(channel) } }
         for (option, value) in options() { bootstrap = bootstrap.channelOption(option, value: value) }
         if holdfast_tcp_user_timeout != 0 {
             bootstrap = bootstrap.channelOption(
@@ -98,12 +99,24 @@ package enum Sockets {
             .serverChannelOption(.backlog, value: 1_024)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try channel.pipeline.syncOperations.addHandler(gate()) }
+                channel.eventLoop.makeCompletedFuture {
+                    try closeOnExec(channel)
+                    try channel.pipeline.syncOperations.addHandler(gate())
+                }
             }
-            .childChannelInitializer(accept)
+            .childChannelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try closeOnExec(channel) }.flatMap { accept(channel) }
+            }
         for (option, value) in options() { bootstrap = bootstrap.childChannelOption(option, value: value) }
         return bootstrap.bind(host: address.host, port: address.port).flatMapErrorThrowing { error in
             throw listenError(address, error)
+        }
+    }
+
+    /// Otherwise a child process of the host program would keep the port or the connection open.
+    private static func closeOnExec(_ channel: any Channel) throws {
+        _ = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+            fcntl($0, F_SETFD, FD_CLOEXEC)
         }
     }
 
