@@ -36,6 +36,18 @@ import Testing
         }
     }
 
+    @Test func `a stopped node is not ready`() async throws {
+        try await withNode(running: []) { node, _ in
+            await node.stop()
+            await #expect(throws: NodeError.self) { try await node.waitUntilReady() }
+        }
+    }
+
+    @Test func `an empty path is rejected as a data directory`() async {
+        let error = await #expect(throws: NodeError.self) { try await Node.start(NodeConfiguration(dataDirectory: "")) }
+        #expect(error?.message.contains("the path of the data directory is empty") == true)
+    }
+
     @Test func `it does not wait for a node that runs no counters`() async throws {
         try await withNode(running: []) { _, cluster in
             let failure = await #expect(throws: Failure.self) { try await cluster.counters(timeout: hangLimit) }

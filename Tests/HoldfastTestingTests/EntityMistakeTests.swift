@@ -9,10 +9,10 @@ import Testing
 /// Mistakes in an entity that compile, and would otherwise go unnoticed.
 @Suite(.queued) struct EntityMistakeTests {
     /// Records the schemas of both versions, and returns the flaw of the second one.
-    private func flaw<New: Entity>(of _: New.Type) throws -> String {
+    private func flaw<Old: Entity, New: Entity>(of _: New.Type, after _: Old.Type = First.self) throws -> String {
         let path = NSTemporaryDirectory() + "/purse-\(UUID().uuidString).schema.json"
         defer { try? FileManager.default.removeItem(atPath: path) }
-        try EntityTester<First>.checkSchema(at: path, isRecording: true)
+        try EntityTester<Old>.checkSchema(at: path, isRecording: true)
         do { try EntityTester<New>.checkSchema(at: path, isRecording: true) } catch { return "\(error)" }
         return "none"
     }
@@ -43,6 +43,37 @@ import Testing
         struct Different: Codable { var key: UUID, at: Date, note: String? }
         #expect(try flaw(of: Second<Tipped<Shorter>, NoUpcasts>.self).contains("“ordered.lines.*.*.note”"))
         #expect(try flaw(of: Second<Tipped<Different>, NoUpcasts>.self).contains("key`: is missing"))
+    }
+
+    private func accepts<Old: Codable & Sendable, New: Codable & Sendable>(_: Old.Type, as _: New.Type) throws -> Bool {
+        try flaw(of: Second<Setting<New>, NoUpcasts>.self, after: Holding<Old>.self) == "none"
+    }
+
+    @Test func `a type may be widened but not narrowed`() throws {
+        func expect<Narrow: Codable & Sendable, Wide: Codable & Sendable>(_: Narrow.Type, within _: Wide.Type) throws {
+            #expect(try accepts(Narrow.self, as: Wide.self), "\(Narrow.self)")
+            #expect(try !accepts(Wide.self, as: Narrow.self), "\(Wide.self)")
+        }
+        enum Two: String, Codable { case red, green }
+        enum Three: String, Codable { case red, green, blue }
+        enum Cash: Codable { case cash }
+        enum Payment: Codable { case cash, card(number: String) }
+        struct Shorter: Codable { var id: UUID, at: Date }
+        try expect(Two.self, within: Three.self)
+        try expect(Set<Two>.self, within: Set<Three>.self)
+        try expect([Two: Int].self, within: [Three: Int].self)
+        try expect(Cash.self, within: Payment.self)
+        try expect(Int32.self, within: Double.self)
+        try expect(Int32.self, within: Int64.self)
+        try expect(UInt8.self, within: Int16.self)
+        try expect([Int].self, within: [Int?].self)
+        try expect([UUID: Shorter].self, within: [UUID: Line].self)
+        #expect(try !accepts(Int.self, as: UInt.self))
+        #expect(try !accepts(UInt.self, as: Int.self))
+    }
+
+    @Test func `a zero does not turn recording on`() {
+        #expect(["", "0", "1"].map(EntityTester<First>.isOn) == [false, false, true])
     }
 
     @Test func `it is enough that one part of a split event reads a field`() throws {
@@ -104,6 +135,14 @@ private struct Second<Event: Codable & Sendable, List: UpcastList>: Entity {
     static var upcasts: Upcasts { List.upcasts }
     var cents = 0
     func apply(_: Event) {}
+}
+
+private enum Setting<Value: Codable & Sendable>: Codable { case set(value: Value) }
+
+private struct Holding<Value: Codable & Sendable>: Entity {
+    static var kind: String { "purse" }
+    var cents = 0
+    func apply(_: Setting<Value>) {}
 }
 
 private struct Upgrading: Entity {

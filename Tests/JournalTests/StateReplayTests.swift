@@ -197,6 +197,20 @@ import Testing
         #expect(try verify(folder).problems.first?.contains("alice as of entry 8 is of revision 4") == true)
     }
 
+    @Test(arguments: [nil, 3] as [UInt64?])
+    func `every retained event is read, even if the state cannot be rebuilt`(trimmedBefore: UInt64?) throws {
+        struct Changed: Entity {
+            static let kind = "counter"
+            func apply(_: Int) {}
+        }
+        let folder = Folder()
+        try journal(folder, [("alice", balance(5, alice)), ("bob", balance(3, bob))], trimmedBefore: trimmedBefore)
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close() }
+        let unreadable = try reader.verify(replaying: [KindRuntime(Changed.self)]).reviews.flatMap(\.unreadable)
+        #expect(unreadable.map(\.count) == [trimmedBefore == nil ? 10 : 8])
+    }
+
     @Test func `a quarantined entity is compared by its revision`() throws {
         let folder = Folder()
         let unapplied = #"[{"incremented":{"by":10}},{"incremented":{"by":10}}]"#

@@ -104,7 +104,7 @@ extension EntityTester {
     private static func isCausedByType(_ error: JSONError, _ schema: JSONValue) -> Bool {
         guard error.code == .invalidValue else { return [.missing, .typeMismatch, .outOfRange].contains(error.code) }
         // Only the message distinguishes an unknown case of an enum from a failed validation.
-        let message = "\(error)"
+        let message = error.reason
         if message.contains("expected one key that names a case") { return true }
         return message.contains("Cannot initialize")
             && SchemaSamples.rawValues(in: schema).contains { message.hasSuffix(" value \($0)") }

@@ -32,6 +32,9 @@ public struct EffectHandlers: Sendable {
     typealias Handler = @Sendable (_ payload: [UInt8], _ run: EffectCall) async throws -> Void
     var handlers: [String: @Sendable (_ payload: [UInt8], _ run: EffectCall, _ node: Node) async throws -> Void] = [:]
 
+    /// By effect name: throws if the handler could not read a stored payload.
+    package private(set) var readers: [String: @Sendable (_ payload: [UInt8]) throws -> Void] = [:]
+
     /// Creates an empty set.
     public init() {}
 
@@ -48,6 +51,7 @@ public struct EffectHandlers: Sendable {
     public mutating func handle<E: Effect>(
         _: E.Type, _ body: @escaping @Sendable (_ effect: E, _ run: EffectCall, _ node: Node) async throws -> Void
     ) {
+        readers[E.name] = { _ = try JSON.decode(E.self, from: $0) }
         handlers[E.name] = { payload, run, node in
             let effect: E
             do throws(JSONError) { effect = try JSON.decode(E.self, from: payload) } catch {

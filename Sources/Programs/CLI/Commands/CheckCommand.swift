@@ -16,7 +16,7 @@ struct CheckCommand: AsyncParsableCommand {
             temporary backup). It compares the fields of states and events with the recorded schema, reads every \
             event, and rebuilds every stored state. The check fails if stored data has a field that the new code \
             would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration). \
-            It also fails if the command of a pending timer, message or follow-up can no longer be read. Kinds \
+            It also fails if a pending timer, message, follow-up or effect can no longer be read. Kinds \
             that this binary does not include are not checked, and a warning names them.
 
             Exits with 0 if all data is readable and every rebuilt state equals the stored one. If you have \
@@ -41,21 +41,27 @@ struct CheckCommand: AsyncParsableCommand {
         defer { reader.close() }
         let found = try output.verify(reader, label: "checking")
         let damage = found.damage
-        let commands = damage.isEmpty ? try unreadableCommands(in: reader) : []
-        let isHarmful = found.reviews.contains { $0.isHarmful } || !commands.isEmpty
+        let work = damage.isEmpty ? try reviewWork(in: reader) : WorkReview(for: [], effects: [:])
+        let isHarmful = found.reviews.contains { $0.isHarmful } || !work.unreadable.isEmpty
         let stored = damage.isEmpty ? try reader.shards().compactMap { ShardID($0.shard)?.kind } : []
         let unchecked = Set(stored).subtracting(found.reviews.map(\.kind)).filter { !StableName.isReserved($0) }
             .sorted()
         let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
         let report = CheckReport(
             sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
-            unchecked: unchecked, unreadableCommands: commands, problems: damage)
+            unchecked: unchecked, unreadableWork: work.unreadable, unhandledEffects: work.unhandledEffects.sorted(),
+            problems: damage)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
-        output.show(report, lines: found.reviews.flatMap(\.lines) + commands.map(\.line) + notes + damage)
+        output.show(report, lines: found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + notes + damage)
         for kind in unchecked where !output.json {
             StandardError.line(
                 "warning: the stored kind “\(Printable.text(kind))” was not checked, because this binary does not "
                     + "include it. Run `check` with the program that does. If you renamed the kind, restore its name.")
+        }
+        for effect in report.unhandledEffects where !output.json {
+            StandardError.line(
+                "warning: pending effects “\(Printable.text(effect))” were not checked, because this binary has no "
+                    + "handler for them. If you renamed the effect, keep the old handler until none is pending.")
         }
         guard damage.isEmpty else {
             throw CommandFailure.corrupt("\(reader.path) is damaged; `holdfast journal verify` says what to do.")
@@ -66,8 +72,9 @@ struct CheckCommand: AsyncParsableCommand {
     }
 
     /// Follows each log from its checkpoint, because later entries add and complete work.
-    private func unreadableCommands(in reader: JournalReader) throws -> [PendingCommands.Finding] {
-        var commands = PendingCommands(for: try reader.applicable(Verification.kinds))
+    private func reviewWork(in reader: JournalReader) throws -> WorkReview {
+        var review = WorkReview(
+            for: try reader.applicable(Verification.kinds), effects: Program.current.effects.readers)
         try reader.withSnapshot {
             for replica in try reader.shards() {
                 guard let kind = ShardID(replica.shard)?.kind else { continue }
@@ -75,18 +82,18 @@ struct CheckCommand: AsyncParsableCommand {
                 try reader.forEachBatch(of: replica, from: replica.checkpointIndex.next) { entries in
                     for entry in entries { work.follow(entry) }
                 }
-                for item in work.pending { commands.check(item, of: kind) }
+                for item in work.pending { review.check(item, of: kind) }
             }
         }
-        return commands.unreadable
+        return review
     }
 }
 
-extension PendingCommands.Finding {
+extension WorkReview.Finding {
     fileprivate var line: String {
         Printable.text(
-            "\(kind): \(counted(count, "pending command")) “\(command)” of timers, messages or follow-ups cannot be "
-                + "read and would be parked, for example for \(entity): \(reason). Keep the old command until none is pending"
+            "\(kind): the command or effect “\(name)” (\(count) pending) cannot be "
+                + "read and would be parked, for example for \(entity): \(reason). Keep the old type until none is pending"
         )
     }
 }
@@ -98,7 +105,8 @@ private struct CheckReport: Encodable {
     var absent: [String]
     /// The stored kinds that the program does not have.
     var unchecked: [String]
-    var unreadableCommands: [PendingCommands.Finding]
+    var unreadableWork: [WorkReview.Finding]
+    var unhandledEffects: [String]
     var problems: [String]
 }
 
