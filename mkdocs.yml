@@ -16,6 +16,16 @@ theme:
   features: [content.code.copy, navigation.footer, navigation.sections, navigation.tabs]
 extra_css: [docs/site.css]
 
+plugins:
+  - search:
+      # A result must contain every word of the query, and Zensical has neither stop words nor stemming. The separator
+      # therefore also matches filler words and common endings, so that "How do I add nodes?" finds "Add a node".
+      # Words match by prefix, so "Holdfast" is left out too, or a search for "hold" would find every page.
+      separator: "[\\s\\-_,:;!?=\\[\\]()\\\\\"`/]+|\\.(?!\\d)|'s\\b\
+        |\\b(?:[Hh]ow|[Ww]hat|[Ww]hich|[Ww]hy|[Cc]an|[Ss]hould|[Dd]o|[Dd]oes|[Ww]ill|[Ii]s|[Aa]re\
+        |[Hh]oldfast|[Aa]n?|[Tt]he|[Ii]|[Mm]y|to|of)\\b\
+        |(?<=[a-z]{3})(?<!s)s\\b|(?<=\\w{4})(?:ing|ed|es|e)\\b"
+
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences
@@ -87,6 +97,7 @@ nav:
           - docs/operate/archive-drill.md
       - Change and repair:
           - docs/operate/upgrade.md
+          - docs/operate/add-a-node.md
           - docs/operate/add-shards.md
           - docs/operate/move-to-new-machines.md
           - docs/operate/replace-a-node.md
