@@ -54,6 +54,7 @@ import Testing
         roomy.cleanEntitiesMax = 100
         var leader = try Leader(settings: roomy)
         var follower = try Replica(settings: settings)
+        try follower.follow(leader.log)
         for step in 0..<120 {
             let id = "\(random.next() % 4)"
             switch random.next() % 8 {

@@ -400,7 +400,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 Fix the error in the projection's code or in its database. To continue past an event that fails, \
                 run `holdfast projection skip NAME`, which leaves that event out of the rows. To build the read \
                 model again from the first event, run `holdfast projection rebuild NAME`. A rebuild is always \
-                needed after a restore. Neither command helps if `--retain` has deleted events that the read model \
+                needed after a restore. Neither command helps if trimming has deleted events that the read model \
                 needs.
                 """
             )

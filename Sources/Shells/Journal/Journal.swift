@@ -44,7 +44,8 @@ public final class Journal: Sendable {
         let recovery = try file.recover()
         file.copier = try WALCopier(path: file.path, options)
         func reader() throws(JournalError) -> JournalReader {
-            let reader = try JournalReader(path: file.path, index: file.index, options: options)
+            // SQLite empties a reader's cache after each write, so a larger one would mostly be filled by scans.
+            let reader = try JournalReader(path: file.path, index: file.index, options: options, cacheKiB: 4_096)
             reader.gate = file.readGate
             return reader
         }

@@ -179,7 +179,7 @@ extension Setting {
         Setting(
             "retain-unread", \.retainUnread, .number(0...1 << 40), "entries", sets: \.node.engine.unreadEntriesMax,
             """
-            How many log entries a shard may keep beyond the --retain limit because a consumer has not processed \
+            How many log entries a shard may keep beyond its retention limit because a consumer has not processed \
             them yet.
             """),
         Setting(

@@ -352,6 +352,8 @@ final class StoredGroup {
     var isCommitNoted = false
     /// Whether `view_bounds.first_position` is that of a record, and so stays until the next checkpoint.
     var isBoundAtRecord = false
+    /// The id after which the next `NameSearch` begins to scan the states.
+    var nameScanStart: [UInt8] = []
     /// As `view_bounds.is_behind`; nil until the engine has said it.
     var isBehind: Bool?
 

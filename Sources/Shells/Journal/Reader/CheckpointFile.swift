@@ -1,4 +1,4 @@
-package import HoldfastEngine
+import HoldfastEngine
 import HoldfastPrimitives
 package import HoldfastRaft
 import HoldfastShards
