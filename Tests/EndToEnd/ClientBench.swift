@@ -22,7 +22,8 @@ struct ClientBench {
         for number in 1...count {
             let ports = try FreePorts.pick(2)
             var launch = try stage.launch(
-                "node\(number)", port: ports[0], seeds: nodes.prefix(1).map(\.address), arguments: ["--shards", "3"])
+                "node\(number)", port: ports[0], seeds: nodes.prefix(1).map(\.address),
+                arguments: ["--shards", "3", "--tagged-kinds", "cart"])
             launch.executable = try builtProgram("holdfast-examples")
             launch.httpPort = ports[1]
             nodes.append(try await stage.start(launch))

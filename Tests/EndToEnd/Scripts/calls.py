@@ -3,8 +3,9 @@ import json
 import pickle
 import sys
 import time
+from typing import assert_type
 
-from bank import Client, HoldfastError, Receipt
+from bank import Client, HoldfastError, Receipt, Refused
 
 
 def show(*values: object) -> None:
@@ -57,3 +58,18 @@ with Client(sys.argv[1]) as client:
     assert client.account("bob").erase(key="forget")["receipt"] == erased["receipt"]
     show(erased["receipt"]["revision"], client.account("bob").balance())
     assert pickle.loads(pickle.dumps(client)).account("alice").balance() == 471
+
+    home, office = client.cart("home:@ann").prepare, client.cart("office:@ann").prepare
+    client.cart("office:@ann").add({"article": "ink", "quantity": 1})
+    for is_retry in (False, True):
+        added, bought = client.atomic((home.add({"article": "tea", "quantity": 2}), office.check_out()), key="both")
+        assert assert_type(added.reply, int) == 2
+        assert assert_type(bought.reply, dict[str, int]) == {"ink": 1}
+        assert added.replayed == is_retry
+    try:
+        client.atomic([cart.add({"article": "tea", "quantity": 1}) for cart in (home, office)])
+        sys.exit("a cart has changed after its checkout")
+    except Refused as refused:
+        assert (refused.details["id"], refused.refusal) == ("office:@ann", {"checkedOut": {}})
+    content, _ = client.atomic((home.content(), office.content()))
+    assert assert_type(content, dict[str, int]) == {"tea": 2}

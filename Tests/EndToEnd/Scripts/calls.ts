@@ -1,4 +1,4 @@
-import { Client, HoldfastError } from "./bank.js";
+import { Client, HoldfastError, Refused } from "./bank.js";
 
 declare const process: { argv: string[] };
 const show = (...values: unknown[]) => console.log(JSON.stringify(values));
@@ -75,3 +75,21 @@ for (const name of ["min", "max", "groupBy"]) {
     .catch((error) => error);
   if (!(found instanceof RangeError)) throw new Error(`${name} was rounded`);
 }
+
+function expectEqual<Value>(found: Value, expected: Value): void {
+  if (JSON.stringify(found) !== JSON.stringify(expected)) throw new Error(`unexpected: ${JSON.stringify(found)}`);
+}
+const [home, office] = [client.cart("home:@ann").prepare, client.cart("office:@ann").prepare];
+const tea = { article: "tea", quantity: 2 };
+await client.cart("office:@ann").add({ article: "ink", quantity: 1 });
+for (const isRetry of [false, true]) {
+  const [added, bought] = await client.atomic([home.add(tea), office.checkOut()], { key: "both" });
+  expectEqual<[number, number, boolean]>([added.reply, bought.reply.ink, !!added.replayed], [2, 1, isRetry]);
+  // @ts-expect-error: each reply has the type of its own command.
+  expectEqual(added.reply.ink, undefined);
+}
+const refused = await client.atomic([home.add(tea), office.add(tea)]).catch((error) => error);
+if (!(refused instanceof Refused)) throw new Error("a cart has changed after its checkout");
+expectEqual([refused.details.id, refused.refusal], ["office:@ann", { checkedOut: {} }]);
+const [content] = await client.atomic([home.content(), office.content()]);
+expectEqual<Record<string, number>>(content, { tea: 2 });
