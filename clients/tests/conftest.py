@@ -11,6 +11,18 @@ from holdfast.testing import LocalCluster
 from shell import Shell
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "shell: starts its own processes, and can run beside other such tests")
+
+
+# It runs before -m deselects any test.
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+    for item in items:
+        if "shell" in item.fixturenames:
+            item.add_marker("shell")
+
+
 class Clients:
     """The drivers of all clients."""
 
