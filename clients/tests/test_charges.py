@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from conftest import Clients
 from drivers import Call, Driver, block, client, hold, reserve
-from holdfast import Client
+from holdfast import BlockingLedgerReservation, Client
 
 # Each run replaces the @ with a prefix of its own. A and B begin with 1,000 credits, and C with none.
 A, B, C = IDS = "@a/ü", "@b", "@c"
@@ -18,6 +18,9 @@ QUOTA = {"by": 100, "max": 150}
 AB = {A: CREDIT, B: CREDIT}
 BA = {B: CREDIT, A: CREDIT}
 RECEIPT = hold("receipt")
+ORDER = {A: CREDIT, B: {"by": 100}}
+REFUND = {B: CREDIT, A: {"by": 100}}
+CONFLICT = "HoldfastError 409 request-id-conflict"
 
 
 def cost(amount: Any) -> Call:
@@ -30,6 +33,10 @@ def also(**change: Any) -> Call:
 
 def keyed(estimates: dict[str, Any], *work: Call) -> Call:
     return block(estimates, *work, key="call")
+
+
+def opened(estimates: dict[str, Any]) -> Call:
+    return reserve(key="call", wait=60) | {"estimates": estimates}
 
 
 # The calls, their results, and the final balances. No case may leave a hold open.
@@ -94,6 +101,16 @@ CASES: dict[str, tuple[list[Call], list[Any], list[int]]] = {
         ["settled", "duplicate"],
         [900, 900, 0],
     ),
+    "a retry with another month's quota is not charged": (
+        [keyed(ORDER), keyed({A: CREDIT, C: QUOTA})],
+        ["settled", "duplicate"],
+        [900, 1100, 0],
+    ),
+    "an abandoned refund does not block the next": (
+        [keyed(ORDER), opened(REFUND | {B: ALL_CREDIT}), keyed(REFUND | {B: ALL_CREDIT})],
+        ["settled", None, "settled"],
+        [1000, 100, 0],
+    ),
     "a second step with more ledgers pays once": (
         [keyed({A: CREDIT}, cost(30)), *[keyed(BA, cost(150))] * 2],
         ["settled", "settled", "duplicate"],
@@ -102,17 +119,23 @@ CASES: dict[str, tuple[list[Call], list[Any], list[int]]] = {
     "a second step with fewer ledgers pays": ([keyed(AB | {C: QUOTA}), keyed(BA)], ["settled"] * 2, [800, 800, 100]),
     "a second step needs credit": ([keyed({A: ALL_CREDIT}), keyed(BA)], ["settled", "Refused 422 0"], [0, 1000, 0]),
     "a refund with the other ledger first pays once": (
-        [keyed({A: CREDIT, B: {"by": 100}}), *[keyed({B: CREDIT, A: {"by": 100}})] * 2],
+        [keyed(ORDER), *[keyed(REFUND)] * 2],
         ["settled", "settled", "duplicate"],
         [1000, 1000, 0],
     ),
 }
 
 
-# An atomic reservation has no special first ledger, so these cases have other results and balances.
+# An atomic reservation stores its key on every ledger, so these cases have other results and balances.
 ATOMIC_RESULTS: dict[str, tuple[list[Any], list[int]]] = {
     "an overlapping attempt adopts the first ledger": ([None, "settled", [900, "finished"]], [999, 900, 0]),
-    "the same first ledger means the same call": (["settled", "settled"], [905, 900, 100]),
+    "the same first ledger means the same call": (["settled", CONFLICT], [900, 900, 0]),
+    "a retry with another month's quota is not charged": (["settled", CONFLICT], [900, 1100, 0]),
+    "an abandoned refund does not block the next": (["settled", CONFLICT, CONFLICT], [900, 1100, 0]),
+    "a second step with more ledgers pays once": (["settled", CONFLICT, CONFLICT], [970, 1000, 0]),
+    "a second step with fewer ledgers pays": (["settled", CONFLICT], [900, 900, 100]),
+    "a second step needs credit": (["settled", CONFLICT], [0, 1000, 0]),
+    "a refund with the other ledger first pays once": (["settled", CONFLICT, CONFLICT], [900, 1100, 0]),
 }
 BOTH_PATHS = pytest.mark.parametrize("is_atomic", [False, True], ids=["separate", "atomic"])
 
@@ -129,8 +152,13 @@ class Ledgers:
         copies = json.loads(json.dumps(calls).replace("@", self.prefix))
         for call in copies:
             if "estimates" in call and self.is_atomic:
-                call["options"]["atomic"] = True
+                call["options"].setdefault("atomic", True)
         return [driver.call(call) for call in copies]
+
+    def open(self, estimates: dict[str, Any], atomic: bool = False) -> BlockingLedgerReservation:
+        """An attempt by another process than the driver."""
+        own = {id.replace("@", self.prefix): estimate for id, estimate in estimates.items()}
+        return self.client.open_reservation(own, key="call", wait=60, atomic=atomic)
 
     def balances(self) -> list[int]:
         with self.client:
@@ -200,8 +228,89 @@ def test_an_erased_payment_does_not_make_another_call_free(clients: Clients, url
         ledgers = Ledgers(url, is_atomic=False)
         ledgers.run(driver, keyed({C: QUOTA}))
         ledgers.each[2].erase()
-        assert ledgers.run(driver, keyed({A: CREDIT, C: QUOTA})) == ["HoldfastError 409 request-id-conflict"]
+        assert ledgers.run(driver, keyed({A: CREDIT, C: QUOTA})) == [CONFLICT]
         assert ledgers.balances() == [1000, 1000, 0]
+
+    clients.each(test)
+
+
+def test_an_erased_payment_is_found_on_the_other_ledgers(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        ledgers.run(driver, keyed(ORDER))
+        ledgers.each[0].erase()
+        assert ledgers.run(driver, keyed(dict(reversed(ORDER.items()))), keyed(REFUND)) == ["duplicate", "settled"]
+        assert ledgers.balances() == [100, 1000, 0]
+
+    clients.each(test)
+
+
+@pytest.mark.parametrize("is_order_first", [False, True])
+@pytest.mark.parametrize("fee", [{}, {C: {"by": 1}}], ids=["mirrored", "with a fee"])
+def test_a_refund_may_overlap_its_order(clients: Clients, url: str, is_order_first: bool, fee: dict[str, Any]) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        order = ledgers.open(ORDER | fee)
+        ledgers.run(driver, opened(REFUND | fee))
+        retry = ledgers.open(dict(reversed((REFUND | fee).items())))
+        if is_order_first:
+            order.settle()
+        assert ledgers.run(driver, hold("settle"), hold("status")) == [None, "settled"]
+        order.settle()
+        retry.settle()
+        assert (order.state, retry.state, ledgers.balances()) == ("settled", "duplicate", [1000, 1000, 2 * len(fee)])
+
+    clients.each(test)
+
+
+def test_a_refund_may_overlap_the_order_of_an_older_client(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        order = ledgers.open(ORDER)
+        order.release()
+        # Release 0.6.0 has the same names, without the suffix.
+        name = order.name.partition(".")[0]
+        amounts = list(zip(ledgers.each[:2], (-100, 100), strict=True))
+        ledgers.client.batch(ledger.prepare.reserve({"hold": name, "by": by}) for ledger, by in amounts)
+        assert ledgers.run(driver, keyed(REFUND)) == ["settled"]
+        ledgers.client.batch(ledger.prepare.settle({"hold": name, "by": by}) for ledger, by in amounts)
+        assert ledgers.balances() == [1000, 1000, 0]
+
+    clients.each(test)
+
+
+@pytest.mark.parametrize(
+    ("is_payer_atomic", "is_retry_atomic", "retry", "overlaps", "result"),
+    [
+        *[(atomic, not atomic, BA, overlaps, "duplicate") for atomic in (False, True) for overlaps in (False, True)],
+        (True, True, {C: QUOTA, A: CREDIT}, True, CONFLICT),
+        (False, True, {C: QUOTA, A: CREDIT}, True, CONFLICT),
+        (True, False, {C: QUOTA, A: CREDIT}, False, CONFLICT),
+    ],
+)
+def test_a_changed_retry_is_not_charged(
+    clients: Clients, url: str, is_payer_atomic: bool, is_retry_atomic: bool, retry: Any, overlaps: bool, result: str
+) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        payer = ledgers.open(AB, is_payer_atomic)
+        if not overlaps:
+            payer.settle()
+        [error] = ledgers.run(driver, reserve(key="call", atomic=is_retry_atomic) | {"estimates": retry})
+        payer.settle()
+        assert (error or driver.call(hold("settle")) or driver.call(hold("status"))) == result
+        assert ledgers.balances() == [900, 900, 0]
+
+    clients.each(test)
+
+
+def test_an_atomic_retry_needs_no_history(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        ledgers.run(driver, keyed(AB))
+        ledgers.each[0].erase()
+        assert ledgers.run(driver, keyed(AB), keyed({A: {"by": -1}, C: QUOTA})) == ["duplicate", CONFLICT]
+        assert ledgers.balances() == [0, 900, 0]
 
     clients.each(test)
 

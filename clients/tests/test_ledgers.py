@@ -232,25 +232,20 @@ def test_the_service_loses_no_credit_when_it_is_killed(
     print(report["faults"], report["workload"]["check"]["output"])
 
 
-X, Y = "a" * 32, "b" * 32
-
-
 @pytest.mark.parametrize(
     ("events", "count"),
     [
-        pytest.param([(f"{X}:k", X, 1), (f"{X}:k", X, 1)], 0, id="one atomic settlement"),
-        pytest.param([(f"{X}:k", X, 1), (f"{Y}:other", Y, 2)], 0, id="two calls"),
-        pytest.param([(f"{X}:k", X, 1), (f"{Y}:k", Y, 2)], 1, id="a retry with other ledgers"),
-        pytest.param([(f"{X}:k", X, 1), ("k", Y, 2)], 1, id="a retry without atomic"),
-        pytest.param([(f"{X}:k", Y, 1), (f"{Y}:k", X, 2)], 0, id="keys that only look atomic"),
+        pytest.param([("k", 1), ("k", 1)], 0, id="one atomic settlement"),
+        pytest.param([("k", 1), ("other", 2)], 0, id="two calls"),
+        pytest.param([("k", 1), ("k", 2)], 1, id="two settlements"),
     ],
 )
-def test_the_guides_query_counts_keys_that_were_settled_twice(events: list[tuple[str, str, int]], count: int) -> None:
+def test_the_guides_query_counts_keys_that_were_settled_twice(events: list[tuple[str, int]], count: int) -> None:
     [query] = re.findall(r'journal.db "(.*?)"', PAGE, re.DOTALL)
     journal = sqlite3.connect(":memory:")
     journal.execute("CREATE TABLE journal_status AS SELECT 0 AS shards_trimmed")
-    journal.execute("CREATE TABLE events (kind, shard, request_id, data, recorded_at)")
-    rows = [(f"settle:{key}", f"attempt~{call}~1", time) for key, call, time in events]
-    journal.executemany("INSERT INTO events VALUES ('ledger', 'ledger/0', ?, json_object('hold', ?), ?)", rows)
+    journal.execute("CREATE TABLE events (kind, shard, request_id, recorded_at)")
+    rows = [(f"settle:{key}", time) for key, time in events]
+    journal.executemany("INSERT INTO events VALUES ('ledger', 'ledger/0', ?, ?)", rows)
     assert journal.execute(query).fetchone()[0] == f"{count} settled twice"
     journal.close()

@@ -343,6 +343,7 @@ def test_javascript_does_not_charge_the_estimate_for_an_unread_stream() -> None:
         const { Readable } = await import("node:stream");
         const call = (work) => client.reserve({ a: { by: -100 } }, work);
         const unread = [async function* () {}, function* () {}, () => new ReadableStream(), () => Readable.from("a")];
+        unread.push(() => unread[0](), async () => unread[0]());
         for (const work of unread) await assert.rejects(call(work), /unread stream/);
         const read = Readable.from("a");
         await read.toArray();
@@ -350,28 +351,30 @@ def test_javascript_does_not_charge_the_estimate_for_an_unread_stream() -> None:
         await call((hold) => ((hold.cost = 5), new ReadableStream()));"""
     script = mocks.Script([ok])
     with mocks.running(["mock"], script) as [url]:
-        assert javascript(program, url).count("nothing was charged") == 4
-    assert [each.summary for each in script.seen[:8]] == ["reserve a", "release a"] * 4
+        assert javascript(program, url).count("nothing was charged") == 6
+    assert [each.summary for each in script.seen[:12]] == ["reserve a", "release a"] * 6
     assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [*[-100] * 5, -5]
 
 
 def test_javascript_charges_for_a_result_that_may_have_been_read() -> None:
     program = """
         const { PassThrough, Readable } = await import("node:stream");
-        const call = async (result) => assert.equal(await client.reserve({ a: { by: -100 } }, () => result), result);
+        const call = async (result, read) => {
+          const work = async () => (await read?.(), result);
+          assert.equal(await client.reserve({ a: { by: -100 } }, work), result);
+        };
         async function* words() { yield "a"; }
         for (const stream of [words(), (function* () {})(), new Response("a").body, Readable.from([])]) {
-          for await (const _ of stream);
-          await call(stream);
+          await call(stream, async () => { for await (const _ of stream); });
         }
         const [begun, locked] = [words(), new ReadableStream()];
-        await begun.next();
+        await call(begun, () => begun.next());
         locked.getReader();
         const page = { data: ["a"], [Symbol.asyncIterator]: words };
-        for (const result of [begun, locked, page, new PassThrough().end("a")]) await call(result);"""
+        for (const result of [locked, page, new PassThrough().end("a")]) await call(result);"""
     script = mocks.Script([ok])
     with mocks.running(["mock"], script) as [url]:
-        javascript(program, url)
+        assert "returned a generator" in javascript(program, url)
     assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-100] * 8
 
 

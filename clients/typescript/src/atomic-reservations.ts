@@ -3,7 +3,7 @@
 import { performAtomic } from "./atomic.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { storableNote } from "./notes.js";
-import { digest, keyIsUsed, keyUsedUp, lookUp } from "./payments.js";
+import { _Payment, keyIsUsed, keyPaidAnotherCall, keyUsedUp, lookUp } from "./payments.js";
 import {
   type _Amounts,
   type _Settlement,
@@ -16,23 +16,21 @@ import type { Receipt } from "./results.js";
 import type { LedgerSettleReply } from "./schemas.js";
 import { now } from "./timing.js";
 
-const keyLengthMax = 255;
-
 /** Has the states of any reservation, and replaces its requests. */
 export class _AtomicReservation extends LedgerReservation {
-  /** A call is a key, a set of ledgers, and the sign of each estimate. So a refund differs from its order. */
-  private _call(): string {
-    const signed = [...this._estimates].map(([id, { by }]) => (by < 0 ? "-" : "+") + id);
-    return digest([this._key() ?? this._id, ...signed.map(digest).sort()].join(" "));
+  protected override _beginAttempt(first: string, payment: _Payment | undefined): void {
+    super._beginAttempt(first, undefined);
+    // The caller may set the key only during the work, and the name must still show the ledgers and their signs.
+    const naming = payment ?? new _Payment(this._cluster._caller, this._id, this._estimates);
+    Object.assign(this, { name: naming.holdName(this._id, undefined) });
   }
 
-  /** Every ledger stores it, so only one attempt can settle. The caller's key is there for readers of events. */
+  /** Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists. */
   private _settlementKey(): string {
-    return `settle:${this._call()}:${this._key() ?? this._id}`.slice(0, keyLengthMax);
+    return `settle:${this._key() ?? this._id}`;
   }
 
   protected override async _holdUnlessPaid(): Promise<boolean> {
-    Object.assign(this, { name: `attempt~${this._call()}~${this._id}` });
     const shared = { hold: this.name, releaseIn: this._options.releaseIn, note: storableNote(this.note) };
     const commands = [...this._estimates].map(([id, estimate]) =>
       this._ledger(id).prepare("reserve", { ...estimate, ...shared }),
@@ -56,12 +54,29 @@ export class _AtomicReservation extends LedgerReservation {
   protected override async _isPaid(ifUnknown = false): Promise<boolean> {
     const key = this._key();
     if (key === undefined) return ifUnknown;
-    for (const result of await lookUp(this._cluster._caller, [...this._estimates.keys()], this._settlementKey())) {
+    const [id] = await this._ledgersPaid(key);
+    if (id === undefined) return false;
+    const payment = new _Payment(this._cluster._caller, key, this._estimates);
+    // Only recent events are searched, so that retries on a busy ledger stay cheap.
+    const settled = await payment.settlementOn(id, true);
+    // The keys are looked up again, because the settlement may have committed between two of the first lookups.
+    const isSame = settled
+      ? payment.isSameCall(id, settled)
+      : (await this._ledgersPaid(key)).length === this._estimates.size;
+    if (!isSame) throw keyPaidAnotherCall(key, id);
+    return true;
+  }
+
+  private async _ledgersPaid(key: string): Promise<string[]> {
+    const ids = [...this._estimates.keys()];
+    const results = await lookUp(this._cluster._caller, ids, this._settlementKey());
+    return ids.filter((_, place) => {
+      const result = results[place];
       if (keyIsUsed.includes(result instanceof HoldfastError ? result.code : result)) return true;
       if (result instanceof HoldfastError) throw result;
       if (result === "refused") throw keyUsedUp(key);
-    }
-    return false;
+      return false;
+    });
   }
 
   protected override _newSettlement(amounts: _Amounts, shared: object, also: object[]): _Settlement {

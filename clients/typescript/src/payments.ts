@@ -2,15 +2,20 @@
 //
 // A settlement goes to the call's first ledger, which stores the key and forwards the other charges. Attempts may list
 // the same ledgers in different orders, and different calls may share a key and some of their ledgers.
+//
+// A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
+// digest of the key and the ledgers, as in release 0.6.0, whose names end after RANDOM. FIRST is the position of the
+// ledger that will store the key, or `all` for an atomic reservation. SHAPE is a digest of the ledgers and their signs.
+// A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 
 import { warnOnce } from "./arguments.js";
 import { performBatch } from "./batches.js";
 import { HoldfastError } from "./errors.js";
 import { encoded } from "./json.js";
 import type { _Caller } from "./retries.js";
-import type { LedgerEvent, LedgerHoldsReply, LedgerReserveReply, LedgerSettled } from "./schemas.js";
+import type { LedgerHoldsReply, LedgerReserveReply, LedgerSettled } from "./schemas.js";
+import { findSettlement, readLedger } from "./settlements.js";
 
-const eventsPerPage = 256;
 export const keyIsUsed: unknown[] = ["accepted", "request-id-conflict", "erased"];
 
 /** The replies to an attempt's reservation, by ledger. */
@@ -38,13 +43,29 @@ export function keyUsedUp(key: string): HoldfastError {
   return new HoldfastError(409, { code: "request-id-conflict", message });
 }
 
+export function keyPaidAnotherCall(key: string, id: string): HoldfastError {
+  const message =
+    `the key “${key}” has already paid on the ledger “${id}”, for a call with other ledgers or signs. Nothing more ` +
+    "was charged. To retry that call, use its original ledgers; for a different call, use a new key";
+  return new HoldfastError(409, { code: "request-id-conflict", message, id });
+}
+
+/** Both are undefined if an older client has named the hold. */
+function firstAndShape(hold: string): { first: string | undefined; shape: string | undefined } {
+  const parts = hold.split(".");
+  const [, first, shape] = parts.length === 3 && hold.startsWith("attempt~") ? parts : [];
+  return { first, shape };
+}
+
 /** The payment for one call, which all of its attempts share. */
 export class _Payment {
   /** Every attempt computes the same order, in every language. */
   readonly ledgers: string[];
-  /** A ledger recognizes the attempts of one call by this prefix of their holds. */
-  private readonly prefix: string;
+  private readonly group: string;
+  private readonly shape: string;
   private readonly usedByOtherCalls = new globalThis.Set<string>();
+  private readonly chosenByOtherCalls = new globalThis.Set<string>();
+  private hasMetOtherSigns = false;
 
   constructor(
     private readonly caller: _Caller,
@@ -54,12 +75,25 @@ export class _Payment {
     const ledgers = [...estimates.keys()].map((id) => ({ id, digest: digest(id) }));
     ledgers.sort((one, other) => (one.digest < other.digest ? -1 : 1));
     this.ledgers = ledgers.map((each) => each.id);
-    this.prefix = `attempt~${digest([key, ...ledgers.map((each) => each.digest)].join(" "))}~`;
+    this.group = `attempt~${digest([key, ...ledgers.map((each) => each.digest)].join(" "))}`;
+    this.shape = digest(ledgers.map((each) => (this.estimate(each.id) < 0 ? "-" : "+") + each.digest).join("")).slice(
+      16,
+    );
   }
 
-  /** The suffix tells other attempts where this one will settle. */
-  holdName(attempt: string, first: string): string {
-    return `${this.prefix}${attempt}.${this.ledgers.indexOf(first)}`;
+  /** A hold that does not begin with it must be replaced, because another call's settlement would release it. */
+  get prefix(): string {
+    return this.hasMetOtherSigns ? `${this.group}-${this.shape}~` : `${this.group}~`;
+  }
+
+  holdName(attempt: string, first: string | undefined): string {
+    return `${this.prefix}${attempt}.${first === undefined ? "all" : this.ledgers.indexOf(first)}.${this.shape}`;
+  }
+
+  /** Avoids the first ledgers of other calls, where this one would count as a duplicate. */
+  defaultFirstLedger(): string {
+    const free = this.ledgers.find((id) => !this.usedByOtherCalls.has(id) && !this.chosenByOtherCalls.has(id));
+    return free ?? (this.ledgers[0] as string);
   }
 
   /**
@@ -71,11 +105,14 @@ export class _Payment {
     if (this.ledgers.length === 1 || !this.ledgers.some(heldByOthers)) return [];
     // Any ledger would do, and this one probably has the shortest list.
     const quietest = this.ledgers.reduce((best, id) => (heldByOthers(id) < heldByOthers(best) ? id : best));
-    const page = await this.read<LedgerHoldsReply>(quietest, `/holds?after=${this.prefix}`, "reply");
-    const positions = page.holds
-      .filter(({ hold }) => hold.startsWith(this.prefix))
-      .map(({ hold }) => hold.split(".")[1]);
-    return this.ledgers.filter((_, position) => positions.includes(`${position}`));
+    const page = await readLedger<LedgerHoldsReply>(this.caller, quietest, `/holds?after=${this.group}`, "reply");
+    const inUse = new globalThis.Set<string>();
+    for (const { hold, by } of page.holds.filter((each) => each.hold.startsWith(this.group))) {
+      const isSame = this.compare(quietest, hold, by);
+      const first = this.ledgers[Number(firstAndShape(hold).first)];
+      if (first !== undefined) (isSame ? inUse : this.chosenByOtherCalls).add(first);
+    }
+    return this.ledgers.filter((id) => inUse.has(id));
   }
 
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */
@@ -87,7 +124,7 @@ export class _Payment {
     if (keyIsUsed.includes(firstOutcome)) return true;
     for (const [place, id] of ids.entries()) {
       if (!keyIsUsed.includes(outcomes[place]) || this.usedByOtherCalls.has(id)) continue;
-      if (this.isSameCall(id, await this.settlementOn(id))) return true;
+      if (await this.isMadeOn(id)) return true;
       this.usedByOtherCalls.add(id);
     }
     if (firstOutcome === "refused") throw keyUsedUp(this.key);
@@ -105,49 +142,42 @@ export class _Payment {
     return Number(this.estimates.get(id)?.by);
   }
 
-  /** A refund has the same ledgers as its order, but the opposite sign. */
-  private isSameCall(id: string, settled: LedgerSettled): boolean {
-    const others = (settled.also ?? []).filter((change) => change.hold === settled.hold).map((change) => change.id);
-    const ids = new globalThis.Set([id, ...others]);
-    const hasSameSign = Math.sign(Number(settled.estimate)) === Math.sign(this.estimate(id));
-    return hasSameSign && ids.size === this.ledgers.length && this.ledgers.every((each) => ids.has(each));
+  /** Whether a hold on this ledger has this call's shape. Remembers if it shares the group with other signs. */
+  private compare(id: string, hold: string, estimate: number): boolean {
+    const { shape } = firstAndShape(hold);
+    const isSame = shape ? shape === this.shape : Math.sign(Number(estimate)) === Math.sign(this.estimate(id));
+    if (!isSame && hold.startsWith(`${this.group}~`)) this.hasMetOtherSigns = true;
+    return isSame;
   }
 
-  /** Searches the history backwards, because a key that is still stored belongs to a recent event. */
-  private async settlementOn(id: string): Promise<LedgerSettled> {
-    let end = await this.read<number>(id, "", "revision");
-    let count = Math.min(eventsPerPage, end);
-    while (count > 0) {
-      let events: LedgerEvent[] = [];
-      try {
-        events = await this.read(id, `/events?after=${end - count}&limit=${count}`, "events");
-      } catch (error) {
-        if (!(error instanceof HoldfastError && error.status === 410)) throw error;
-      }
-      // The page begins in trimmed history, or was too large for one response.
-      if ((events.at(-1)?.revision ?? 0) < end) {
-        count = Math.floor(count / 2);
-        continue;
-      }
-      for (const event of events.reverse()) {
-        if (event.type === "settled" && event.requestID === `settle:${this.key}`) return event.data;
-      }
-      end -= count;
-      count = Math.min(count, end);
+  isSameCall(id: string, { hold, also, estimate }: LedgerSettled): boolean {
+    const others = (also ?? []).filter((change) => change.hold === hold).map((change) => change.id);
+    const ids = new globalThis.Set([id, ...others]);
+    const listsSameLedgers = ids.size === this.ledgers.length && this.ledgers.every((each) => ids.has(each));
+    return (firstAndShape(hold).shape !== undefined || listsSameLedgers) && this.compare(id, hold, estimate);
+  }
+
+  settlementOn(id: string, isRecent = false): Promise<LedgerSettled | undefined> {
+    return findSettlement(this.caller, id, (_, key) => key === `settle:${this.key}`, isRecent);
+  }
+
+  /** Whether it is this call that has used the key on that ledger. */
+  private async isMadeOn(id: string): Promise<boolean> {
+    const settled = await this.settlementOn(id);
+    if (settled) {
+      const isSame = this.isSameCall(id, settled);
+      if (!isSame && firstAndShape(settled.hold).first === "all") throw keyPaidAnotherCall(this.key, id);
+      return isSame;
+    }
+    // The event was trimmed or erased, but each other ledger of the call has recorded its own part.
+    const isForwarded = ({ from, hold }: LedgerSettled) => from === id && hold.startsWith(this.group);
+    for (const other of this.estimates.keys()) {
+      const part = other !== id && (await findSettlement(this.caller, other, isForwarded));
+      if (part) return this.compare(other, part.hold, part.estimate);
     }
     const message =
       `the key “${this.key}” was used on the ledger “${id}”, whose history no longer shows for which call. ` +
       "Nothing was charged. To repeat that call, list that ledger first; for a different call, use a new key";
     throw new HoldfastError(409, { code: "request-id-conflict", message, id });
-  }
-
-  private async read<Result>(id: string, path: string, member: string): Promise<Result> {
-    const request = {
-      method: "GET",
-      path: `/v1/entities/ledger/${encodeURIComponent(id)}${path}`,
-      member,
-      isUrgent: true,
-    };
-    return (await this.caller.perform<Record<string, unknown>>(request))[member] as Result;
   }
 }

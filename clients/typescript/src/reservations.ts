@@ -10,6 +10,7 @@ import { _Payment, type _ReserveReplies } from "./payments.js";
 import type { Prepared, Receipt } from "./results.js";
 import { forgetOldest } from "./retries.js";
 import type { LedgerAlso, LedgerReserveReply, LedgerSettleReply } from "./schemas.js";
+import { isGenerator, isUnreadStream, observeWork } from "./streams.js";
 import { now, onAbort } from "./timing.js";
 
 /** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
@@ -69,6 +70,8 @@ const differentOrders =
 const unreadStream =
   "the work returned an unread stream without setting a cost, so nothing was charged. To charge as it is read, use " +
   "openReservation() and settle(). To charge in advance, set hold.cost";
+const chargedInAdvance =
+  "without setting a cost, so its estimate is charged now. To charge as it is read, use openReservation() and settle()";
 const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
 // Has a warning for each open reservation. Some runtimes lack it.
 const openReservations =
@@ -107,26 +110,6 @@ function checkedReservationOptions(options: LedgerReservationOptions): LedgerRes
 /** A copy of another class's object would lack its methods. */
 function plainCopy(change: object): object {
   return change?.constructor === Object ? { ...change } : change;
-}
-
-/** Whether nothing can have been read from the work's result. In doubt it is false, as finished work must be paid. */
-function isUnreadStream(work: unknown, result: unknown): boolean {
-  // A generator does not say whether it has started, so that is known only if the work itself is the generator.
-  if (Object.prototype.toString.call(work).endsWith("GeneratorFunction]")) return true;
-  if (globalThis.ReadableStream && result instanceof globalThis.ReadableStream) {
-    try {
-      // This is the only standard test: a response rejects a stream that is locked, or was read or cancelled.
-      return !new globalThis.Response(result).bodyUsed;
-    } catch {
-      return false;
-    }
-  }
-  // If a stream of Node.js is also writable, writing to it may have been the work.
-  if (typeof result !== "object" || result === null || !("readableDidRead" in result) || "write" in result) {
-    return false;
-  }
-  const stream = result as { readable?: boolean; readableDidRead?: boolean; readableFlowing?: boolean | null };
-  return stream.readable === true && !stream.readableDidRead && stream.readableFlowing === null;
 }
 
 /** A view, as the caller may use its own object again. It may also empty a list for that. */
@@ -300,12 +283,14 @@ export class LedgerReservation {
   /** @internal */
   async _run<Result>(work: (hold: LedgerReservation) => Result | Promise<Result>): Promise<Result> {
     this._isInBlock = true;
-    const result = await this._releaseIfFails(() => work(this));
-    if (this._state === "open" && this._cost === undefined && isUnreadStream(work, result)) {
+    const { result, hasWaited } = await this._releaseIfFails(() => observeWork(() => work(this)));
+    const paysEstimate = this._state === "open" && this._cost === undefined;
+    if (paysEstimate && isUnreadStream(work, result, hasWaited)) {
       await Promise.allSettled([this._beginReleasing()]);
       this._warn(unreadStream);
       throw new TypeError(unreadStream);
     }
+    if (paysEstimate && isGenerator(result)) warnOnce("the work returned a generator", chargedInAdvance);
     if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
     return result;
   }
@@ -375,7 +360,7 @@ export class LedgerReservation {
     return this._estimates.keys().next().value as string;
   }
 
-  private _beginAttempt(first: string, payment: _Payment | undefined): void {
+  protected _beginAttempt(first: string, payment: _Payment | undefined): void {
     const entries = [...this._estimates];
     this._estimates = new globalThis.Map([...entries.filter(([id]) => id === first), ...entries]);
     this._id = newKey().slice(0, 20);
@@ -402,7 +387,9 @@ export class LedgerReservation {
       try {
         replies = await this._reserveOnAll(renewals > 0 ? `${this._id}:${renewals}` : this._id);
       } catch (error) {
-        if (error instanceof Refused && (await payment?.isMade(first))) return false;
+        if (!(error instanceof Refused && payment)) throw error;
+        if (await payment.isMade(first)) return false;
+        if (await this._changeGroup(payment)) continue;
         throw error;
       }
       if (payment) {
@@ -414,6 +401,7 @@ export class LedgerReservation {
           await this._followOtherAttempts(payment, replies);
           continue;
         }
+        if (await this._changeGroup(payment)) continue;
         if (ordersDiffer) this._warn(differentOrders);
       }
       if (now() < liveUntil) return true;
@@ -423,12 +411,20 @@ export class LedgerReservation {
     }
   }
 
+  /** Begins a new attempt if this one shares its group with another call. That happens at most once. */
+  private async _changeGroup(payment: _Payment): Promise<boolean> {
+    if (this.name.startsWith(payment.prefix)) return false;
+    await this._release();
+    this._beginAttempt(this._firstLedger(), payment);
+    return true;
+  }
+
   /** Overlapping attempts must settle on the same ledger, whose key then admits only one of them. */
   private async _followOtherAttempts(payment: _Payment, replies: _ReserveReplies): Promise<void> {
     await this._release();
     // The others may have withdrawn too. Then all of them choose the same ledger.
-    const [first] = [...(await payment.firstLedgersInUse(replies)), ...payment.ledgers];
-    this._beginAttempt(first as string, payment);
+    const [first] = await payment.firstLedgersInUse(replies);
+    this._beginAttempt(first ?? payment.defaultFirstLedger(), payment);
   }
 
   protected async _isPaid(ifUnknown = false): Promise<boolean> {

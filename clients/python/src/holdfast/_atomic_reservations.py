@@ -9,12 +9,10 @@ from typing import Any
 from ._atomic import _AtomicRequest
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._notes import _storable_note
-from ._payments import _KEY_IS_USED, _digest, _key_used_up, _look_up
+from ._payments import _KEY_IS_USED, _key_paid_another_call, _key_used_up, _look_up, _Payment
 from ._requests import _EntityRequests, _Preparer
 from ._reservations import _RAN_OUT, _RELEASE_IN_DEFAULT, _RENEWALS_MAX, LedgerReservation
 from ._results import Receipt
-
-_KEY_LENGTH_MAX = 255
 
 
 class _AtomicReservation(LedgerReservation):
@@ -22,14 +20,14 @@ class _AtomicReservation(LedgerReservation):
 
     __slots__ = ()
 
-    def _call(self) -> str:
-        """A call is a key, a set of ledgers, and the sign of each estimate. So a refund differs from its order."""
-        signed = [("-" if each.get("by", 0) < 0 else "+") + id for id, each in self._estimates.items()]
-        return _digest(" ".join([self._key or self._id, *sorted(map(_digest, signed))]))
+    def _begin_attempt(self, first: str, payment: _Payment | None) -> None:
+        super()._begin_attempt(first, None)
+        if payment:
+            self.name = payment.hold_name(self._id, None)
 
     def _settlement_key(self) -> str:
-        """Every ledger stores it, so only one attempt can settle. The caller's key is there for readers of events."""
-        return f"settle:{self._call()}:{self._key or self._id}"[:_KEY_LENGTH_MAX]
+        """Every ledger stores it, so none is charged twice, whichever other ledgers an attempt lists."""
+        return f"settle:{self._key or self._id}"
 
     def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
         ledgers = {id: _Preparer(_EntityRequests(self._caller, "ledger", id)) for id in bodies}
@@ -37,7 +35,6 @@ class _AtomicReservation(LedgerReservation):
         return _AtomicRequest(self._caller, commands, key)
 
     async def _hold_unless_paid(self) -> bool:
-        self.name = f"attempt~{self._call()}~{self._id}"
         shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}
         bodies = {id: {**estimate, **shared} for id, estimate in self._estimates.items()}
         for renewals in range(_RENEWALS_MAX + 1):
@@ -61,14 +58,30 @@ class _AtomicReservation(LedgerReservation):
     async def _is_paid(self, if_unknown: bool = False) -> bool:
         if not self._key:
             return if_unknown
-        for result in await _look_up(self._caller, list(self._estimates), self._settlement_key()):
+        paid = await self._ledgers_paid(self._key)
+        if not paid or not (payment := self._payment()):
+            return False
+        # Only recent events are searched, so that retries on a busy ledger stay cheap.
+        if settled := await payment.settlement_on(paid[0], is_recent=True):
+            is_same = payment.is_same_call(paid[0], settled)
+        else:
+            # The settlement may have committed between two of the first lookups.
+            is_same = len(await self._ledgers_paid(self._key)) == len(self._estimates)
+        if not is_same:
+            raise _key_paid_another_call(self._key, paid[0])
+        return True
+
+    async def _ledgers_paid(self, key: str) -> list[str]:
+        ids = list(self._estimates)
+        paid = []
+        for id, result in zip(ids, await _look_up(self._caller, ids, self._settlement_key()), strict=True):
             if (result.code if isinstance(result, HoldfastError) else result) in _KEY_IS_USED:
-                return True
-            if isinstance(result, HoldfastError):
+                paid.append(id)
+            elif isinstance(result, HoldfastError):
                 raise result
-            if result == "refused":
-                raise _key_used_up(self._key)
-        return False
+            elif result == "refused":
+                raise _key_used_up(key)
+        return paid
 
     def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:
         bodies = {id: {**shared, "by": by} for id, by in amounts.items()}

@@ -2,23 +2,26 @@
 
 A settlement goes to the call's first ledger, which stores the key and forwards the other charges. Attempts may list
 the same ledgers in different orders, and different calls may share a key and some of their ledgers.
+
+A hold is named `attempt~GROUP~RANDOM.FIRST.SHAPE`. Settling it releases the other holds of its group. GROUP is a
+digest of the key and the ledgers, as in release 0.6.0, whose names end after RANDOM. FIRST is the position of the
+ledger that will store the key, or `all` for an atomic reservation. SHAPE is a digest of the ledgers and their signs.
+A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 """
 
 from __future__ import annotations
 
 import operator
 from typing import Any
-from urllib.parse import quote
 
 from ._arguments import _encoded, _log
-from ._attempts import _Request
 from ._batches import _perform_batch
 from ._errors import HoldfastError
 from ._results import Prepared
 from ._retries import _Caller
 from ._schemas import LedgerSettled
+from ._settlements import _find_settlement, _read_ledger
 
-_EVENTS_PER_PAGE = 256
 _KEY_IS_USED = ("accepted", "request-id-conflict", "erased")
 
 
@@ -41,6 +44,25 @@ def _key_used_up(key: str) -> HoldfastError:
     return HoldfastError(409, {"code": "request-id-conflict", "message": message})
 
 
+def _key_paid_another_call(key: str, id: str) -> HoldfastError:
+    message = (
+        f"the key {key!r} has already paid on the ledger {id!r}, for a call with other ledgers or signs. Nothing more"
+        " was charged. To retry that call, use its original ledgers; for a different call, use a new key"
+    )
+    return HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": id})
+
+
+def _is_negative(amount: object) -> bool:
+    """Accepts any value, because it is the node that rejects an invalid estimate."""
+    return str(amount).startswith("-")
+
+
+def _first_and_shape(hold: str) -> tuple[str, str]:
+    """Both are empty if an older client has named the hold."""
+    parts = hold.split(".")
+    return (parts[1], parts[2]) if len(parts) == 3 and hold.startswith("attempt~") else ("", "")
+
+
 class _Payment:
     """The payment for one call, which all of its attempts share."""
 
@@ -51,13 +73,25 @@ class _Payment:
         digests = {id: _digest(id) for id in estimates}
         # Every attempt computes the same order, in every language.
         self.ledgers = sorted(digests, key=digests.__getitem__)
-        # A ledger recognizes the attempts of one call by this prefix of their holds.
-        self._prefix = f"attempt~{_digest(' '.join([key, *sorted(digests.values())]))}~"
+        self._group = f"attempt~{_digest(' '.join([key, *sorted(digests.values())]))}"
+        self._shape = _digest(
+            "".join(("-" if _is_negative(estimates[id]) else "+") + digests[id] for id in self.ledgers)
+        )[16:]
         self._used_by_other_calls: set[str] = set()
+        self._chosen_by_other_calls: set[str] = set()
+        self._has_met_other_signs = False
 
-    def hold_name(self, attempt: str, first: str) -> str:
-        """The suffix tells other attempts where this one will settle."""
-        return f"{self._prefix}{attempt}.{self.ledgers.index(first)}"
+    @property
+    def prefix(self) -> str:
+        """A hold that does not begin with it must be replaced, because another call's settlement would release it."""
+        return f"{self._group}-{self._shape}~" if self._has_met_other_signs else f"{self._group}~"
+
+    def hold_name(self, attempt: str, first: str | None) -> str:
+        return f"{self.prefix}{attempt}.{'all' if first is None else self.ledgers.index(first)}.{self._shape}"
+
+    def default_first_ledger(self) -> str:
+        """Avoids the first ledgers of other calls, where this one would count as a duplicate."""
+        return min(self.ledgers, key=(self._used_by_other_calls | self._chosen_by_other_calls).__contains__)
 
     async def first_ledgers_in_use(self, replies: dict[str, Any]) -> list[str]:
         """The ledgers on which open attempts will settle. `replies` are from this attempt's reservation, by ledger.
@@ -71,9 +105,15 @@ class _Payment:
             return []
         # Any ledger would do, and this one probably has the shortest list.
         quietest = min(held_by_others, key=held_by_others.__getitem__)
-        page = await self._read(quietest, f"/holds?after={self._prefix}", "reply")
-        positions = {each["hold"].rpartition(".")[2] for each in page["holds"] if each["hold"].startswith(self._prefix)}
-        return [id for position, id in enumerate(self.ledgers) if str(position) in positions]
+        page = await _read_ledger(self._caller, quietest, f"/holds?after={self._group}", "reply")
+        by_position = {str(position): id for position, id in enumerate(self.ledgers)}
+        in_use: set[str] = set()
+        for each in page["holds"]:
+            if each["hold"].startswith(self._group):
+                is_same = self._compare(quietest, each["hold"], each["by"])
+                if first := by_position.get(_first_and_shape(each["hold"])[0]):
+                    (in_use if is_same else self._chosen_by_other_calls).add(first)
+        return [id for id in self.ledgers if id in in_use]
 
     async def is_made(self, first: str, if_unknown: bool = False) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
@@ -84,7 +124,7 @@ class _Payment:
             return True
         for id, outcome in outcomes.items():
             if outcome in _KEY_IS_USED and id not in self._used_by_other_calls:
-                if self._is_same_call(id, await self._settlement_on(id)):
+                if await self._is_made_on(id):
                     return True
                 self._used_by_other_calls.add(id)
         if outcomes[first] == "refused":
@@ -96,37 +136,40 @@ class _Payment:
                 raise each
         return if_unknown and "malformed" in codes
 
-    def _is_same_call(self, id: str, settled: LedgerSettled) -> bool:
-        """A refund has the same ledgers as its order, but the opposite sign."""
-        others = {change["id"] for change in settled.get("also") or [] if change.get("hold") == settled["hold"]}
-        return {id, *others} == set(self._estimates) and (settled["estimate"] < 0) == (self._estimates[id] < 0)
+    def _compare(self, id: str, hold: str, estimate: int) -> bool:
+        """Whether a hold on this ledger has this call's shape. Remembers if it shares the group with other signs."""
+        _, shape = _first_and_shape(hold)
+        is_same = shape == self._shape if shape else _is_negative(estimate) == _is_negative(self._estimates[id])
+        self._has_met_other_signs |= not is_same and hold.startswith(f"{self._group}~")
+        return is_same
 
-    async def _settlement_on(self, id: str) -> LedgerSettled:
-        """Searches the history backwards, because a key that is still stored belongs to a recent event."""
-        end = await self._read(id, "", "revision")
-        count = _EVENTS_PER_PAGE
-        while count := min(count, end):
-            try:
-                events = await self._read(id, f"/events?after={end - count}&limit={count}", "events")
-            except HoldfastError as error:
-                if error.status != 410:
-                    raise
-                events = []
-            # The page begins in trimmed history, or was too large for one response.
-            if not events or events[-1]["revision"] < end:
-                count //= 2
-                continue
-            for event in reversed(events):
-                if event["type"] == "settled" and event.get("requestID") == f"settle:{self._key}":
-                    settled: LedgerSettled = event["data"]
-                    return settled
-            end -= count
+    def is_same_call(self, id: str, settled: LedgerSettled) -> bool:
+        hold = settled["hold"]
+        ids = {id, *(change["id"] for change in settled.get("also") or [] if change.get("hold") == hold)}
+        may_be_same = bool(_first_and_shape(hold)[1]) or ids == set(self._estimates)
+        return may_be_same and self._compare(id, hold, settled["estimate"])
+
+    async def settlement_on(self, id: str, is_recent: bool = False) -> LedgerSettled | None:
+        key = f"settle:{self._key}"
+        return await _find_settlement(self._caller, id, lambda event: event.get("requestID") == key, is_recent)
+
+    async def _is_made_on(self, id: str) -> bool:
+        """Whether it is this call that has used the key on that ledger."""
+        if settled := await self.settlement_on(id):
+            is_same = self.is_same_call(id, settled)
+            if not is_same and _first_and_shape(settled["hold"])[0] == "all":
+                raise _key_paid_another_call(self._key, id)
+            return is_same
+
+        def is_forwarded(event: Any) -> bool:
+            return bool(event["data"].get("from") == id and event["data"]["hold"].startswith(self._group))
+
+        # The event was trimmed or erased, but each other ledger of the call has recorded its own part.
+        for other in self._estimates:
+            if other != id and (settled := await _find_settlement(self._caller, other, is_forwarded)):
+                return self._compare(other, settled["hold"], settled["estimate"])
         message = (
             f"the key {self._key!r} was used on the ledger {id!r}, whose history no longer shows for which call."
             " Nothing was charged. To repeat that call, list that ledger first; for a different call, use a new key"
         )
         raise HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": id})
-
-    async def _read(self, id: str, path: str, name: str) -> Any:
-        request = _Request("GET", f"/v1/entities/ledger/{quote(id, safe='')}{path}", name, is_urgent=True)
-        return (await self._caller._perform(request))[name]

@@ -284,6 +284,8 @@ class LedgerReservation:
             except Refused:
                 if payment and await payment.is_made(first):
                     return False
+                if payment and await self._change_group(payment):
+                    continue
                 raise
             if payment:
                 orders_differ = any(id != first for id in await payment.first_ledgers_in_use(replies))
@@ -294,6 +296,8 @@ class LedgerReservation:
                     reorderings += 1
                     await self._follow_other_attempts(payment, replies)
                     continue
+                if await self._change_group(payment):
+                    continue
                 if orders_differ:
                     self._warn(_ORDERS_DIFFER)
             if time.monotonic() < live_until:
@@ -303,12 +307,21 @@ class LedgerReservation:
             # Reserving again extends a live hold, and checks the limits for one that has expired.
             renewals += 1
 
+    async def _change_group(self, payment: _Payment) -> bool:
+        """Begins a new attempt if this one shares its group with another call. That happens at most once."""
+        if self.name.startswith(payment.prefix):
+            return False
+        if error := await self._release():
+            raise error
+        self._begin_attempt(self._first_ledger(), payment)
+        return True
+
     async def _follow_other_attempts(self, payment: _Payment, replies: dict[str, Any]) -> None:
         """Overlapping attempts must settle on the same ledger, whose key then admits only one of them."""
         if error := await self._release():
             raise error
         # The others may have withdrawn too. Then all of them choose the same ledger.
-        candidates = await payment.first_ledgers_in_use(replies) or payment.ledgers
+        candidates = await payment.first_ledgers_in_use(replies) or [payment.default_first_ledger()]
         self._begin_attempt(candidates[0], payment)
 
     async def _is_paid(self, if_unknown: bool = False) -> bool:
