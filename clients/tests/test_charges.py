@@ -315,6 +315,26 @@ def test_an_atomic_retry_needs_no_history(clients: Clients, url: str) -> None:
     clients.each(test)
 
 
+@pytest.mark.parametrize("position", [0, 1])
+def test_an_attempt_follows_the_oldest_of_two_that_disagree(clients: Clients, url: str, position: int) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        working = ledgers.open(AB)
+        if f".{position}." not in working.name:
+            working.release()
+            working = ledgers.open(BA)
+        # This attempt has stalled before it could notice the first one.
+        stalled = working.name.replace(f".{position}.", f"0.{1 - position}.")
+        for ledger in ledgers.each[:2]:
+            ledger.reserve({"hold": stalled, "by": -100, "releaseIn": 301})
+        assert ledgers.run(driver, keyed(AB)) == ["settled"]
+        working.release()
+        [name] = [event["data"]["hold"] for event in ledgers.each[0].events() if event["type"] == "settled"]
+        assert (f".{position}." in name, ledgers.balances()) == (True, [900, 900, 0])
+
+    clients.each(test)
+
+
 @pytest.mark.parametrize("reverser", ["python", "asyncio", "typescript"] * 3)
 @BOTH_PATHS
 def test_simultaneous_attempts_in_different_orders_count_once(

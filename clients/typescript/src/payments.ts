@@ -66,6 +66,8 @@ export class _Payment {
   private readonly usedByOtherCalls = new globalThis.Set<string>();
   private readonly chosenByOtherCalls = new globalThis.Set<string>();
   private hasMetOtherSigns = false;
+  /** The first ledger of each open attempt, by its hold, in the order in which they were seen. */
+  private readonly openAttempts = new globalThis.Map<string, string>();
 
   constructor(
     private readonly caller: _Caller,
@@ -99,6 +101,7 @@ export class _Payment {
   /**
    * The ledgers on which open attempts will settle. Each attempt reserves on all ledgers before it looks, so at least
    * one of any two sees the other.
+   * The oldest attempt comes first. It may have begun its work, and then cannot follow the others.
    */
   async firstLedgersInUse(replies: _ReserveReplies): Promise<string[]> {
     const heldByOthers = (id: string) => Number(replies.get(id)?.held) / Math.abs(this.estimate(id)) - 1;
@@ -106,13 +109,17 @@ export class _Payment {
     // Any ledger would do, and this one probably has the shortest list.
     const quietest = this.ledgers.reduce((best, id) => (heldByOthers(id) < heldByOthers(best) ? id : best));
     const page = await readLedger<LedgerHoldsReply>(this.caller, quietest, `/holds?after=${this.group}`, "reply");
-    const inUse = new globalThis.Set<string>();
-    for (const { hold, by } of page.holds.filter((each) => each.hold.startsWith(this.group))) {
+    const holds = page.holds.filter(({ hold }) => hold.startsWith(this.group));
+    for (const name of this.openAttempts.keys()) {
+      if (!holds.some(({ hold }) => hold === name)) this.openAttempts.delete(name);
+    }
+    for (const { hold, by } of holds.sort((one, other) => Number(one.until) - Number(other.until))) {
       const isSame = this.compare(quietest, hold, by);
       const first = this.ledgers[Number(firstAndShape(hold).first)];
-      if (first !== undefined) (isSame ? inUse : this.chosenByOtherCalls).add(first);
+      if (first && isSame) this.openAttempts.set(hold, first);
+      else if (first) this.chosenByOtherCalls.add(first);
     }
-    return this.ledgers.filter((id) => inUse.has(id));
+    return [...this.openAttempts.values()];
   }
 
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */

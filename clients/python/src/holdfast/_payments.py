@@ -80,6 +80,8 @@ class _Payment:
         self._used_by_other_calls: set[str] = set()
         self._chosen_by_other_calls: set[str] = set()
         self._has_met_other_signs = False
+        # The first ledger of each open attempt, by its hold, in the order in which they were seen.
+        self._open_attempts: dict[str, str] = {}
 
     @property
     def prefix(self) -> str:
@@ -97,6 +99,7 @@ class _Payment:
         """The ledgers on which open attempts will settle. `replies` are from this attempt's reservation, by ledger.
 
         Each attempt reserves on all ledgers before it looks, so at least one of any two sees the other.
+        The oldest attempt comes first. It may have begun its work, and then cannot follow the others.
         """
         if len(self.ledgers) == 1:
             return []
@@ -107,13 +110,16 @@ class _Payment:
         quietest = min(held_by_others, key=held_by_others.__getitem__)
         page = await _read_ledger(self._caller, quietest, f"/holds?after={self._group}", "reply")
         by_position = {str(position): id for position, id in enumerate(self.ledgers)}
-        in_use: set[str] = set()
-        for each in page["holds"]:
-            if each["hold"].startswith(self._group):
-                is_same = self._compare(quietest, each["hold"], each["by"])
-                if first := by_position.get(_first_and_shape(each["hold"])[0]):
-                    (in_use if is_same else self._chosen_by_other_calls).add(first)
-        return [id for id in self.ledgers if id in in_use]
+        holds = {each["hold"]: each for each in page["holds"] if each["hold"].startswith(self._group)}
+        self._open_attempts = {hold: first for hold, first in self._open_attempts.items() if hold in holds}
+        for each in sorted(holds.values(), key=operator.itemgetter("until")):
+            is_same = self._compare(quietest, each["hold"], each["by"])
+            first = by_position.get(_first_and_shape(each["hold"])[0])
+            if first and is_same:
+                self._open_attempts[each["hold"]] = first
+            elif first:
+                self._chosen_by_other_calls.add(first)
+        return list(self._open_attempts.values())
 
     async def is_made(self, first: str, if_unknown: bool = False) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
