@@ -11,16 +11,13 @@ from holdfast.testing import LocalCluster
 from shell import Shell
 
 
-def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "shell: starts its own processes, and can run beside other such tests")
-
-
-# It runs before -m deselects any test.
+# It runs before pytest-xdist reads the groups.
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """The long crash tests of services have one worker. All other tests share a second worker, and its node."""
     for item in items:
-        if "shell" in item.fixturenames:
-            item.add_marker("shell")
+        if not item.get_closest_marker("xdist_group"):
+            item.add_marker(pytest.mark.xdist_group("others"))
 
 
 class Clients:

@@ -21,6 +21,7 @@ def on_free_ports(text: str) -> str:
 
 
 @pytest.mark.parametrize("name", ["python-service.md", "node-service.md"])
+@pytest.mark.xdist_group("services")
 def test_the_commands_print_what_the_page_says(shell: Shell, name: str) -> None:
     port, page = on_free_ports("8000\n" + (Path(__file__).parents[1] / name).read_text()).split("\n", 1)
     for file, code in re.findall(r"Save this as `(\S+)`:\n\n```\w+\n(.*?)```", page, re.DOTALL):

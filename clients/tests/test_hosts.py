@@ -124,6 +124,7 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
 
 
 @pytest.mark.parametrize("seed", range(1, 11 if IS_LONG else 2))
+@pytest.mark.xdist_group("services")
 def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell, seed: int) -> None:
     (shell.folder / "stream.py").write_text(STREAM)
     with socket.create_server(("127.0.0.1", 0)) as free:

@@ -213,6 +213,7 @@ RUNS = (
 
 
 @pytest.mark.parametrize(("seed", "seconds", "faults"), RUNS)
+@pytest.mark.xdist_group("services")
 def test_the_service_loses_no_credit_when_it_is_killed(
     shell: Shell, seed: int, seconds: int, faults: list[str]
 ) -> None:

@@ -8,6 +8,7 @@ import subprocess
 from collections import Counter
 from pathlib import Path
 
+import pytest
 from shell import Shell
 
 CORRECT = ["Plain", "WithClient", "WithLedgers"]
@@ -49,6 +50,7 @@ def bugs_found(shell: Shell, seed: int) -> list[str]:
     return [bug for bug, complaint in BUGS.items() if complaint in complaints.get(bug, [])]
 
 
+@pytest.mark.xdist_group("services")
 def test_eleven_of_twelve_bugs_are_found(shell: Shell) -> None:
     shutil.copytree(Path(__file__).with_name("planted"), shell.folder, dirs_exist_ok=True)
     found = Counter(bug for seed in SEEDS for bug in bugs_found(shell, seed))

@@ -43,6 +43,7 @@ def until_after(fault: str) -> str:
     return f'until grep -q "Z {fault}" progress.log && {ADD}; do {ADD}; sleep 0.1; done'
 
 
+@pytest.mark.xdist_group("services")
 def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -> None:
     corrected, count = re.subn(r" +return client\.counter.*\n", CORRECTION, SERVICE)
     assert count == 1
