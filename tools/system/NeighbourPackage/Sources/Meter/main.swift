@@ -1,12 +1,23 @@
+import Foundation
 import Holdfast
 import Hummingbird
 import ServiceLifecycle
 
+extension BasicRequestContext {
+    /// Hummingbird does not decode path parameters, but `alice%40x` and `alice@x` are the same customer.
+    func decoded(_ name: String) throws -> String {
+        guard let value = try parameters.require(name).removingPercentEncoding else {
+            throw HTTPError(.badRequest, message: "the \(name) has invalid percent-encoding")
+        }
+        return value
+    }
+}
+
 func makeRouter(_ counters: EntityCollection<Counter>) -> Router<BasicRequestContext> {
     let router = Router()
     router.put("usage/:customer/:call") { _, context -> String in
-        let counter = counters[try context.parameters.require("customer")]
-        let call = try context.parameters.require("call")
+        let counter = counters[try context.decoded("customer")]
+        let call = try context.decoded("call")
         do {
             return "\(try await counter.send(Counter.Increment(by: 1), requestID: call).reply)\n"
         } catch let error as CommandError<Counter.Increment.Refusal> {
@@ -20,7 +31,7 @@ func makeRouter(_ counters: EntityCollection<Counter>) -> Router<BasicRequestCon
         }
     }
     router.get("usage/:customer") { _, context -> String in
-        let counter = counters[try context.parameters.require("customer")]
+        let counter = counters[try context.decoded("customer")]
         do throws(Failure) {
             return "\(try await counter.ask(Counter.Balance()))\n"
         } catch {
