@@ -72,6 +72,17 @@ import Testing
         #expect(try !accepts(UInt.self, as: Int.self))
     }
 
+    @Test func `a narrower type that an earlier release has accepted still passes`() throws {
+        typealias Narrow = EntityTester<Second<Setting<Int32>, NoUpcasts>>
+        let path = NSTemporaryDirectory() + "/purse-\(UUID().uuidString).schema.json"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try EntityTester<Holding<Int64>>.checkSchema(at: path, isRecording: true)
+        #expect(throws: EntityFlaw.self) { try Narrow.checkSchema(at: path, isRecording: true) }
+        try String(contentsOfFile: path, encoding: .utf8).replacing("checksValues", with: "ignored").write(
+            toFile: path, atomically: true, encoding: .utf8)
+        #expect(throws: Never.self) { try Narrow.checkSchema(at: path, isRecording: true) }
+    }
+
     @Test func `a zero does not turn recording on`() {
         #expect(["", "0", "1"].map(EntityTester<First>.isOn) == [false, false, true])
     }

@@ -42,7 +42,9 @@ extension EntityTester {
             )
         }
         if isRecording {
+            let checksValues = forms[E.version]?.checksValues ?? (E.version > 1)
             forms[E.version] = own
+            forms[E.version]?.checksValues = checksValues
             try forms.write(to: path)
         }
         let record = "run `HOLDFAST_RECORD_SCHEMAS=1 swift test`, and check the file in"
@@ -60,7 +62,10 @@ extension EntityTester {
         }
         try checkEvents(of: forms, path)
         for (version, form) in forms.all where version < E.version {
-            let unread = try unreadInEvents(of: form, version, path) + unreadInStates(of: form, version)
+            let checksValues = forms.all.first { $0.key > version }?.value.checksValues ?? false
+            let unread =
+                try unreadInEvents(of: form, version, path, checksValues: checksValues)
+                + unreadInStates(of: form, version)
             guard let field = unread.first else { continue }
             throw EntityFlaw(
                 .schema,
@@ -70,7 +75,7 @@ extension EntityTester {
     }
 
     /// The recorded examples are not enough, because they omit optional fields and their collections are empty.
-    private static func unreadInEvents(of form: StoredForms.Form, _ version: UInt32, _ path: String)
+    private static func unreadInEvents(of form: StoredForms.Form, _ version: UInt32, _ path: String, checksValues: Bool)
         throws(EntityFlaw) -> [UnreadField]
     {
         let coder = JSONCoder<E.Event>()
@@ -84,7 +89,7 @@ extension EntityTester {
             do throws(JSONError) {
                 unread += try E.unreadFields(inEvent: E.upcasts.upcast(event.serialized(), of: version), by: coder)
             } catch {
-                guard SchemaSamples.isWellTyped(event), isCausedByType(error, schema) else { continue }
+                guard checksValues, SchemaSamples.isWellTyped(event), isCausedByType(error, schema) else { continue }
                 throw EntityFlaw(
                     .schema,
                     "version \(version) can store events such as \(event), and version \(E.version) cannot read that: "
@@ -152,6 +157,9 @@ private struct StoredForms {
         var detailedEvent: JSONValue?
         /// An example of each event, as in the journal.
         var examples: [JSONValue]
+        /// Whether every value of the previous version's events must be readable. It is false if a release before 0.7
+        /// recorded this version, because a narrower type that passed then may have been right for the stored data.
+        var checksValues = false
 
         init<E: Entity>(_: E.Type) throws {
             state = Schema.of(E.self).sorted
@@ -178,12 +186,14 @@ private struct StoredForms {
             self.examples = examples
             detailedState = json["detailedState"]
             detailedEvent = json["detailedEvent"]
+            checksValues = json["checksValues"] == true
         }
 
         var json: JSONValue {
             var fields: JSONObject = ["state": state, "event": event, "examples": .array(examples)]
             if let detailedState { fields["detailedState"] = detailedState }
             if let detailedEvent { fields["detailedEvent"] = detailedEvent }
+            if checksValues { fields["checksValues"] = true }
             return .object(fields)
         }
 
