@@ -48,6 +48,7 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
     private static var ofSettings: [String] {
         [
             "# Settings of a node",
+            "## Options, environment variables and the configuration file",
             """
             You can give each setting as a command-line option (`--log-level`), as an environment variable \
             (`HOLDFAST_LOG_LEVEL`), or as a key in a configuration file (`log-level`). Options override variables, \
