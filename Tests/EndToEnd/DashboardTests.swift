@@ -146,6 +146,7 @@ extension EndToEnd {
             try await run { page, address in
                 try await page.open("\(address)#kind=counter&id=poor")
                 try await page.expect("$('state').textContent", has: #""balance": 3"#)
+                try await page.expect("document.querySelector('optgroup[label=Queries]')?.textContent", has: "balance")
                 let send = { (by: String) in
                     "(document.querySelector('#fields input').value = '\(by)', $('command').requestSubmit())"
                 }
