@@ -64,7 +64,7 @@ public struct Mutation: Sendable {
             "serve-before-own-term", .serveBeforeOwnTerm, 32,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 891, "one vote a term", faults: [.crash, .delay]),
-        Mutation("vote-for-shorter-log", .voteForShorterLog, 33, "no vote for a log that is less up to date"),
+        Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
         Mutation(
             "keep-divergent-tail", .keepDivergentTail, 74, "entries that conflict with the leader's log are truncated"),
         Mutation(
@@ -86,7 +86,7 @@ public struct Mutation: Sendable {
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 33, "a checkpoint has the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 272, "a checkpoint has the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
