@@ -10,7 +10,7 @@ struct InitCommand: ParsableCommand {
         abstract: "Create a package with an example entity and its tests.",
         discussion: """
             The package builds a binary that runs your entities and has Holdfast's commands. Its script \
-            `tools/try` runs three nodes with a dashboard, and `./tools/swift test` runs its tests, including a \
+            `./tools/try` runs three nodes with a dashboard, and `./tools/swift test` runs its tests, including a \
             crash test.
             """)
 
