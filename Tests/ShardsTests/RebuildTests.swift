@@ -47,6 +47,17 @@ import Testing
             events: [EventRun(Array(events.utf8), of: 1)], insteadOf: StoredState(revision: 2, state: Array("{}".utf8)))
     }
 
+    @Test func `a rebuild that another load finishes does not begin again`() throws {
+        var (replica, request) = try asked()
+        try replica.machine.loaded(request, LoadResult(state: Self.part(#"[{"incremented":{"by":2}}]"#), isPart: true))
+        guard case .needs(let next) = ask(&replica) else { throw Unexpected("the rest is not asked for") }
+        // The engine asks for the next part in this way while an operator waits.
+        replica.machine.rebuild(next.entity)
+        try replica.machine.loaded(next, LoadResult(state: Self.part(#"[{"incremented":{"by":3}}]"#)))
+        #expect(!replica.machine.isRebuilding(next.entity))
+        #expect(ask(&replica).json == "5")
+    }
+
     @Test func `a long history is read in parts, each once`() throws {
         var (replica, request) = try asked()
         let first = LoadResult(state: Self.part(#"[{"incremented":{"by":2}}]"#), isPart: true)

@@ -172,7 +172,8 @@ extension ShardMachine {
         guard !request.isRebuild else {
             partlyRebuilt[request.entity] = result.isPart ? slot : nil
             if result.isPart { return true }
-            rebuilding.remove(request.entity)
+            // A request for the next part must not begin the rebuild again if another load has finished it.
+            if rebuilding.remove(request.entity) != nil { rebuildsWanted.remove(request.entity) }
             return false
         }
         guard case .unreadable = slot.base, !isFatal else { return false }
