@@ -117,8 +117,8 @@ def timers(life: Life) -> str | None:
     waiting = [order for order in life.model.entities("order") if life.model.statuses(order) == {"placed"}]
     for order in life.dice.sample(waiting, min(len(waiting), 20)):
         listed = timers_of(life, order)
-        if len(listed) != life.model.has_timer(order):
-            return f"{order} must have {'one' if life.model.has_timer(order) else 'no'} timer, and has {listed}"
+        if len(listed) not in (counts := life.model.timer_counts(order)):
+            return f"{order} must have {' or '.join(map(str, counts))} timers, and has {listed}"
     return None
 
 

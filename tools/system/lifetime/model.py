@@ -159,8 +159,10 @@ class Model:
     erasures: defaultdict[Entity, list[Erasure]] = field(default_factory=lambda: defaultdict(list))
     # Payments are known by their amounts, which are never the same. These need no receipt.
     receipts_waived: set[int] = field(default_factory=set)
-    # Orders whose timer an operator has cancelled, by their totals.
-    cancelled: dict[int, float] = field(default_factory=dict)
+    # Orders whose timer an operator has cancelled, by their totals, with the times at which that began and ended.
+    cancelled: dict[int, tuple[float, float]] = field(default_factory=dict)
+    # Those that were being cancelled while a backup was taken that has since been restored.
+    maybe_cancelled: set[int] = field(default_factory=set)
     # The amounts of payments that a restore or a recovery has undone.
     payments_undone: set[int] = field(default_factory=set)
     loads: list[Load] = field(default_factory=list)
@@ -227,9 +229,10 @@ class Model:
             return {"paid"}
         return {"placed" if history[0].body["expiresAfterMilliseconds"] == NEVER_MILLISECONDS else "expired"}
 
-    def has_timer(self, order: Entity) -> bool:
+    def timer_counts(self, order: Entity) -> set[int]:
         """For an order whose only possible status is `placed`."""
-        return self.history(order)[0].body["items"][0]["cents"] not in self.cancelled
+        total = self.history(order)[0].body["items"][0]["cents"]
+        return {0, 1} if total in self.maybe_cancelled else {int(total not in self.cancelled)}
 
     def possible_key_windows(self, kind: str) -> set[int]:
         possible = {DEFAULT_KEY_WINDOW_SECONDS}
@@ -296,7 +299,8 @@ class Model:
         self.transfers_to.clear()
         for erasures in self.erasures.values():
             erasures[:] = [erasure for erasure in erasures if cut.has(erasure.receipt)]
-        self.cancelled = {total: time for total, time in self.cancelled.items() if time < cut.began}
+        self.cancelled = {total: times for total, times in self.cancelled.items() if times[0] < cut.ended}
+        self.maybe_cancelled |= {total for total, (_, ended) in self.cancelled.items() if ended >= cut.began}
         for command in kept:
             self.add(command)
         # Nothing says which counters of an erasure under way are gone.

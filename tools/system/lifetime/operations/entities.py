@@ -87,10 +87,11 @@ def _buy(life: Life) -> Command:
 
 def cancel_a_timer(life: Life) -> None:
     order, total = _place(life)
+    began = time.monotonic()
     life.cluster.operate(
         "entity timers", *order, "--cancel", "expiry", is_done=lambda: not books.timers_of(life, order)
     )
-    life.model.cancelled[total] = time.monotonic()
+    life.model.cancelled[total] = (began, time.monotonic())
 
 
 def pause_or_resume_effects(life: Life) -> None:
