@@ -223,6 +223,17 @@ def test_a_payment_by_an_older_client_is_found_in_a_long_history(clients: Client
     clients.each(test)
 
 
+def test_an_atomic_refund_is_not_taken_for_its_order_in_a_long_history(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        order, refund = keyed({A: CREDIT}), keyed({A: {"by": 100}})
+        ledgers.run(driver, order)
+        ledgers.client.batch(ledgers.each[0].prepare.add({"by": 1}) for _ in range(300))
+        assert ledgers.run(driver, refund, order) == [CONFLICT, "duplicate"]
+
+    clients.each(test)
+
+
 def test_an_erased_payment_does_not_make_another_call_free(clients: Clients, url: str) -> None:
     def test(driver: Driver) -> None:
         ledgers = Ledgers(url, is_atomic=False)

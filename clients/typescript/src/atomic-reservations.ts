@@ -57,8 +57,7 @@ export class _AtomicReservation extends LedgerReservation {
     const [id] = await this._ledgersPaid(key);
     if (id === undefined) return false;
     const payment = new _Payment(this._cluster._caller, key, this._estimates);
-    // Only recent events are searched, so that retries on a busy ledger stay cheap.
-    const settled = await payment.settlementOn(id, true);
+    const settled = await payment.settlementOn(id);
     // The keys are looked up again, because the settlement may have committed between two of the first lookups.
     const isSame = settled
       ? payment.isSameCall(id, settled)

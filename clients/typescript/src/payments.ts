@@ -164,8 +164,8 @@ export class _Payment {
     return (firstAndShape(hold).shape !== undefined || listsSameLedgers) && this.compare(id, hold, estimate);
   }
 
-  settlementOn(id: string, isRecent = false): Promise<LedgerSettled | undefined> {
-    return findSettlement(this.caller, id, (_, key) => key === `settle:${this.key}`, isRecent);
+  settlementOn(id: string): Promise<LedgerSettled | undefined> {
+    return findSettlement(this.caller, id, (_, key) => key === `settle:${this.key}`);
   }
 
   /** Whether it is this call that has used the key on that ledger. */

@@ -16,15 +16,13 @@ export async function readLedger<Result>(caller: _Caller, id: string, path: stri
   return (await caller.perform<Record<string, unknown>>(request))[member] as Result;
 }
 
-/** Searches backwards, because a stored key belongs to a late event. `isRecent` limits the search to one page. */
+/** Searches backwards, because a stored key belongs to a late event. */
 export async function findSettlement(
   caller: _Caller,
   id: string,
   matches: (settled: LedgerSettled, key: unknown) => boolean,
-  isRecent = false,
 ): Promise<LedgerSettled | undefined> {
   let end = await readLedger<number>(caller, id, "", "revision");
-  const start = isRecent ? Math.max(0, end - eventsPerPage) : 0;
   let count = Math.min(eventsPerPage, end);
   while (count > 0) {
     let events: LedgerEvent[] = [];
@@ -42,7 +40,7 @@ export async function findSettlement(
       if (event.type === "settled" && matches(event.data, event.requestID)) return event.data;
     }
     end -= count;
-    count = Math.min(count, end - start);
+    count = Math.min(count, end);
   }
   return undefined;
 }

@@ -61,11 +61,10 @@ class _AtomicReservation(LedgerReservation):
         paid = await self._ledgers_paid(self._key)
         if not paid or not (payment := self._payment()):
             return False
-        # Only recent events are searched, so that retries on a busy ledger stay cheap.
-        if settled := await payment.settlement_on(paid[0], is_recent=True):
+        if settled := await payment.settlement_on(paid[0]):
             is_same = payment.is_same_call(paid[0], settled)
         else:
-            # The settlement may have committed between two of the first lookups.
+            # Its event was trimmed or erased. The settlement may have committed between two of the first lookups.
             is_same = len(await self._ledgers_paid(self._key)) == len(self._estimates)
         if not is_same:
             raise _key_paid_another_call(self._key, paid[0])

@@ -155,9 +155,9 @@ class _Payment:
         may_be_same = bool(_first_and_shape(hold)[1]) or ids == set(self._estimates)
         return may_be_same and self._compare(id, hold, settled["estimate"])
 
-    async def settlement_on(self, id: str, is_recent: bool = False) -> LedgerSettled | None:
+    async def settlement_on(self, id: str) -> LedgerSettled | None:
         key = f"settle:{self._key}"
-        return await _find_settlement(self._caller, id, lambda event: event.get("requestID") == key, is_recent)
+        return await _find_settlement(self._caller, id, lambda event: event.get("requestID") == key)
 
     async def _is_made_on(self, id: str) -> bool:
         """Whether it is this call that has used the key on that ledger."""

@@ -19,14 +19,11 @@ async def _read_ledger(caller: _Caller, id: str, path: str, name: str) -> Any:
     return (await caller._perform(request))[name]
 
 
-async def _find_settlement(
-    caller: _Caller, id: str, matches: Callable[[Any], bool], is_recent: bool = False
-) -> LedgerSettled | None:
-    """Searches backwards, because a stored key belongs to a late event. `is_recent` limits the search to one page."""
+async def _find_settlement(caller: _Caller, id: str, matches: Callable[[Any], bool]) -> LedgerSettled | None:
+    """Searches backwards, because a stored key belongs to a late event."""
     end = await _read_ledger(caller, id, "", "revision")
-    start = max(0, end - _EVENTS_PER_PAGE) if is_recent else 0
     count = _EVENTS_PER_PAGE
-    while count := min(count, end - start):
+    while count := min(count, end):
         try:
             events = await _read_ledger(caller, id, f"/events?after={end - count}&limit={count}", "events")
         except HoldfastError as error:
