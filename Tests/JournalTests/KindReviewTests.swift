@@ -103,6 +103,14 @@ import Testing
         #expect(review.difference?.contains(#"{"balance":50}, and its events make {"balance":5}"#) ?? false)
     }
 
+    @Test(arguments: ["balance", "total"]) func `a value that becomes nil is reported, but a removed field is not`(
+        field: String
+    ) throws {
+        var kind = KindRuntime(Dropping.self)
+        kind.form = KindForm(version: 2, members: ["state": "object", "state.\(field)": "optional integer"])
+        #expect(try review(kind).0.differing == (field == "balance" ? 1 : 0))
+    }
+
     @Test func `a change without a new version is harmful`() throws {
         Tens.version = 1
         defer { Tens.version = 2 }

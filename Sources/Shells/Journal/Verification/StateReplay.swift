@@ -291,10 +291,15 @@ final class StateReplay {
                 kind.review.misledExample = "\(difference()); `upgrade` makes \(text(upgraded))"
             }
         }
-        // New members are expected in a new version.
-        guard let old = try? JSONValue.parse(stored.state).object, let new = try? JSONValue.parse(made).object,
-            old.members.contains(where: { member in new[member.key].map { $0 != member.value } ?? false })
-        else { return }
+        guard let old = try? JSONValue.parse(stored.state).object, let new = try? JSONValue.parse(made).object else {
+            return
+        }
+        // A new version may add and remove fields. A field that the type still has is only missing if it is nil.
+        let isChanged = old.members.contains { field in
+            if let value = new[field.key] { return value != field.value }
+            return !field.value.isNull && kind.runtime.stateMembers?.contains(field.key) == true
+        }
+        guard isChanged else { return }
         kind.review.differing += 1
         if kind.review.difference == nil { kind.review.difference = difference() }
     }
