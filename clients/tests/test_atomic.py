@@ -105,3 +105,13 @@ def test_javascript_sends_large_integers_exactly_and_rejects_two_kinds(url: str)
     javascript(program, url)
     with Client(url) as own:
         assert own.counter("a:@large").balance() == 2**60 + 1
+
+
+def test_the_same_prepared_commands_take_effect_once(url: str) -> None:
+    program = """
+        const [a, b, again] = ["a", "b", "b"].map((id) => client.counter(`${id}:@prepared`).prepare.add({ by: 1 }));
+        for (const commands of [[a, b], [b, a], [a, again]]) await client.atomic(commands);"""
+    javascript(program, url)
+    with Client(url) as own:
+        a, b, again = (own.counter(f"{name}:@prepared").prepare.add({"by": 1}) for name in "abb")
+        assert [own.atomic(commands)[0].reply for commands in ((a, b), (b, a), (a, again))] == [3, 3, 4]

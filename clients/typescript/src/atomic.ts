@@ -34,7 +34,12 @@ export async function performAtomic<Result>(
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
   const other = parts.find((part) => part.kind !== kind);
   if (other) throw new RangeError(`an atomic request is for one kind, not for ${kind} and ${other.kind}`);
-  const command = parts.some((part) => part.command) ? newCommand(kind, id, "atomic", options) : undefined;
+  let command = parts.some((part) => part.command) ? newCommand(kind, id, "atomic", options) : undefined;
+  if (command && !command.hasOwnKey) {
+    // The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
+    const total = requests.reduce((sum, each) => sum + BigInt(`0x${each.key?.replace(/-/g, "") ?? 0}`), BigInt(0));
+    command = { ...command, key: total.toString(16) };
+  }
   checkOptions(options, ["key", "waitSeconds", "signal"]);
   const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
   const request = {

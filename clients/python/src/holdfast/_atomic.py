@@ -31,6 +31,9 @@ class _AtomicRequest(Generic[_Result]):
         for part in parts:
             part.pop("key", None)
         self._content = _encoded({"kind": kind, "commands": parts})
+        if key is None:
+            # The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
+            key = f"{sum(int(each.key.replace('-', ''), 16) for each in self._requests if each.key):x}"
         # The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
         entity = _EntityRequests(caller, kind, min(part["id"] for part in parts))
         self.command = entity.command(key) if any("command" in part for part in parts) else None
