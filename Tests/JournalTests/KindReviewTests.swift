@@ -128,8 +128,8 @@ import Testing
         let (review, found) = try review(KindRuntime(Renamed.self))
         #expect(review.isHarmful && found.isSound)
         let event = try #require(review.unreadable.first)
-        // The checkpoint's first event, and each one after it.
-        #expect(event.name == "incremented" && event.count == 3 && event.entity == "alice" && event.revision == 1)
+        // Five are before the checkpoint, and two after it.
+        #expect(event.name == "incremented" && event.count == 7 && event.entity == "alice" && event.revision == 1)
     }
 
     @Test(arguments: [(nil, 7), (6, 2)] as [(UInt64?, Int)])

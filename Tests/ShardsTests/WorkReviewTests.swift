@@ -14,7 +14,7 @@ import Testing
         return review
     }
 
-    @Test(arguments: [("increment", "by", 0), ("add", "by", 1), ("increment", "amount", 1)])
+    @Test(arguments: [("increment", "by", 0), ("raise", "by", 1), ("increment", "amount", 1)])
     func `a renamed command or field is found wherever it is pending`(name: String, field: String, count: Int) throws {
         let command = #""command":"\#(name)","payload":{"\#(field)":1}"#
         for order in [
