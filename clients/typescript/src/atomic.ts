@@ -37,7 +37,8 @@ export async function performAtomic<Result>(
   let command = parts.some((part) => part.command) ? newCommand(kind, id, "atomic", options) : undefined;
   if (command && !command.hasOwnKey) {
     // The same prepared commands get the same key in any order, so sending them again is a retry, as in a batch.
-    const total = requests.reduce((sum, each) => sum + BigInt(`0x${each.key?.replace(/-/g, "") ?? 0}`), BigInt(0));
+    const big = globalThis.BigInt;
+    const total = requests.reduce((sum, each) => sum + big(`0x${each.key?.replace(/-/g, "") ?? 0}`), big(0));
     command = { ...command, key: total.toString(16) };
   }
   checkOptions(options, ["key", "waitSeconds", "signal"]);
