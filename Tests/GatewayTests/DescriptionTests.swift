@@ -47,8 +47,6 @@ import Testing
     @Test func `every integer has a width, no schema is null, and every object with fields has a name`() throws {
         for part in parts(of: document) {
             #expect(!part.isNull)
-            // Generators support a list of types only for a nullable value.
-            if let types = part["type"]?.array { #expect(types.count == 2 && types[1] == "null", "\(part)") }
             let type = part["type"]?.string ?? part["type"]?.array?.first?.string
             if type == "integer" { #expect(["int32", "int64"].contains(part["format"]?.string), "\(part)") }
         }

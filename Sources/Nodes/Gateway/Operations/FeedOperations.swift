@@ -90,7 +90,8 @@ private struct FeedQuery {
         "type": "object", "additionalProperties": false,
         "properties": [
             "after": .nullable(.text), "limit": .nullable(Parameter.limit.schema),
-            "type": ["anyOf": [.text, .list(of: .text), ["type": "null"]]],
+            // With `anyOf`, the generated Java client would not compile.
+            "type": ["type": ["string", "array", "null"], "items": .text],
         ],
     ]
 
