@@ -19,6 +19,6 @@ struct RunElsewhere {
         // Builds a release.
         "tools/release": Self(file: ".github/workflows/release.yml", words: "tools/release"),
         // Needs the machine for itself, and is run to measure new figures.
-        "tools/measure same-job paid-calls sums": Self(file: "tools/measure", words: "same-job"),
+        "tools/measure same-job atomic-calls sums": Self(file: "tools/measure", words: "same-job"),
     ]
 }
