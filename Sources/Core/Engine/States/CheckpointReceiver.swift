@@ -21,11 +21,11 @@ package struct CheckpointArrival: Sendable {
 struct CheckpointReceiver {
     enum Action {
         case acknowledge(LogIndex, bytes: UInt64, to: NodeID)
-        /// Answered by `decoded`.
+        /// The engine then calls `decoded`.
         case decode(CheckpointArrival)
-        /// Answered by `storeNextPart`, once the part is durable.
+        /// The engine then calls `storeNextPart`, once the part is durable.
         case store(ShardCheckpoint, digest: UInt64)
-        /// Answered by `acknowledgeRetained`, once they are durable.
+        /// The engine then calls `acknowledgeRetained`, once they are durable.
         case storeRetained(RetainedEntries, digest: UInt64)
         case acknowledgeRetained(LogIndex, through: LogIndex, to: NodeID)
         case discardParts
@@ -83,7 +83,7 @@ struct CheckpointReceiver {
         guard piece.index > commit else {
             actions = abandon(ifWithin: commit)
             // This replica already has these entries, and the leader does not know. Acknowledge everything, so that the
-            // leader makes its offer, which the group then answers with its own position.
+            // leader makes its offer, which the group then acknowledges with its own position.
             return actions + [.acknowledge(piece.index, bytes: piece.offset + UInt64(piece.bytes.count), to: peer)]
         }
         let id = (peer, piece.index, piece.term, piece.digest, total)
@@ -115,7 +115,7 @@ struct CheckpointReceiver {
         ]
     }
 
-    /// Indexing a million timers can take longer than the leader waits without an answer.
+    /// Indexing a million timers can take longer than the leader waits for an acknowledgement.
     var reminders: [Action] {
         guard transfer?.stage == .decoding, let acknowledgement = transfer?.acknowledgement else { return [] }
         return [acknowledgement]

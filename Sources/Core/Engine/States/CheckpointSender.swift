@@ -69,7 +69,7 @@ struct CheckpointSender {
             transfer.sent - transfer.acknowledged < settings.checkpointWindowBytes
         else { return nil }
         guard !isThrottled else {
-            // The follower owes no answer, so the transfer is not stale.
+            // The follower owes no acknowledgement, so the transfer is not stale.
             if transfer.sent == transfer.acknowledged { transfers[peer]!.lastProgress = now }
             return nil
         }

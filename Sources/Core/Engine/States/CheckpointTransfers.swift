@@ -75,7 +75,7 @@ extension Engine {
         }
     }
 
-    /// The answer to `EngineOutputs.pieceLoads`. The pieces use the bulk stream, so that heartbeats do not wait.
+    /// The result of `EngineOutputs.pieceLoads`. The pieces use the bulk stream, so that heartbeats do not wait.
     package func piecesLoaded(_ group: GroupID, _ load: PieceLoad, _ bytes: [UInt8]?) {
         guard let replica = replica(group) else { return }
         guard let bytes else {

@@ -103,7 +103,7 @@ struct TombstoneTable: Sendable {
     // MARK: Checkpoints
 
     /// Hands the changes over to a checkpoint, which then loads the rows that they replace.
-    /// - Parameter allowsRows: false while a member may run release 0.3, which reads the table from the meta value.
+    /// - Parameter allowsRows: false while a node may run release 0.3, which reads the table from the meta value.
     /// - Returns: the part for the meta value, which `complete` finishes.
     mutating func beginCheckpoint(allowsRows: Bool, forgottenThrough: LogIndex) -> StoredTombstones {
         if allowsRows, !isEmpty { hasRows = true }
