@@ -39,6 +39,16 @@ package struct KindForm: Codable, Hashable, Sendable {
         !members.contains { $0.key.hasPrefix("event") && $0.value.hasSuffix("unknown") }
     }
 
+    /// Whether the form describes the object that would contain the field at `path`, and that object has no such field.
+    package func lacks(_ path: String) -> Bool {
+        guard members[path] == nil, members.count < Self.membersMax, let dot = path.lastIndex(of: ".") else {
+            return false
+        }
+        let parent = String(path[..<dot])
+        return members[parent + ".*"] == nil
+            && ["object", Self.optional + "object", Self.enumCase].contains(members[parent])
+    }
+
     private func names(after prefix: String) -> [String] {
         let paths = members.keys.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
         return paths.filter { !$0.contains(".") }.sorted()

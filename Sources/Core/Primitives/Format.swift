@@ -107,6 +107,8 @@ extension FormatVersion {
 
     /// Kinds can be tagged, and logs can contain the runs of atomic requests.
     package static var atomicRequests: UInt32 { seventh }
+    /// A response with an entity's state names the version of the code that made it.
+    package static var stateVersions: UInt32 { seventh }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

@@ -133,6 +133,8 @@ public struct EntityPage: Codable, Hashable, Sendable {
     package var aggregate: Aggregate?
     /// If they were asked for, beside `aggregate` and in no order.
     package var groups: [Grouping.Group]?
+    /// The version of the kind's code that made the states. Nil from a node of release 0.6 or earlier.
+    package var stateVersion: UInt32?
 
     public init(entities: [ListedEntity], next: String?) {
         self.entities = entities
@@ -146,6 +148,8 @@ public struct ListedEntity: Hashable, Sendable {
     public var revision: UInt64
     /// The state as JSON; nil if this program cannot read the entity.
     public var state: JSONText?
+    /// That of its page, which the client copies here. It is not encoded.
+    package var stateVersion: UInt32?
 
     public init(id: String, revision: UInt64, state: JSONText?) {
         self.id = id

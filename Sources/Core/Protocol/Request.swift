@@ -128,6 +128,13 @@ extension Response {
         }
     }
 
+    /// The same with another `Answered.stateVersion`.
+    package func withStateVersion(_ version: UInt32?) -> Response {
+        guard case .answered(var answered) = self else { return self }
+        answered.stateVersion.number = version
+        return .answered(answered)
+    }
+
     /// The same with `isReplayed` set or cleared.
     package func replayed(_ isReplayed: Bool) -> Response {
         switch self {
@@ -174,6 +181,7 @@ public struct Answered: Hashable, Sendable {
     public var revision: UInt64
     /// The answer as JSON.
     public var value: [UInt8]
+    package var stateVersion = StateVersion()
 
     public init(group: GroupID, shard: UInt32, index: LogIndex, term: Term, revision: UInt64, value: [UInt8]) {
         self.group = group
@@ -183,6 +191,15 @@ public struct Answered: Hashable, Sendable {
         self.revision = revision
         self.value = value
     }
+}
+
+/// The version of the kind's code that made a state. It does not count when responses are compared.
+package struct StateVersion: Hashable, Sendable {
+    /// Nil if the response is not a whole state, or has passed through a node of release 0.6.
+    package var number: UInt32?
+
+    package static func == (left: StateVersion, right: StateVersion) -> Bool { true }
+    package func hash(into hasher: inout Hasher) {}
 }
 
 public struct Refused: Hashable, Sendable {

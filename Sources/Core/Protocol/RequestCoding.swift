@@ -43,6 +43,8 @@ private enum ResponseTag {
     static let failed: UInt8 = 4
     static let document: UInt8 = 5
     static let failedWithSessionEpoch: UInt8 = 6
+    /// In place of `answered`, from wire version 7 on.
+    static let state: UInt8 = 7
     /// Precedes another response, from wire version 4 on.
     static let replayed: UInt8 = 32
 }
@@ -147,13 +149,14 @@ extension ByteWriter {
             write(committed.revision)
             writeLong(committed.reply)
         case .answered(let answered):
-            write(ResponseTag.answered)
+            write(answered.stateVersion.number == nil ? ResponseTag.answered : ResponseTag.state)
             write(answered.group.rawValue)
             write(answered.shard)
             write(answered.index.rawValue)
             write(answered.term.rawValue)
             write(answered.revision)
             writeLong(answered.value)
+            if let version = answered.stateVersion.number { write(version) }
         case .refused(let refusal):
             write(ResponseTag.refused)
             writeLong(refusal.json)
@@ -320,6 +323,8 @@ extension ByteReader {
                 Answered(
                     group: GroupID(try read()), shard: try read(), index: LogIndex(try read()),
                     term: Term(try read()), revision: try read(), value: try readLong(limit: Self.fieldBytesMax)))
+        case ResponseTag.state:
+            return try readResponse(tag: ResponseTag.answered).withStateVersion(try read(UInt32.self))
         case ResponseTag.refused:
             return .refused(Refused(json: try readLong(limit: Self.fieldBytesMax), message: try readText()))
         case ResponseTag.failed, ResponseTag.failedWithSessionEpoch:
@@ -415,6 +420,9 @@ extension Response {
     /// - Parameter version: asked for only if it matters.
     @inline(__always)
     package func spoken(in version: @autoclosure () -> UInt16?) -> Response {
-        isReplayed && (version() ?? 0) < FormatVersion.replayMarks ? replayed(false) : self
+        if case .answered(let answered) = self, answered.stateVersion.number != nil {
+            return (version() ?? 0) < FormatVersion.stateVersions ? withStateVersion(nil) : self
+        }
+        return isReplayed && (version() ?? 0) < FormatVersion.replayMarks ? replayed(false) : self
     }
 }

@@ -1,4 +1,4 @@
-internal import HoldfastEntities
+package import HoldfastEntities
 public import HoldfastPrimitives
 
 /// Which code version serves a shard, and which entities it cannot read. From the shard's owner, for operators.
@@ -17,6 +17,8 @@ public struct ShardCode: Codable, Hashable, Sendable {
     package var keys: ShardKeys?
     /// Nil from a leader of release 0.6 or earlier.
     package var time: ShardTime?
+    /// The schema of the serving code. Nil from a leader of release 0.6 or earlier.
+    package var form: KindForm?
 
     public struct Quarantined: Codable, Hashable, Sendable {
         public var entity: String

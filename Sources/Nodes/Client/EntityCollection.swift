@@ -132,15 +132,14 @@ public struct EntityReference<E: Entity>: Sendable {
     }
 
     /// The entity's whole state and its revision. Revision 0 means that the entity has no events.
+    ///
+    /// If the nodes run an older version of the entity, its state is converted by `upgrade`.
+    /// - Throws: `.unreadableReply` if the state of another version cannot be decoded, or may have a renamed field.
     public func state(consistency: ReadConsistency = .linearizable) async throws(Failure) -> (
         state: E, revision: UInt64
     ) {
         let answer = try await read("", [], consistency)
-        do throws(JSONError) {
-            return (try JSON.decode(E.self, from: answer.value), answer.revision)
-        } catch {
-            throw Failure(.unreadableReply, "the state is not a \(E.self): \(error)")
-        }
+        return (try await state(from: answer), answer.revision)
     }
 
     /// Erases the entity on all nodes: its state, its events, its id. A new entity of the same id continues its

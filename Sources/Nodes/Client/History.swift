@@ -27,10 +27,13 @@ extension EntityReference {
     public func events(after revision: UInt64 = 0, consistency: ReadConsistency = .linearizable)
         -> some AsyncSequence<RecordedEvent<E>, any Error> & Sendable
     {
-        PagedSequence(cursor: history(after: revision, consistency)) { history in
+        let forms = servingForms
+        return PagedSequence(cursor: history(after: revision, consistency)) { history in
             let (page, goneThrough) = try await channel.firstEvents(history, timeout: timeout)
             if let goneThrough { throw Failure.trimmed(before: goneThrough &+ 1) }
-            return (try page.events.flatMap(decode), history.continued(after: page))
+            var events: [RecordedEvent<E>] = []
+            for stored in page.events { events += try await decode(stored, forms) }
+            return (events, history.continued(after: page))
         }
     }
 
@@ -41,15 +44,21 @@ extension EntityReference {
         let now = try await state()
         guard revision <= now.revision else { throw .unknownRevision(revision, newest: now.revision) }
         if revision == now.revision { return now.state }
+        return try await rebuild(through: revision, newest: now.revision)
+    }
+
+    /// Applies the entity's first events to the initial state.
+    func rebuild(through revision: UInt64, newest: UInt64) async throws(Failure) -> E {
+        let forms = servingForms
         var (state, reached) = (E(), UInt64(0))
         var next: EntityHistory? = history(after: 0, .linearizable)
         while reached < revision {
-            guard var history = next else { throw .trimmed(before: now.revision + 1) }
+            guard var history = next else { throw .trimmed(before: newest + 1) }
             guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
             history.limit = min(history.limit, UInt32(clamping: revision - reached))
             let page = try await channel.events(history, timeout: timeout)
             for stored in page.events where stored.revision <= revision {
-                for part in try decode(stored) { state.apply(part.event) }
+                for part in try await decode(stored, forms) { state.apply(part.event) }
                 reached = stored.revision
             }
             next = history.continued(after: page)
@@ -65,14 +74,13 @@ extension EntityReference {
     /// - Complexity: all events up to that time, unless there are no later ones.
     public func state(asOf time: Moment) async throws(Failure) -> (state: E, revision: UInt64) {
         var state = E()
+        let forms = servingForms
         let past = try await PastState(of: E.kind, bytes, at: time, channel, timeout: timeout).read {
-            (stored) throws(Failure) in
-            for part in try decode(stored) { state.apply(part.event) }
+            (stored) async throws(Failure) in
+            for part in try await decode(stored, forms) { state.apply(part.event) }
         }
-        guard let json = past.state else { return (state, past.revision) }
-        do throws(JSONError) { return (try JSON.decode(E.self, from: json), past.revision) } catch {
-            throw Failure(.unreadableReply, "the state is not a \(E.self): \(error)")
-        }
+        guard let current = past.current else { return (state, past.revision) }
+        return (try await self.state(from: current), past.revision)
     }
 
     private func history(after revision: UInt64, _ consistency: ReadConsistency) -> EntityHistory {
@@ -80,9 +88,12 @@ extension EntityReference {
             kind: E.kind, entity: bytes, after: revision, limit: EntityHistory.limitMax, consistency: consistency)
     }
 
-    private func decode(_ stored: EntityEvent) throws(Failure) -> [RecordedEvent<E>] {
+    private func decode(_ stored: EntityEvent, _ forms: ServingForms) async throws(Failure) -> [RecordedEvent<E>] {
+        let (json, version, coder) = (stored.event.bytes, stored.version ?? 1, JSONCoder<E.Event>())
+        let form = version > E.version ? try await forms.form(of: version, serving: bytes) : nil
         do throws(JSONError) {
-            return try E.read(stored.event.bytes, of: stored.version ?? 1, by: JSONCoder()).map {
+            let events = try form == nil ? E.read(json, of: version, by: coder) : [coder.decode(event: json, of: form)]
+            return events.map {
                 RecordedEvent(
                     revision: stored.revision, event: $0, index: stored.index,
                     recordedAt: Moment(milliseconds: stored.recordedAt), requestID: stored.requestID,

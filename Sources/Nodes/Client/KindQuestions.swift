@@ -12,11 +12,15 @@ package struct KindQuestions: Sendable {
     /// The number of shards, which never changes.
     package var shards: Int { sharding.shards }
     let ask: @Sendable (Request) async -> Response
+    let forms: ServingForms
+    /// The version of the code that will decode the feed. Newer events come with their schema.
+    private(set) var readerVersion = UInt32.max
 
     /// - Throws: `.unknownKind` if the coordinator does not know it; other nodes may learn of a kind later.
     package init(_ kind: String, ask: @escaping @Sendable (Request) async -> Response) async throws(Failure) {
         self.kind = kind
         self.ask = ask
+        forms = ServingForms(of: kind, ask: ask)
         (cluster, sharding) = try await Self.shape(of: kind, ask)
     }
 
@@ -35,10 +39,20 @@ package struct KindQuestions: Sendable {
         }
     }
 
+    /// The same for a reader that decodes events with this version of the kind's code.
+    package func reading(as version: UInt32) -> KindQuestions {
+        var questions = self
+        questions.readerVersion = version
+        return questions
+    }
+
     package func shard(of id: EntityID) -> Int { sharding.shard(of: id.bytes) }
 
     package func entities(in shard: Int, _ selection: EntitySelection) async throws(Failure) -> EntityPage {
-        try await response(shard, .entities(selection)).decoded()
+        var page: EntityPage = try await response(shard, .entities(selection)).decoded()
+        let version = page.stateVersion
+        for index in page.entities.indices { page.entities[index].stateVersion = version }
+        return page
     }
 
     package func events(in shard: Int, _ selection: EventSelection, _ consistency: ReadConsistency)

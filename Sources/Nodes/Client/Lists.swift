@@ -137,9 +137,16 @@ extension EntityCollection {
     {
         let type = Value.self
         let select = query[.select] ?? ""
-        let page = try await questions().list(query, after: cursor, limit: limit)
+        let questions = try await questions()
+        let page = try await questions.list(query, after: cursor, limit: limit)
         var items: [SelectedList<Value>.Item] = []
         for entity in page.entities {
+            if type == E.self, select.isEmpty, let json = entity.state {
+                let state = try await self[entity.id].state(
+                    from: json.bytes, at: entity.revision, of: entity.stateVersion, forms: questions.forms)
+                items.append(SelectedList<Value>.Item(id: entity.id, revision: entity.revision, state: state as? Value))
+                continue
+            }
             do throws(JSONError) {
                 let state = try entity.state.map { (text) throws(JSONError) in try JSON.decode(type, from: text.bytes) }
                 items.append(SelectedList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
@@ -153,7 +160,7 @@ extension EntityCollection {
 
     func questions() async throws(Failure) -> KindQuestions {
         let (channel, timeout) = (channel, timeout)
-        return try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }
+        return try await KindQuestions(E.kind) { await channel.perform($0, timeout: timeout) }.reading(as: E.version)
     }
 }
 

@@ -20,14 +20,14 @@ package struct PastState {
 
     /// Gets the current state if it was the same then. Otherwise passes the events up to that time to `apply`, which
     /// begins with the initial state.
-    /// - Returns: the revision at that time, and the state as JSON unless it is the result of `apply`.
+    /// - Returns: the revision at that time, and the response with the state unless that is the result of `apply`.
     /// - Throws: `.historyTrimmed` or `.erased` if events are gone that the answer depends on; `shard-time-ahead`
     ///   if it depends on when an event with a timestamp in the future really happened.
-    package func read(applying apply: (EntityEvent) throws(Failure) -> Void) async throws(Failure) -> (
-        revision: UInt64, state: [UInt8]?
+    package func read(applying apply: (EntityEvent) async throws(Failure) -> Void) async throws(Failure) -> (
+        revision: UInt64, current: Answered?
     ) {
         let now = try await current()
-        if try await isUnchanged(now) { return (now.revision, now.value) }
+        if try await isUnchanged(now) { return (now.revision, now) }
         let origin = try await origin(before: now.revision)
         var revision = origin
         var from = LogIndex.zero
@@ -45,7 +45,7 @@ package struct PastState {
                     try await checkCut(between: lastIncluded, and: event, in: now.shard)
                     return (revision, nil)
                 }
-                try apply(event)
+                try await apply(event)
                 revision = event.revision
                 from = event.index
                 lastIncluded = Moment(milliseconds: event.recordedAt)

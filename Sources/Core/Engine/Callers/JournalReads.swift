@@ -14,6 +14,8 @@ public struct JournalRead: Sendable {
     package var form: EventUpcaster?
     /// For a list, a feed or a page of erasures.
     package var stale = StaleStates()
+    /// For a list: the version of the kind's code that made the states.
+    package var stateVersion: UInt32?
     /// For a history: what to load first, for `EntityHistory.failure(ifErasedAt:)`.
     package var tombstoneLoad: LoadRequest?
     /// For the traces of an erasure: the key with which the shell should hash the entity's keys, off the node's loop.
@@ -113,6 +115,7 @@ extension Engine {
         var read = JournalRead(
             token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
         read.pepper = pepper
+        read.stateVersion = replica.shard?.runtime.version
         switch subject {
         case .history(let history): read.tombstoneLoad = replica.shard?.load(ofTombstoneOf: history.entity)
         case .list where needsLog,

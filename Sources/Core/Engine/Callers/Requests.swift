@@ -194,6 +194,7 @@ extension Engine {
         case .answer(let answer, let after):
             replica.tally.counts.reads += 1
             let response = answered(answer.json, answer.revision, in: replica)
+                .withStateVersion(query.name.isEmpty ? replica.shard!.runtime.version : nil)
             if isLocal { return respond(to: pending.origin, response) }
             respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .needs(let load): park(pending, load, replica)

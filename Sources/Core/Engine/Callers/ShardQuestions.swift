@@ -68,6 +68,7 @@ extension Engine {
             },
             effects: effectHandlers, heldTimers: shard.suspendedTimers.map(SuspendedTimers.init(count:oldest:)))
         code.keys = keys(of: replica)
+        code.form = shard.forms.newest
         code.time = ShardTime(shard: Moment(shard.decisionTime(at: now, wall: time)), clocks: Moment(time))
         respondOnceConfirmed(.json(code), after: replica.applied, for: pending, in: replica)
     }

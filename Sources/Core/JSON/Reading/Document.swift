@@ -27,6 +27,11 @@ final class Document {
         @exclusivity(unchecked)
     #endif
     var dictionaries: Set<Int>?
+    /// Unless nil, collects for each object the keys that were looked up and not found.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var missingKeys: [Int: [String]]?
 
     /// - Throws: what `Scanner` finds wrong.
     init(_ bytes: [UInt8], depthMax: Int = JSON.documentDepthMax) throws(JSONError) {
@@ -86,7 +91,13 @@ final class Document {
             if isText(key, at: index) { return found(index, in: object) }
             index = Int(tokens[index + 1].next)
         }
+        if case .some = missingKeys { noteMissing(key, in: object) }
         return nil
+    }
+
+    @inline(never)
+    private func noteMissing(_ key: UnsafeBufferPointer<UInt8>, in object: Int) {
+        missingKeys?[object, default: []].append(String(decoding: key, as: UTF8.self))
     }
 
     @inline(__always)

@@ -8,17 +8,24 @@ extension JSONCoder {
     package func unreadFields(in bytes: [UInt8]) throws(JSONError) -> [String] {
         if (try? decode(bytes, isWhole: true)) != nil { return [] }
         let value = try decode(bytes)
+        let document = try tracedDocument(of: bytes)
+        var paths: Set<String> = []
+        let encoded = try? Document(encode(value))
+        document.collectUnread(at: 0, path: [], encoded: encoded.map { ($0, 0) }, into: &paths)
+        return paths.sorted()
+    }
+
+    /// The document after decoding it, with its dictionaries and missing keys collected.
+    func tracedDocument(of bytes: [UInt8]) throws(JSONError) -> Document {
         let document = try Document(bytes)
         document.dictionaries = []
+        document.missingKeys = [:]
         if let direct = Value.self as? any DirectJSON.Type {
             _ = try? direct.init(json: JSONReader(document, 0))
         } else {
             _ = try? document.decode(Value.self, at: 0)
         }
-        var paths: Set<String> = []
-        let encoded = try? Document(encode(value))
-        document.collectUnread(at: 0, path: [], encoded: encoded.map { ($0, 0) }, into: &paths)
-        return paths.sorted()
+        return document
     }
 }
 

@@ -237,9 +237,11 @@ extension Change {
                     requestID: read.requestKey.map { String(decoding: $0, as: UTF8.self) }))
         }
         do throws(JSONError) {
-            guard read.version < E.version || wanted.mayHaveOthers else { return emit(try coder.decode(read.event)) }
+            guard read.version < E.version || wanted.mayHaveOthers else {
+                return emit(try coder.decode(event: read.event, of: item.newerForm))
+            }
             for event in try E.upcasts.upcast(read.event, of: read.version) where wanted.contains(event) {
-                emit(try coder.decode(event))
+                emit(try coder.decode(event: event, of: item.newerForm))
             }
         } catch {
             throw HoldfastEntities.Failure(

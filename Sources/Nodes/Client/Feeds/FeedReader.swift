@@ -35,6 +35,8 @@ package struct FeedItem: Sendable {
     package var event: FeedEvent
     /// Whether its kind has tags.
     package var isTagged = false
+    /// The event's schema, if the event is newer than the reader's code.
+    var newerForm: KindForm?
 }
 
 /// Some of a kind's events, and the position after them.
@@ -144,7 +146,9 @@ extension KindQuestions {
                         next = next ?? shard
                     case .there:
                         batch.events += page.events.map {
-                            FeedItem(shard: shard, event: $0, isTagged: sharding.isTagged)
+                            FeedItem(
+                                shard: shard, event: $0, isTagged: sharding.isTagged,
+                                newerForm: $0.version > readerVersion ? forms.fetchedForm(of: $0.version) : nil)
                         }
                         batch.position.cursors[shard] = page.through
                         if !page.isLast { asked.append(shard) }
@@ -174,10 +178,15 @@ extension KindQuestions {
     ) async -> [(shard: Int, answer: Result<FeedPage, Failure>)] {
         let answers = await concurrently(shards) { (shard) async throws(Failure) -> FeedPage in
             let (selection, consistency) = question(shard)
-            let page = try await events(in: shard, selection, consistency)
+            var page = try await events(in: shard, selection, consistency)
             // The replica may be behind, or may have trimmed more than the owner.
-            guard page.status != .there, consistency == .local else { return page }
-            return try await events(in: shard, selection, .linearizable)
+            if page.status != .there, consistency == .local {
+                page = try await events(in: shard, selection, .linearizable)
+            }
+            for event in page.events where event.version > readerVersion && !event.entity.isEmpty {
+                _ = try await forms.form(of: event.version, serving: event.entity)
+            }
+            return page
         }
         return zip(shards, answers).map { ($0, $1) }
     }

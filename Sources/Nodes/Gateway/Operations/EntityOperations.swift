@@ -241,7 +241,7 @@ private func state(at time: Moment, _ request: APIRequest) async throws -> Query
         }
         try replay.apply(event.event.bytes, of: event.version ?? 1)
     }
-    return QueryResult(reply: JSONText(checked: try past.state ?? replay.state()), revision: past.revision)
+    return QueryResult(reply: JSONText(checked: try past.current?.value ?? replay.state()), revision: past.revision)
 }
 
 /// Rebuilds an earlier state.

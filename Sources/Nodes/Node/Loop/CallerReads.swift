@@ -64,7 +64,7 @@ final class CallerReads {
                 group, selection, changed: changed, quarantined: quarantined, stale: read.stale,
                 isWanted: ticket.isWanted
             ) {
-                answer($0.map(Self.response))
+                answer($0.map { Self.response($0, stateVersion: read.stateVersion) })
             }
         case .entries(let from, let through):
             journal.entries(group, from: from, through: through, bytesMax: ReplicaInquiry.pageBytes) {
@@ -148,10 +148,12 @@ final class CallerReads {
         }
     }
 
-    private static func response(_ page: Result<EntityPage, ConditionError>) -> Response {
+    private static func response(_ page: Result<EntityPage, ConditionError>, stateVersion: UInt32?) -> Response {
         switch page {
-        case .success(let page): .json(page)
-        case .failure(let error): .failed(RequestFailure(.invalid, error.code, error.message))
+        case .success(var page):
+            page.stateVersion = stateVersion
+            return .json(page)
+        case .failure(let error): return .failed(RequestFailure(.invalid, error.code, error.message))
         }
     }
 }

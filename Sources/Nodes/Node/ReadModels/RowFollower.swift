@@ -52,7 +52,8 @@ struct RowFollower<Store: RowStore>: Sendable {
     }
 
     private func follow(isEnding: Bool) async throws {
-        let questions = try await cluster.questions(about: source.kind, timeout: .seconds(10))
+        let questions = try await cluster.questions(about: source.kind, timeout: .seconds(10)).reading(
+            as: source.version)
         var stops = Stops(try await store.stoppedShards(of: source.kind))
         var position = try await store.position(of: source.kind, from: questions.beginning)
         var pause = Self.shortestPause

@@ -435,7 +435,7 @@ struct RawEntity {
         let past = try await PastState(of: kind, id, at: time, cluster, timeout: timeout).read {
             (event) throws(Failure) in try replay.apply(event.event.bytes, of: event.version ?? 1)
         }
-        return (try past.state ?? replay.state(), past.revision)
+        return (try past.current?.value ?? replay.state(), past.revision)
     }
 
     /// A query's reply as JSON.
