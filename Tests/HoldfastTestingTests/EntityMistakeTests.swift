@@ -63,6 +63,8 @@ import Testing
         try expect(Set<Two>.self, within: Set<Three>.self)
         try expect([Two: Int].self, within: [Three: Int].self)
         try expect(Cash.self, within: Payment.self)
+        try expect([Two].self, within: [String].self)
+        try expect(Two?.self, within: String?.self)
         try expect(Int32.self, within: Double.self)
         try expect(Int32.self, within: Int64.self)
         try expect(UInt8.self, within: Int16.self)
@@ -81,6 +83,32 @@ import Testing
         try String(contentsOfFile: path, encoding: .utf8).replacing("checksValues", with: "ignored").write(
             toFile: path, atomically: true, encoding: .utf8)
         #expect(throws: Never.self) { try Narrow.checkSchema(at: path, isRecording: true) }
+    }
+
+    @Test func `the cases of an integer enum may be renamed or added but not reordered`() throws {
+        enum Plan: Int, Codable { case free, paid }
+        enum Reordered: Int, Codable { case paid, free }
+        enum Inserted: Int, Codable { case free, trial, paid }
+        enum Appended: Int, Codable { case free, paid, trial }
+        enum Reworded: Int, Codable { case free, premium }
+        #expect(try accepts(Plan.self, as: Appended.self) && accepts(Plan.self, as: Reworded.self))
+        #expect(try !accepts(Plan.self, as: Reordered.self))
+        #expect(try !accepts([String: [Plan?]].self, as: [String: [Inserted?]].self))
+        #expect(try !accepts([Plan: Int].self, as: [Reordered: Int].self))
+        #expect(try flaw(of: Second<Setting<Reordered>, Inverting>.self, after: Holding<Plan>.self) == "none")
+
+        let path = NSTemporaryDirectory() + "/purse-\(UUID().uuidString).schema.json"
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        try EntityTester<Holding<Plan>>.checkSchema(at: path, isRecording: true)
+        try EntityTester<Holding<Reworded>>.checkSchema(at: path, isRecording: false)
+        let flaw = #expect(throws: EntityFlaw.self) {
+            try EntityTester<Holding<Reordered>>.checkSchema(at: path, isRecording: false)
+        }
+        #expect(flaw?.detail.contains("“free” as 0, which is now read as “paid”") == true)
+    }
+
+    @Test func `two fields cannot be swapped without a temporary name`() throws {
+        #expect(try flaw(of: Second<Tipped<Line>, Swapping>.self).contains("in a circle"))
     }
 
     @Test func `a zero does not turn recording on`() {
@@ -170,6 +198,16 @@ private enum Dropping: UpcastList { static let upcasts: Upcasts = [.dropField("d
 
 private enum Moving: UpcastList {
     static let upcasts: Upcasts = [.renameField("deposited.tip", to: "gratuity", in: 2)]
+}
+
+private enum Inverting: UpcastList {
+    static let upcasts: Upcasts = [.change("set", in: 2) { $0["value"] = $0["value"] == 0 ? 1 : 0 }]
+}
+
+private enum Swapping: UpcastList {
+    static let upcasts: Upcasts = [
+        .renameField("deposited.tip", to: "cents", in: 2), .renameField("deposited.cents", to: "tip", in: 2),
+    ]
 }
 
 private enum WrongSource: UpcastList {

@@ -90,6 +90,16 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
                 return "the kind “\(kind)” renames the event “\(name)” in version \(step.version) in a circle"
             }
         }
+        for (index, step) in steps.enumerated() {
+            guard var path = step.renamedPath else { continue }
+            for later in steps[(index + 1)...] where later.version == step.version && later.name == path {
+                path = later.renamedPath ?? path
+            }
+            if path == step.name {
+                return "the kind “\(kind)” renames the field “\(path)” in version \(step.version) in a circle. "
+                    + "To swap two fields, first rename one of them to a temporary name"
+            }
+        }
         return nil
     }
 }
@@ -177,6 +187,12 @@ public struct Upcast: Sendable {
     ///   - version: the first version that no longer writes the field.
     public static func dropField(_ path: String, in version: UInt32) -> Upcast {
         Upcast(name: path, version: version, body: .dropField)
+    }
+
+    /// The new path of a renamed field.
+    fileprivate var renamedPath: String? {
+        guard case .renameField(let newName) = body else { return nil }
+        return (name.lastIndex(of: ".").map { String(name[...$0]) } ?? "") + newName
     }
 
     fileprivate var namesField: Bool {

@@ -253,7 +253,7 @@ extension Dictionary: PlainSchema where Key: Decodable, Value: Decodable {
     /// `CodingKeyRepresentable`.
     static func schema(in derivation: Derivation) -> JSONValue {
         guard Key.self == String.self || Key.self == Int.self || derivation.describesAllDictionaries else {
-            guard derivation.describesKeys else { return [:] }
+            guard derivation.isDetailed else { return [:] }
             return [
                 "type": .string(Key.self is any CodingKeyRepresentable.Type ? "object" : "array"),
                 "keys": derivation.schema(of: Key.self), "values": derivation.schema(of: Value.self),

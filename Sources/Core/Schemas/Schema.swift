@@ -67,12 +67,15 @@ public enum Schema {
     public static func of<Value: Decodable>(_ type: Value.Type) -> JSONValue { Derivation().schema(of: type) }
 
     /// Like `of`, but a dictionary with other keys than strings and integers has `keys` and `values` instead of `{}`.
-    /// These are not JSON Schema keywords.
+    /// An enum with integer raw values has them by name under `caseNames`. These are not JSON Schema keywords.
     package static func detailed<Value: Decodable>(_ type: Value.Type) -> JSONValue {
         var derivation = Derivation()
-        derivation.describesKeys = true
+        derivation.isDetailed = true
         return derivation.schema(of: type)
     }
+
+    /// The keyword for the names of an enum's cases in a detailed schema.
+    package static let caseNames = "$cases"
 
     /// Sample values: one for each case of an enum; empty if the schema cannot be derived.
     public static func examples<Value: Decodable>(of type: Value.Type) -> [Value] {
@@ -86,7 +89,7 @@ struct Derivation {
     /// Describes a dictionary's values whatever its keys are, though its JSON may then be an array.
     let describesAllDictionaries: Bool
     /// See `Schema.detailed`.
-    var describesKeys = false
+    var isDetailed = false
 
     init(describesAllDictionaries: Bool = false) { self.describesAllDictionaries = describesAllDictionaries }
 
@@ -116,7 +119,7 @@ struct Derivation {
         guard types.count < Self.depthMax, !types.contains(ObjectIdentifier(type)) else { throw NotDerived() }
         var inner = self
         inner.types.append(ObjectIdentifier(type))
-        if let found = Self.rawCases(type) { return found }
+        if let found = rawCases(type) { return found }
         for text in Self.texts {
             let recorder = Recorder(inner, text: text)
             guard let value = try? type.init(from: recorder), !recorder.hasFailed else {
@@ -139,7 +142,7 @@ struct Derivation {
     }
 
     /// One of an enum's raw values.
-    private static func rawCases<Value: Decodable>(_ type: Value.Type) -> (values: [Value], schema: JSONValue)? {
+    private func rawCases<Value: Decodable>(_ type: Value.Type) -> (values: [Value], schema: JSONValue)? {
         guard let raw = type as? any RawRepresentable.Type else { return nil }
         func values<Raw: RawRepresentable>(_: Raw.Type) -> [JSONValue] {
             EnumCases.all(of: Raw.self).compactMap { value in
@@ -153,7 +156,13 @@ struct Derivation {
         let listed = values(raw)
         let cases = EnumCases.all(of: type)
         guard !cases.isEmpty, listed.count == cases.count else { return nil }
-        return (cases, ["enum": .array(listed)])
+        var schema: JSONObject = ["enum": .array(listed)]
+        if isDetailed, listed[0].string == nil {
+            var names = JSONObject()
+            for (value, number) in zip(cases, listed) { names[String(describing: value)] = number }
+            schema[Schema.caseNames] = .object(names)
+        }
+        return (cases, .object(schema))
     }
 }
 

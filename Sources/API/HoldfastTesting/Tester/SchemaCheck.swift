@@ -1,7 +1,6 @@
 internal import Foundation
 internal import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastSchemas
 
 extension EntityTester {
     /// Compares the form of the kind's stored data with a file under version control, `KIND.schema.json` in the folder
@@ -18,7 +17,8 @@ extension EntityTester {
     ///
     /// It also fails if an earlier version stored a field that the current code neither reads nor removes in `upcasts`
     /// or `upgrade`. To give up a field of an event on purpose, add `Upcast.dropField`. It fails as well if a type can no
-    /// longer hold what it could before, such as an enum without one of its cases or a narrower number.
+    /// longer hold what it could before, such as an enum without one of its cases or a narrower number, and if an
+    /// enum's integer raw values have moved to other cases.
     ///
     /// Changes are not noticed in types that check or encode their values themselves.
     /// - Parameter file: of the test.
@@ -61,10 +61,11 @@ extension EntityTester {
                 """)
         }
         try checkEvents(of: forms, path)
+        for (version, form) in forms.all { try checkCaseNumbers(of: form, version, own: own) }
         for (version, form) in forms.all where version < E.version {
             let checksValues = forms.all.first { $0.key > version }?.value.checksValues ?? false
             let unread =
-                try unreadInEvents(of: form, version, path, checksValues: checksValues)
+                try unreadInEvents(of: form, version, path, own: own, checksValues: checksValues)
                 + unreadInStates(of: form, version)
             guard let field = unread.first else { continue }
             throw EntityFlaw(
@@ -75,12 +76,14 @@ extension EntityTester {
     }
 
     /// The recorded examples are not enough, because they omit optional fields and their collections are empty.
-    private static func unreadInEvents(of form: StoredForms.Form, _ version: UInt32, _ path: String, checksValues: Bool)
+    private static func unreadInEvents(
+        of form: StoredForms.Form, _ version: UInt32, _ path: String, own: StoredForms.Form, checksValues: Bool
+    )
         throws(EntityFlaw) -> [UnreadField]
     {
         let coder = JSONCoder<E.Event>()
         var unread: [UnreadField] = []
-        let schema = form.detailedEvent ?? form.event
+        let schema = form.fullEvent
         let samples = form.examples + SchemaSamples.all(of: schema, known: form.examples)
         // An upcast that computes with integers could trap on values that were never stored.
         let computed = samples.filter { changesIntegers(of: $0, version) }.map { $0.object?.keys.first }
@@ -89,7 +92,9 @@ extension EntityTester {
             do throws(JSONError) {
                 unread += try E.unreadFields(inEvent: E.upcasts.upcast(event.serialized(), of: version), by: coder)
             } catch {
-                guard checksValues, SchemaSamples.isWellTyped(event), isCausedByType(error, schema) else { continue }
+                guard checksValues, SchemaSamples.isWellTyped(event),
+                    isCausedByType(error, enums(in: event, of: version, own: own))
+                else { continue }
                 throw EntityFlaw(
                     .schema,
                     "version \(version) can store events such as \(event), and version \(E.version) cannot read that: "
@@ -101,24 +106,49 @@ extension EntityTester {
     }
 
     private static func changesIntegers(of event: JSONValue, _ version: UInt32) -> Bool {
-        let parts = try? E.upcasts.upcast(event.serialized(), of: version).map { try JSONValue.parse($0) }
-        return SchemaSamples.integers(in: .array(parts ?? [])) != SchemaSamples.integers(in: event)
+        SchemaSamples.integers(in: .array(upcast(event, of: version))) != SchemaSamples.integers(in: event)
     }
 
     /// The application's own validation may reject a made-up value, but the new types must hold all that the old ones did.
-    private static func isCausedByType(_ error: JSONError, _ schema: JSONValue) -> Bool {
-        guard error.code == .invalidValue else { return [.missing, .typeMismatch, .outOfRange].contains(error.code) }
-        // Only the message distinguishes an unknown case of an enum from a failed validation.
-        let message = error.reason
-        if message.contains("expected one key that names a case") { return true }
-        return message.contains("Cannot initialize")
-            && SchemaSamples.rawValues(in: schema).contains { message.hasSuffix(" value \($0)") }
+    private static func isCausedByType(_ error: JSONError, _ enums: [EnumUse]) -> Bool {
+        [.missing, .typeMismatch, .outOfRange].contains(error.code) || enums.contains { !$0.isKnown }
+    }
+
+    /// Reordering the cases of an enum with integer raw values keeps its schema, but changes what stored values mean.
+    private static func checkCaseNumbers(of form: StoredForms.Form, _ version: UInt32, own: StoredForms.Form)
+        throws(EntityFlaw)
+    {
+        let inEvents = SchemaSamples.all(of: form.fullEvent, known: form.examples).compactMap { event in
+            EnumUse.confusion(
+                of: EnumUse.all(in: event, of: form.fullEvent), with: enums(in: event, of: version, own: own))
+        }
+        let inStates = SchemaSamples.all(of: form.fullState).compactMap { state -> String? in
+            guard let old = state.object, let new = version < E.version ? try? E.upgrade(old, from: version) : old
+            else { return nil }
+            return EnumUse.confusion(
+                of: EnumUse.all(in: state, of: form.fullState), with: EnumUse.all(in: .object(new), of: own.fullState))
+        }
+        guard let confusion = (inEvents + inStates).first else { return }
+        throw EntityFlaw(
+            .schema,
+            "version \(version) stores \(confusion). Give the cases their earlier raw values explicitly, or convert "
+                + "the stored numbers in a new version")
+    }
+
+    /// The enums of a stored event, as the current code sees them.
+    private static func enums(in event: JSONValue, of version: UInt32, own: StoredForms.Form) -> [EnumUse] {
+        upcast(event, of: version).flatMap { EnumUse.all(in: $0, of: own.fullEvent) }
+    }
+
+    /// Empty if an upcast throws.
+    private static func upcast(_ event: JSONValue, of version: UInt32) -> [JSONValue] {
+        (try? E.upcasts.upcast(event.serialized(), of: version).map { try JSONValue.parse($0) }) ?? []
     }
 
     /// A state that `upgrade` does not convert is rebuilt from its events, so its fields do not matter.
     private static func unreadInStates(of form: StoredForms.Form, _ version: UInt32) -> [UnreadField] {
         let coder = JSONCoder<E>()
-        let states = SchemaSamples.all(of: form.detailedState ?? form.state).compactMap(\.object)
+        let states = SchemaSamples.all(of: form.fullState).compactMap(\.object)
         return states.compactMap { try? E.upgrade($0, from: version) }.flatMap {
             E.unreadFields(inState: $0, by: coder)
         }
@@ -132,7 +162,8 @@ extension EntityTester {
             do throws(JSONError) { _ = try E.read(event.serialized(), of: version, by: coder) } catch {
                 throw EntityFlaw(
                     .schema,
-                    "version \(version) stores events such as \(event), and version \(E.version) cannot read that: \(error). Say in `upcasts` how it reads now"
+                    "version \(version) stores events such as \(event), and version \(E.version) cannot read that: \(error). Say in `upcasts` how it reads now. "
+                        + "If such a value was never stored, replace the example in \(path) by a real one"
                 )
             }
         }
@@ -141,140 +172,5 @@ extension EntityTester {
         throw EntityFlaw(
             .schema, "`upcasts` changes the event \(unused), and no version before that has such an event, says \(path)"
         )
-    }
-}
-
-/// The file of `checkSchema`.
-private struct StoredForms {
-    private var versions: [UInt32: Form] = [:]
-
-    /// The form of what a version of a kind stores.
-    struct Form {
-        var state: JSONValue
-        var event: JSONValue
-        /// As `Schema.detailed`. Nil if that adds nothing, or if a release before 0.7 recorded the form.
-        var detailedState: JSONValue?
-        var detailedEvent: JSONValue?
-        /// An example of each event, as in the journal.
-        var examples: [JSONValue]
-        /// Whether every value of the previous version's events must be readable. It is false if a release before 0.7
-        /// recorded this version, because a narrower type that passed then may have been right for the stored data.
-        var checksValues = false
-
-        init<E: Entity>(_: E.Type) throws {
-            state = Schema.of(E.self).sorted
-            event = Schema.of(E.Event.self).sorted
-            let detailed = (state: Schema.detailed(E.self).sorted, event: Schema.detailed(E.Event.self).sorted)
-            if detailed.state != state { detailedState = detailed.state }
-            if detailed.event != event { detailedEvent = detailed.event }
-            guard state != [:], event != [:] else {
-                throw EntityFlaw(
-                    .schema,
-                    "the \(state == [:] ? "state" : "events") of “\(E.kind)” are coded by hand, so no change of their form can be seen here: test them on stored JSON, with `EntityTester(stored:by:)`"
-                )
-            }
-            let coder = JSONCoder<E.Event>()
-            examples = try Schema.examples(of: E.Event.self).map { try JSONValue.parse(coder.encode($0)) }
-        }
-
-        init?(_ json: JSONValue) {
-            guard let state = json["state"], let event = json["event"], let examples = json["examples"]?.array else {
-                return nil
-            }
-            self.state = state
-            self.event = event
-            self.examples = examples
-            detailedState = json["detailedState"]
-            detailedEvent = json["detailedEvent"]
-            checksValues = json["checksValues"] == true
-        }
-
-        var json: JSONValue {
-            var fields: JSONObject = ["state": state, "event": event, "examples": .array(examples)]
-            if let detailedState { fields["detailedState"] = detailedState }
-            if let detailedEvent { fields["detailedEvent"] = detailedEvent }
-            if checksValues { fields["checksValues"] = true }
-            return .object(fields)
-        }
-
-        /// The first difference of the current form; nil if there is none.
-        func difference(from own: Form) -> String? {
-            state.difference(from: own.state, at: "the state") ?? event.difference(from: own.event, at: "an event")
-                ?? detailedState?.difference(from: own.detailedState ?? own.state, at: "the state")
-                ?? detailedEvent?.difference(from: own.detailedEvent ?? own.event, at: "an event")
-        }
-    }
-
-    /// Empty if the file does not exist.
-    init(path: String) throws {
-        guard let data = FileManager.default.contents(atPath: path) else { return }
-        let json: JSONValue
-        do throws(JSONError) { json = try JSONValue.parse(Array(data)) } catch {
-            throw EntityFlaw(.schema, "\(path) is no JSON: \(error)")
-        }
-        for member in json["versions"]?.object?.members ?? [] {
-            guard let version = UInt32(member.key), let form = Form(member.value) else {
-                throw EntityFlaw(
-                    .schema, "\(path) has a version “\(member.key)” that is not as `checkSchema` writes it")
-            }
-            versions[version] = form
-        }
-    }
-
-    subscript(version: UInt32) -> Form? {
-        get { versions[version] }
-        set { versions[version] = newValue }
-    }
-
-    var newest: UInt32? { versions.keys.max() }
-
-    /// Oldest first.
-    var all: [(key: UInt32, value: Form)] { versions.sorted { $0.key < $1.key } }
-
-    var examples: [(event: JSONValue, version: UInt32)] {
-        all.flatMap { version, form in form.examples.map { ($0, version) } }
-    }
-
-    func write(to path: String) throws {
-        let members = all.map { ("\($0.key)", $0.value.json) }
-        let json: JSONValue = ["versions": .object(JSONObject(members))]
-        try Data(json.serializedForPeople() + [UInt8(ascii: "\n")]).write(
-            to: URL(fileURLWithPath: path), options: .atomic)
-    }
-}
-
-extension JSONValue {
-    /// A schema in a fixed order, whatever the order of a type's members and cases.
-    fileprivate var sorted: JSONValue {
-        switch self {
-        case .object(let object):
-            .object(JSONObject(object.members.sorted { $0.key < $1.key }.map { ($0.key, $0.value.sorted) }))
-        case .array(let elements): .array(elements.map(\.sorted).sorted { $0.description < $1.description })
-        default: self
-        }
-    }
-
-    /// The first difference of `current` from this schema, as text; nil if there is none.
-    fileprivate func difference(from current: JSONValue, at path: String) -> String? {
-        guard self != current else { return nil }
-        // A member's name is a better message than its requirements.
-        if let old = parts, let new = current.parts {
-            if let added = new.keys.first(where: { old[$0] == nil }) { return "\(path) has a new “\(added)”" }
-            for part in old.members {
-                guard let now = new[part.key] else { return "\(path) has no “\(part.key)” any more" }
-                if let difference = part.value.difference(from: now, at: "“\(part.key)” of \(path)") {
-                    return difference
-                }
-            }
-        }
-        return "\(path) was \(self) and is \(current)"
-    }
-
-    /// The schemas of an object's members, or of an enum's cases, by name.
-    private var parts: JSONObject? {
-        guard let cases = self["oneOf"]?.array else { return self["properties"]?.object }
-        var parts = JSONObject()
-        for member in cases.flatMap({ $0["properties"]?.object?.members ?? [] }) { parts[member.key] = member.value }
-        return parts
     }
 }

@@ -57,11 +57,6 @@ enum SchemaSamples {
         return least <= number && number <= most
     }
 
-    /// The raw values of all enums in a schema.
-    static func rawValues(in schema: JSONValue) -> [String] {
-        schema["enum"]?.array?.map { $0.string ?? $0.description } ?? parts(of: schema).flatMap(rawValues)
-    }
-
     /// The integers in a sample, in ascending order.
     static func integers(in sample: JSONValue) -> [Int64] {
         if case .integer(let number) = sample { return [number] }
