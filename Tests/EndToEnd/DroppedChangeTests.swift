@@ -35,7 +35,7 @@ extension EndToEnd {
                 let file = stage.folder + "/changes.jsonl"
                 try #"{"id":"a","by":5,"also":[\#(change)],"key":"k"}"#.write(
                     toFile: file, atomically: true, encoding: .utf8)
-                let load = try await run("entity", "load", "ledger", "add", file)
+                let load = try await run("entity", "load", "ledger", "add", file, exit: 1)
                 #expect((load.output + load.errors).contains("an operator dropped"), "\(load)")
             }
         }

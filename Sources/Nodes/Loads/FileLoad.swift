@@ -104,7 +104,7 @@ public struct FileLoad: Sendable {
         public var refused = 0
         /// They were refused while the file was shorter.
         public var refusedEarlier = 0
-        /// How many lines of this run took effect on their ledger, while a receiver refused a change of their `also`.
+        /// How many lines of this run took effect on their ledger, while a change of their `also` was refused or dropped.
         public var undelivered = 0
         /// What was skipped or assumed, and the first refusals. Show them to a person.
         public var notes: [String]

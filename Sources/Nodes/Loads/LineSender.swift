@@ -30,7 +30,7 @@ struct LineSender: Sendable {
         var repeatedKeys: [Item] = []
         /// Their shard does not know whether they have taken effect.
         var doubtful: [Item] = []
-        /// Their ledger has accepted them, but a receiver has refused a change of their `also`.
+        /// Their ledger has accepted them, but a change of their `also` was refused or dropped.
         var undelivered: [(line: LoadLine, reason: String)] = []
         /// It is not known whether their `also` was accepted.
         var unconfirmed: [(line: LoadLine, reason: String)] = []
@@ -158,8 +158,8 @@ struct LineSender: Sendable {
                 Ledger.UndeliveredChanges(of: commit.revision))
             if !list.undelivered.isEmpty {
                 outcome.undelivered.append((line, list.undelivered.map(\.description).joined(separator: "; ")))
-            } else if let notice = end.dropNotice {
-                outcome.unconfirmed.append((line, notice))
+            } else if end.hasDrops == true {
+                outcome.undelivered.append((line, "an operator dropped a change of its `also` with `outbox drop`"))
             } else if !list.complete {
                 outcome.unconfirmed.append((line, "the ledger no longer lists its refused changes"))
             }

@@ -240,8 +240,8 @@ struct Loader {
         // No later run can tell.
         if report.undelivered > 0 {
             failure.message +=
-                " (Before that, the `also` of \(counted(report.undelivered, "line")) was refused: see the ledgers' "
-                + "events `undelivered`.)"
+                " (Before that, the `also` of \(counted(report.undelivered, "line")) was refused or dropped. "
+                + "The ledgers' events `undelivered` list the refusals.)"
         }
         // Running it again does not help with these.
         guard failure.code != "in-doubt", failure.code != Failure.Code.unknownCommand.rawValue else { return failure }

@@ -311,7 +311,7 @@ struct LoadOptions: ParsableArguments, Sendable {
             Foundation.exit(code)
         }
         let earlier = report.refusedEarlier > 0 ? ", \(grouped(report.refusedEarlier)) refused earlier" : ""
-        let undelivered = report.undelivered > 0 ? ", \(grouped(report.undelivered)) with a refused `also`" : ""
+        let undelivered = report.undelivered > 0 ? ", \(grouped(report.undelivered)) with an undelivered `also`" : ""
         show(
             report, except: shown,
             text: "\(grouped(report.applied)) applied, \(grouped(report.repeated)) repeated, "
@@ -319,8 +319,9 @@ struct LoadOptions: ParsableArguments, Sendable {
         if report.refused == 0, report.undelivered > 0 {
             throw CommandFailure(
                 .findings, "unfinished",
-                "\(grouped(report.undelivered)) of \(total) lines took effect, but a receiver has refused a change of "
-                    + "their `also`. Do not load them again; the ledgers' events `undelivered` list what to correct.")
+                "\(grouped(report.undelivered)) of \(total) lines took effect, but a change of their `also` was "
+                    + "refused or dropped. Do not load them again. The ledgers' events `undelivered` list the refusals."
+            )
         }
         guard report.refused > 0 else { return }
         let label = report.refused == report.lines ? ", with a new --label if they are unchanged" : ""
