@@ -307,7 +307,7 @@ extension EndToEnd {
                         ["entity", "send", "account", "alice", "withdraw", #"{"cents": 501}"#], Int32(65),
                         "there are only 500 cents"
                     ),
-                    (deposit + [#"{"cents": 1}"#, "--request-id", "k1"], 65, "this request id was used for another"),
+                    (deposit + [#"{"cents": 1}"#, "--request-id", "k1"], 65, "used this idempotency key"),
                     (deposit + ["{"], 64, "deposit cannot be read"),
                     (["entity", "send", "account", "alice", "rob"], 66, "rob"),
                     (["entity", "get", "acount", "alice"], 66, "acount"),

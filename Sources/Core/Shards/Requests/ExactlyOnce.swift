@@ -153,7 +153,8 @@ extension ShardMachine {
 
     static let conflict = Failure(
         .conflict,
-        "this request id was used for another command or payload; nothing was done: use a new id for a new command")
+        "an earlier request with another command or payload used this idempotency key, and may have taken effect. "
+            + "This request changed nothing. Use a new key only if both are meant to count")
     static let erased = Failure(
         .erased, "the entity was erased after this; nothing happened now. What was there is gone, on purpose.")
     private static let expired = Failure(
