@@ -115,3 +115,13 @@ def test_the_same_prepared_commands_take_effect_once(url: str) -> None:
     with Client(url) as own:
         a, b, again = (own.counter(f"{name}:@prepared").prepare.add({"by": 1}) for name in "abb")
         assert [own.atomic(commands)[0].reply for commands in ((a, b), (b, a), (a, again))] == [3, 3, 4]
+
+
+def test_a_command_without_prepare_gets_a_clear_error(url: str) -> None:
+    program = """
+        const sent = client.counter("a:@unprepared").add({ by: 1 });
+        for (const each of [sent, await sent, null]) await assert.rejects(client.atomic([each]), /`prepare`/);"""
+    javascript(program, url)
+    with Client(url) as own, pytest.raises(TypeError, match="`prepare`"):
+        sent: Any = own.counter("a:@unprepared").add({"by": 1})
+        own.atomic([sent])

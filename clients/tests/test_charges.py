@@ -3,12 +3,14 @@
 import json
 import threading
 import uuid
+from pathlib import Path
 from typing import Any
 
 import pytest
 from conftest import Clients
 from drivers import Call, Driver, block, client, hold, reserve
-from holdfast import BlockingLedgerReservation, Client
+from holdfast import BlockingLedgerReservation, Client, HoldfastError
+from holdfast.testing import LocalCluster
 
 # Each run replaces the @ with a prefix of its own. A and B begin with 1,000 credits, and C with none.
 A, B, C = IDS = "@a/ü", "@b", "@c"
@@ -315,7 +317,71 @@ def test_a_changed_retry_is_not_charged(
     clients.each(test)
 
 
-def test_an_atomic_retry_needs_no_history(clients: Clients, url: str) -> None:
+@pytest.mark.parametrize("overlaps", [False, True])
+@pytest.mark.parametrize("is_payer_atomic", [False, True])
+def test_an_atomic_attempt_may_lack_the_first_ledger_of_another(
+    clients: Clients, url: str, is_payer_atomic: bool, overlaps: bool
+) -> None:
+    def test(driver: Driver) -> None:
+        for is_driver_payer in (False, True):
+            ledgers = Ledgers(url, is_atomic=True)
+            is_atomic = is_payer_atomic == is_driver_payer
+            estimates: dict[bool, Any] = {True: AB, False: {C: QUOTA, A: CREDIT}}
+            opening = reserve(key="call", wait=60, atomic=is_atomic) | {"estimates": estimates[is_atomic]}
+            other = ledgers.open(estimates[not is_atomic], not is_atomic)
+            if is_driver_payer:
+                assert ledgers.run(driver, opening, hold("settle")) == [None, None]
+                with pytest.raises(HoldfastError, match="the key 'call'"):
+                    other.settle()
+            else:
+                if overlaps:
+                    assert ledgers.run(driver, opening) == [None]
+                other.settle()
+                assert ledgers.run(driver, hold("settle") if overlaps else opening) == [CONFLICT]
+            assert ledgers.balances() == ([900, 900, 0] if is_payer_atomic else [900, 1000, 100])
+
+    clients.each(test)
+
+
+def test_second_steps_on_tagged_ledgers_pay_without_atomic(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        steps = [block(each, key="call", atomic=False) for each in ({A: CREDIT}, BA, BA)]
+        assert ledgers.run(driver, *steps) == ["settled", "settled", "duplicate"]
+        assert ledgers.balances() == [800, 900, 0]
+
+    clients.each(test)
+
+
+def test_an_at_sign_means_nothing_in_a_kind_without_tags(
+    clients: Clients, tmp_path: Path, pytestconfig: pytest.Config
+) -> None:
+    def test(driver: Driver) -> None:
+        driver.call(client(cluster.urls[0]))
+        ledgers = Ledgers(cluster.urls[0], is_atomic=True)
+        steps = [block(each, key="call", atomic=False) for each in (ORDER, REFUND)]
+        assert (ledgers.run(driver, *steps), ledgers.balances()) == (["settled"] * 2, [1000, 1000, 0])
+
+    program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
+    with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster:
+        clients.each(test)
+
+
+@pytest.mark.parametrize(("erased", "retry"), [(1, "duplicate"), (2, CONFLICT)])
+def test_an_atomic_refund_is_not_taken_for_its_erased_order(
+    clients: Clients, url: str, erased: int, retry: str
+) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        ledgers.run(driver, keyed(ORDER))
+        for ledger in ledgers.each[:erased]:
+            ledger.erase()
+        assert ledgers.run(driver, keyed({A: {"by": 100}, B: CREDIT}), keyed(ORDER)) == [CONFLICT, retry]
+
+    clients.each(test)
+
+
+def test_an_atomic_retry_needs_the_history_of_only_one_ledger(clients: Clients, url: str) -> None:
     def test(driver: Driver) -> None:
         ledgers = Ledgers(url, is_atomic=True)
         ledgers.run(driver, keyed(AB))
@@ -386,5 +452,26 @@ def test_an_atomic_settlement_needs_every_hold(clients: Clients, url: str) -> No
         assert ledgers.run(driver, hold("settle")) == ["Refused 422 1000"]
         assert ledgers.balances() == [1000, 1000, 0]
         assert (ledgers.run(driver, keyed(BA)), ledgers.balances()) == (["settled"], [900, 900, 0])
+
+    clients.each(test)
+
+
+def test_an_atomic_refund_is_not_taken_for_an_order_that_is_erased_during_its_work(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        ledgers.run(driver, opened({A: {"by": 100}}))
+        ledgers.open({A: CREDIT}, atomic=True).settle()
+        ledgers.each[0].erase()
+        assert ledgers.run(driver, hold("settle")) == [CONFLICT]
+
+    clients.each(test)
+
+
+def test_an_erased_fence_is_not_taken_for_a_payment(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=True)
+        ledgers.open(AB).settle()
+        ledgers.each[1].erase()
+        assert ledgers.run(driver, block({B: {"by": 100}}, key="call", atomic=False)) == [CONFLICT]
 
     clients.each(test)

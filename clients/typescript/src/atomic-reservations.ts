@@ -3,7 +3,7 @@
 import { performAtomic } from "./atomic.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { storableNote } from "./notes.js";
-import { _Payment, keyIsUsed, keyPaidAnotherCall, keyUsedUp, lookUp } from "./payments.js";
+import { _Payment, keyIsUsed, keyPaidAnotherCall, keyUsedUp, keyWithoutHistory, lookUp } from "./payments.js";
 import {
   type _Amounts,
   type _Settlement,
@@ -54,28 +54,32 @@ export class _AtomicReservation extends LedgerReservation {
   protected override async _isPaid(ifUnknown = false): Promise<boolean> {
     const key = this._key();
     if (key === undefined) return ifUnknown;
-    const [id] = await this._ledgersPaid(key);
-    if (id === undefined) return false;
+    const paid = await this._ledgersPaid(key);
+    const [first] = paid;
+    if (first === undefined) return false;
     const payment = new _Payment(this._cluster._caller, key, this._estimates);
-    const settled = await payment.settlementOn(id);
-    // The keys are looked up again, because the settlement may have committed between two of the first lookups.
-    const isSame = settled
-      ? payment.isSameCall(id, settled)
-      : (await this._ledgersPaid(key)).length === this._estimates.size;
-    if (!isSame) throw keyPaidAnotherCall(key, id);
-    return true;
+    // The key alone does not show which call has paid. Any ledger that still has the event does.
+    for (const id of paid) {
+      const settled = await payment.settlementOn(id);
+      if (!settled) continue;
+      if (!payment.isSameCall(id, settled)) throw keyPaidAnotherCall(key, id);
+      return true;
+    }
+    throw keyWithoutHistory(key, first);
   }
 
   private async _ledgersPaid(key: string): Promise<string[]> {
     const ids = [...this._estimates.keys()];
     const results = await lookUp(this._cluster._caller, ids, this._settlementKey());
-    return ids.filter((_, place) => {
+    const paid = ids.filter((_, place) => {
       const result = results[place];
       if (keyIsUsed.includes(result instanceof HoldfastError ? result.code : result)) return true;
       if (result instanceof HoldfastError) throw result;
-      if (result === "refused") throw keyUsedUp(key);
       return false;
     });
+    const refusing = ids[results.indexOf("refused")];
+    if (paid.length === 0 && refusing !== undefined) throw keyUsedUp(key, refusing);
+    return paid;
   }
 
   protected override _newSettlement(amounts: _Amounts, shared: object, also: object[]): _Settlement {

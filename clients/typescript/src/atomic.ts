@@ -25,6 +25,9 @@ export async function performAtomic<Result>(
 ): Promise<Result[]> {
   const requests = [...prepared];
   within("the number of atomic requests", requests.length, 1, atomicCountMax);
+  if (requests.some((each) => typeof each?._text !== "string")) {
+    throw new TypeError("atomic() takes the results of `prepare`; a command without it has been sent by itself");
+  }
   if (requests.some((each) => each._command?.hasOwnKey)) {
     throw new RangeError("one key covers a whole atomic request: pass it to atomic(), and not to a command");
   }

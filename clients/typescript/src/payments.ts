@@ -9,8 +9,9 @@
 // A refund has the same GROUP as its order, so an attempt that meets other signs moves to the group `GROUP-SHAPE`.
 
 import { warnOnce } from "./arguments.js";
+import { performAtomic } from "./atomic.js";
 import { performBatch } from "./batches.js";
-import { HoldfastError } from "./errors.js";
+import { HoldfastError, NotCommitted } from "./errors.js";
 import { encoded } from "./json.js";
 import type { _Caller } from "./retries.js";
 import type { LedgerHoldsReply, LedgerReserveReply, LedgerSettled } from "./schemas.js";
@@ -38,8 +39,37 @@ export function lookUp(caller: _Caller, ids: string[], key: string): Promise<Arr
   return performBatch(caller, requests, undefined, true);
 }
 
-export function keyUsedUp(key: string): HoldfastError {
-  const message = `a refused settlement has used up the key “${key}”, so the call is not paid: use a new key`;
+export function hasTag(id: string): boolean {
+  return `:${id}`.includes(":@");
+}
+
+/** Only an atomic request reveals whether the cluster treats an `@` as a tag. */
+export async function isTagged(caller: _Caller, id: string): Promise<boolean> {
+  if (!hasTag(id)) return false;
+  const query = { _text: encoded({ kind: "ledger", id, query: "balance" }), _result: () => undefined };
+  try {
+    await performAtomic(caller, [query], {}, true);
+    return true;
+  } catch (error) {
+    if (error instanceof NotCommitted || !(error instanceof HoldfastError)) throw error;
+    return false;
+  }
+}
+
+export function keyWithoutHistory(key: string, id: string): HoldfastError {
+  const message =
+    `the key “${key}” was used on the ledger “${id}”, whose history no longer shows for which call. Nothing more ` +
+    "was charged. Check your own records, and use a new key if this call has not been paid";
+  return new HoldfastError(409, { code: "request-id-conflict", message, id });
+}
+
+export function keyUsedUp(key: string, id: string): HoldfastError {
+  // A lookup cannot tell a fence from a refused settlement.
+  const message = hasTag(id)
+    ? `the key “${key}” was used up on the ledger “${id}”, by a reservation with another first ledger or by a ` +
+      "refused settlement. Nothing more was charged. To retry that call, use its original ledgers, order and " +
+      "options; for a different call, use a new key"
+    : `a refused settlement has used up the key “${key}”, so the call is not paid: use a new key`;
   return new HoldfastError(409, { code: "request-id-conflict", message });
 }
 
@@ -128,13 +158,15 @@ export class _Payment {
     const results = await lookUp(this.caller, ids, `settle:${this.key}`);
     const outcomes = results.map((each) => (each instanceof HoldfastError ? each.code : each));
     const firstOutcome = outcomes[ids.indexOf(first)];
-    if (keyIsUsed.includes(firstOutcome)) return true;
+    // On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.
+    const isInDoubt = firstOutcome === "erased" && (await isTagged(this.caller, first));
+    if (keyIsUsed.includes(firstOutcome) && !isInDoubt) return true;
     for (const [place, id] of ids.entries()) {
       if (!keyIsUsed.includes(outcomes[place]) || this.usedByOtherCalls.has(id)) continue;
       if (await this.isMadeOn(id)) return true;
       this.usedByOtherCalls.add(id);
     }
-    if (firstOutcome === "refused") throw keyUsedUp(this.key);
+    if (firstOutcome === "refused" || isInDoubt) throw keyUsedUp(this.key, first);
     if (outcomes.includes("malformed")) {
       warnOnce("a node of release 0.5", "cannot tell before the work whether a call is paid: upgrade it");
     }
@@ -169,7 +201,7 @@ export class _Payment {
   }
 
   /** Whether it is this call that has used the key on that ledger. */
-  private async isMadeOn(id: string): Promise<boolean> {
+  async isMadeOn(id: string): Promise<boolean> {
     const settled = await this.settlementOn(id);
     if (settled) {
       const isSame = this.isSameCall(id, settled);
@@ -182,9 +214,6 @@ export class _Payment {
       const part = other !== id && (await findSettlement(this.caller, other, isForwarded));
       if (part) return this.compare(other, part.hold, part.estimate);
     }
-    const message =
-      `the key “${this.key}” was used on the ledger “${id}”, whose history no longer shows for which call. ` +
-      "Nothing was charged. To repeat that call, list that ledger first; for a different call, use a new key";
-    throw new HoldfastError(409, { code: "request-id-conflict", message, id });
+    throw keyWithoutHistory(this.key, id);
   }
 }

@@ -4,9 +4,10 @@ import { checkOptions, newKey, warnOnce, within } from "./arguments.js";
 import { performBatch } from "./batches.js";
 import { type Cluster, Entity } from "./entities.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import { fence, ledgersToFence } from "./fences.js";
 import { storableNote } from "./notes.js";
 import type { _CallOptions, SendOptions } from "./options.js";
-import { _Payment, type _ReserveReplies } from "./payments.js";
+import { _Payment, type _ReserveReplies, hasTag } from "./payments.js";
 import type { Prepared, Receipt } from "./results.js";
 import { forgetOldest } from "./retries.js";
 import type { LedgerAlso, LedgerReserveReply, LedgerSettleReply } from "./schemas.js";
@@ -159,6 +160,7 @@ export class LedgerReservation {
   private _cost: _Cost | undefined = undefined;
   private _failure: unknown = undefined;
   private _settlement: _Settlement | undefined = undefined;
+  private _toFence: string[] = [];
   protected readonly _mayBeHeld = new globalThis.Set<string>();
 
   /** @internal */
@@ -377,6 +379,8 @@ export class LedgerReservation {
   /** Returns true once all holds are known to be live, and false if the call is paid already. */
   protected async _holdUnlessPaid(): Promise<boolean> {
     const payment = this._payment();
+    // Even without a key, because the caller may set one during the work.
+    this._toFence = await ledgersToFence(this._cluster._caller, [...this._estimates.keys()]);
     let renewals = 0;
     let reorderings = 0;
     for (;;) {
@@ -521,7 +525,7 @@ export class LedgerReservation {
   /** Whether a settlement has got this error because another reservation has paid for the key. */
   private async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
     // A node says so as soon as another settlement is under way, which may yet be lost or refused.
-    if (error.code === "request-id-conflict") {
+    if (error.code === "request-id-conflict" || (error.code === "erased" && hasTag(this._firstLedger()))) {
       if (await this._isPaid(true)) return true;
       throw new NotCommitted(error.status, { code: error.code, message: otherAttemptFailed });
     }
@@ -536,7 +540,13 @@ export class LedgerReservation {
     if (!first) throw new RangeError("a reservation needs a ledger");
     const also = [...others.map((change) => ({ ...change, hold: this.name })), ...changes];
     const options = { key: `settle:${this._key() ?? this._id}`, waitSeconds: this._waitFor(also) };
-    return () => this._ledger(first.id).settle({ ...shared, by: first.by, also }, options);
+    let unfenced = this._toFence.filter((id) => id !== first.id);
+    const payment = unfenced.length > 0 && this._payment();
+    return async () => {
+      if (payment) await fence(this._cluster._caller, unfenced, options.key, payment);
+      unfenced = [];
+      return this._ledger(first.id).settle({ ...shared, by: first.by, also }, options);
+    };
   }
 
   protected _waitFor(also: object[]): number | undefined {

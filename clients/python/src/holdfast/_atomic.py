@@ -21,6 +21,8 @@ class _AtomicRequest(Generic[_Result]):
         self._caller = caller
         self._requests = list(requests)
         _require("the number of atomic requests", len(self._requests), 1, _ATOMIC_COUNT_MAX)
+        if not all(isinstance(each, Prepared) for each in self._requests):
+            raise TypeError("atomic() takes the results of `prepare`; a command without it is sent by itself")
         if any(each._command and each._command.has_own_key for each in self._requests):
             raise ValueError("one key covers a whole atomic request: pass it to atomic(), and not to a command")
         parts = [json.loads(each._text) for each in self._requests]

@@ -9,7 +9,7 @@ from typing import Any
 from ._atomic import _AtomicRequest
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._notes import _storable_note
-from ._payments import _KEY_IS_USED, _key_paid_another_call, _key_used_up, _look_up, _Payment
+from ._payments import _KEY_IS_USED, _key_paid_another_call, _key_used_up, _key_without_history, _look_up, _Payment
 from ._requests import _EntityRequests, _Preparer
 from ._reservations import _RAN_OUT, _RELEASE_IN_DEFAULT, _RENEWALS_MAX, LedgerReservation
 from ._results import Receipt
@@ -61,25 +61,25 @@ class _AtomicReservation(LedgerReservation):
         paid = await self._ledgers_paid(self._key)
         if not paid or not (payment := self._payment()):
             return False
-        if settled := await payment.settlement_on(paid[0]):
-            is_same = payment.is_same_call(paid[0], settled)
-        else:
-            # Its event was trimmed or erased. The settlement may have committed between two of the first lookups.
-            is_same = len(await self._ledgers_paid(self._key)) == len(self._estimates)
-        if not is_same:
-            raise _key_paid_another_call(self._key, paid[0])
-        return True
+        # The key alone does not show which call has paid. Any ledger that still has the event does.
+        for id in paid:
+            if settled := await payment.settlement_on(id):
+                if not payment.is_same_call(id, settled):
+                    raise _key_paid_another_call(self._key, id)
+                return True
+        raise _key_without_history(self._key, paid[0])
 
     async def _ledgers_paid(self, key: str) -> list[str]:
         ids = list(self._estimates)
+        results = await _look_up(self._caller, ids, self._settlement_key())
         paid = []
-        for id, result in zip(ids, await _look_up(self._caller, ids, self._settlement_key()), strict=True):
+        for id, result in zip(ids, results, strict=True):
             if (result.code if isinstance(result, HoldfastError) else result) in _KEY_IS_USED:
                 paid.append(id)
             elif isinstance(result, HoldfastError):
                 raise result
-            elif result == "refused":
-                raise _key_used_up(key)
+        if not paid and "refused" in results:
+            raise _key_used_up(key, ids[results.index("refused")])
         return paid
 
     def _new_settlement(self, amounts: dict[str, int], shared: dict[str, Any], also: list[Any]) -> dict[str, Any]:

@@ -15,8 +15,9 @@ import operator
 from typing import Any
 
 from ._arguments import _encoded, _log
+from ._atomic import _AtomicRequest
 from ._batches import _perform_batch
-from ._errors import HoldfastError
+from ._errors import HoldfastError, NotCommitted
 from ._results import Prepared
 from ._retries import _Caller
 from ._schemas import LedgerSettled
@@ -39,8 +40,41 @@ async def _look_up(caller: _Caller, ids: list[str], key: str) -> list[str | Hold
     return await _perform_batch(caller, requests, is_urgent=True)
 
 
-def _key_used_up(key: str) -> HoldfastError:
+def _has_tag(id: str) -> bool:
+    return ":@" in f":{id}"
+
+
+async def _is_tagged(caller: _Caller, id: str) -> bool:
+    """Only an atomic request reveals whether the cluster treats an `@` as a tag."""
+    if not _has_tag(id):
+        return False
+    query = Prepared(None, _encoded({"kind": "ledger", "id": id, "query": "balance"}), lambda _: None)
+    try:
+        await _AtomicRequest(caller, [query], None).send(is_urgent=True)
+    except NotCommitted:
+        raise
+    except HoldfastError:
+        return False
+    return True
+
+
+def _key_without_history(key: str, id: str) -> HoldfastError:
+    message = (
+        f"the key {key!r} was used on the ledger {id!r}, whose history no longer shows for which call. Nothing more"
+        " was charged. Check your own records, and use a new key if this call has not been paid"
+    )
+    return HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": id})
+
+
+def _key_used_up(key: str, id: str) -> HoldfastError:
     message = f"a refused settlement has used up the key {key!r}, so the call is not paid: use a new key"
+    if _has_tag(id):
+        # A lookup cannot tell a fence from a refused settlement.
+        message = (
+            f"the key {key!r} was used up on the ledger {id!r}, by a reservation with another first ledger or by a"
+            " refused settlement. Nothing more was charged. To retry that call, use its original ledgers, order and"
+            " options; for a different call, use a new key"
+        )
     return HoldfastError(409, {"code": "request-id-conflict", "message": message})
 
 
@@ -126,15 +160,17 @@ class _Payment:
         results = await _look_up(self._caller, list(self._estimates), f"settle:{self._key}")
         codes = [each.code if isinstance(each, HoldfastError) else each for each in results]
         outcomes = dict(zip(self._estimates, codes, strict=True))
-        if outcomes[first] in _KEY_IS_USED:
+        # On a tagged ledger, the erased command may have been a fence or another call's atomic settlement.
+        is_in_doubt = outcomes[first] == "erased" and await _is_tagged(self._caller, first)
+        if outcomes[first] in _KEY_IS_USED and not is_in_doubt:
             return True
         for id, outcome in outcomes.items():
             if outcome in _KEY_IS_USED and id not in self._used_by_other_calls:
-                if await self._is_made_on(id):
+                if await self.is_made_on(id):
                     return True
                 self._used_by_other_calls.add(id)
-        if outcomes[first] == "refused":
-            raise _key_used_up(self._key)
+        if outcomes[first] == "refused" or is_in_doubt:
+            raise _key_used_up(self._key, first)
         if "malformed" in codes:
             _log.warning("a node of release 0.5 cannot tell before the work whether a call is paid: upgrade it")
         for each in results:
@@ -159,7 +195,7 @@ class _Payment:
         key = f"settle:{self._key}"
         return await _find_settlement(self._caller, id, lambda event: event.get("requestID") == key)
 
-    async def _is_made_on(self, id: str) -> bool:
+    async def is_made_on(self, id: str) -> bool:
         """Whether it is this call that has used the key on that ledger."""
         if settled := await self.settlement_on(id):
             is_same = self.is_same_call(id, settled)
@@ -174,8 +210,4 @@ class _Payment:
         for other in self._estimates:
             if other != id and (settled := await _find_settlement(self._caller, other, is_forwarded)):
                 return self._compare(other, settled["hold"], settled["estimate"])
-        message = (
-            f"the key {self._key!r} was used on the ledger {id!r}, whose history no longer shows for which call."
-            " Nothing was charged. To repeat that call, list that ledger first; for a different call, use a new key"
-        )
-        raise HoldfastError(409, {"code": "request-id-conflict", "message": message, "id": id})
+        raise _key_without_history(self._key, id)

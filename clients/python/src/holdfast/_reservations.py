@@ -15,9 +15,10 @@ from typing import Any, Literal, NotRequired, TypedDict
 from ._arguments import _encoded, _id_text, _log, _require, _whole_number
 from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
+from ._fences import _fence, _ledgers_to_fence
 from ._frozen import _TOO_LATE, _FreezableList, _frozen
 from ._notes import _storable_note
-from ._payments import _Payment
+from ._payments import _has_tag, _Payment
 from ._requests import _EntityRequests, _Preparer
 from ._results import Prepared, Receipt
 from ._retries import _Caller
@@ -70,6 +71,7 @@ class LedgerReservation:
         "_release_in",
         "_settlement",
         "_state",
+        "_to_fence",
         "_wait",
         "name",
         "receipt",
@@ -111,6 +113,7 @@ class LedgerReservation:
         self._note = note
         self._also: list[LedgerAlso] = _FreezableList()
         self._may_be_held: list[str] = []
+        self._to_fence: list[str] = []
         self._settlement: dict[str, Any] = {}
         self._failure: Exception | None = None
         self._is_copied = False
@@ -274,6 +277,8 @@ class LedgerReservation:
     async def _hold_unless_paid(self) -> bool:
         """Returns True once all holds are known to be live, and False if the call is paid already."""
         payment = self._payment()
+        if payment:
+            self._to_fence = await _ledgers_to_fence(self._caller, list(self._estimates))
         renewals = reorderings = 0
         while True:
             first = self._first_ledger()
@@ -378,6 +383,11 @@ class LedgerReservation:
         return self._failure
 
     async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
+        # A reservation that an earlier release has pickled lacks the attribute.
+        others = [id for id in getattr(self, "_to_fence", []) if id != self._first_ledger()]
+        if others and (payment := self._payment()):
+            await _fence(self._caller, others, f"settle:{self._key}", payment)
+            self._to_fence = []
         first = _EntityRequests(self._caller, "ledger", self._first_ledger())
         wait = self._wait if self._settlement["also"] and self._wait else None
         command = first.command(f"settle:{self._key or self._id}")
@@ -395,11 +405,11 @@ class LedgerReservation:
 
     async def _unless_paid(self, error: HoldfastError) -> HoldfastError | None:
         """What a settlement's error comes to; None if another reservation has paid for the key."""
-        if error.code == "erased":
+        if error.code == "erased" and not _has_tag(self._first_ledger()):
             return None
         try:
             # A node says so as soon as another settlement is under way, which may yet be lost or refused.
-            if error.code == "request-id-conflict":
+            if error.code in ("request-id-conflict", "erased"):
                 lost = NotCommitted(error.status, {"code": error.code, "message": _OTHER_ATTEMPT_FAILED})
                 return None if await self._is_paid(if_unknown=True) else lost
             # An attempt with another first ledger may have paid, and so ended this one's holds.
