@@ -82,7 +82,10 @@ package struct EntityWalk {
     }
 
     /// Whether to poll `isWanted` now.
-    package var isCheckDue: Bool { count % Self.rowsPerCheck == 0 }
+    package var isCheckDue: Bool {
+        // For a nonmutating getter, a caller in another module copies the whole walk for each row.
+        mutating get { count % Self.rowsPerCheck == 0 }
+    }
 
     /// - Parameters:
     ///   - isHidden: the entity is in quarantine because its replicas differ.
