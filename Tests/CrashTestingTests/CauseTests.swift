@@ -62,6 +62,16 @@ import Testing
         #expect(cause.contains("1 × 400 malformed"))
     }
 
+    @Test func `many commands with one outcome do not hide those with another`() throws {
+        for number in 0..<10 { post("/v1/entities/counter/c\(number)/add", gets: 504, "") }
+        post(add, gets: 503, error("unavailable"))
+        let cause = try #require(report().likelyCause)
+        let turnedAway = "1 command on counter `rate` was turned away"
+        #expect(cause.observation.contains("9 commands on other entities") && cause.observation.contains(turnedAway))
+        #expect(cause.advice.contains("Derive the key") && cause.advice.contains("report the failure"))
+        #expect(report().workload?.unanswered?.examples.last?.summary.hasPrefix(turnedAway) == true)
+    }
+
     @Test func `the page leads with the cause, and has tables in place of terminal output`() {
         post(add, key: "lost", gets: 504, "")
         post(add, gets: 400, error("malformed"))

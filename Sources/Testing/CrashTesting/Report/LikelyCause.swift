@@ -24,9 +24,12 @@ struct LikelyCause: Encodable, Sendable {
         } else if failure.part == "coverage" {
             observation = "The run has tested too little: \(failure.reason)."
             advice = "No bug was found in your service."
-        } else if let group = workload.unanswered?.groups.first {
-            observation = UnansweredReport.summary(of: group) + "."
-            advice = Self.advice(about: group[0])
+        } else if let stories = workload.unanswered?.stories, !stories.isEmpty {
+            // Only the service knows which of these it has mishandled, so all are named.
+            var given: Set<String> = []
+            observation = stories.map(\.text).joined(separator: " ")
+            advice = stories.map { Self.advice(about: $0.first) }.filter { given.insert($0).inserted }.joined(
+                separator: " ")
         } else {
             observation = "Unknown. The crash test saw no HTTP command that was left without a final response."
             advice =
@@ -37,8 +40,10 @@ struct LikelyCause: Encodable, Sendable {
 
     private static func advice(about entry: UnansweredCommands.Entry) -> String {
         if entry.key == nil { return "Send an idempotency key with each command, or a retry is applied a second time." }
-        if entry.outcome == .notCommitted { return "Retry such a command, or report the failure to your own caller." }
-        return "Such a command counts twice if it is sent again with a new key, and is overlooked if it is treated as "
-            + "failed. Derive the key from the call, and retry with it until you get a final response."
+        if entry.outcome == .notCommitted {
+            return "Retry a command that was turned away, or report the failure to your own caller."
+        }
+        return "A command without a response counts twice if it is sent again with a new key, and is overlooked if it "
+            + "is treated as failed. Derive the key from the call, and retry with it until you get a final response."
     }
 }

@@ -29,9 +29,13 @@ struct UnansweredReport: Encodable, Sendable {
         try Data(bytes).write(to: URL(fileURLWithPath: "\(folder)/\(Self.fileName)"))
     }
 
-    /// The first groups, each with its first commands.
+    /// The first groups and one of each further story, each with its first commands.
     var examples: [(summary: String, commands: [String])] {
-        groups.prefix(Self.groupsShown).map { group in
+        var told: Set<String> = []
+        let shown = groups.enumerated().filter {
+            told.insert(Self.story(of: $1[0], isPlural: true)).inserted || $0 < Self.groupsShown
+        }
+        return shown.map { _, group in
             let commands = group.prefix(Self.commandsShown).map { entry in
                 let name = entry.command + (entry.isAtomic ? " in an atomic request" : "")
                 let key = entry.key.map { ", key \($0)" } ?? ""
@@ -39,6 +43,17 @@ struct UnansweredReport: Encodable, Sendable {
                 return "\(RunClock.timeOfDay(in: entry.sentAt)) \(name)\(key)\(attempts)"
             }
             return (Self.summary(of: group), commands)
+        }
+    }
+
+    /// For each story: its first command, and a text that counts its commands on all entities.
+    var stories: [(first: Entry, text: String)] {
+        var byStory = Dictionary(grouping: commands) { Self.story(of: $0, isPlural: true) }
+        return groups.compactMap { group in
+            guard let all = byStory.removeValue(forKey: Self.story(of: group[0], isPlural: true)) else { return nil }
+            let others = all.count - group.count
+            let rest = others > 0 ? " The same happened to \(counted(others, "command")) on other entities." : ""
+            return (group[0], "\(Self.summary(of: group)).\(rest)")
         }
     }
 
@@ -59,13 +74,13 @@ struct UnansweredReport: Encodable, Sendable {
         return lines.map { Printable.text($0) }
     }
 
-    static func summary(of group: [Entry]) -> String {
+    private static func summary(of group: [Entry]) -> String {
         let story = story(of: group[0], isPlural: group.count > 1)
         return "\(counted(group.count, "command")) on \(group[0].kind) `\(group[0].id)` \(story)"
     }
 
     /// Commands of one entity with the same story; the committed ones first.
-    var groups: [[Entry]] {
+    private var groups: [[Entry]] {
         let groups = Dictionary(grouping: commands) { [$0.kind, $0.id, Self.story(of: $0, isPlural: true)] }
             .values.sorted { ($0[0].sentAt, $0[0].id) < ($1[0].sentAt, $1[0].id) }
         return UnansweredCommands.Outcome.allCases.flatMap { outcome in groups.filter { $0[0].outcome == outcome } }
