@@ -38,7 +38,7 @@ extension EndToEnd {
                 for _ in 0..<2 {
                     let other = try await stage.increment("alice", by: 6, requestID: "r1", at: node)
                     #expect(other.exit == .code(65), "\(other)")
-                    #expect(other.errors.contains("request id"), "\(other)")
+                    #expect(other.errors.contains("idempotency key"), "\(other)")
                     #expect(try await stage.get("alice", at: node).line == "5")
                     node.kill()
                     _ = await node.waitForExit()
