@@ -74,7 +74,11 @@ struct CheckpointSender {
             return nil
         }
         var end = transfer.sent
-        while end < transfer.bytes.count, end - transfer.acknowledged < settings.checkpointWindowBytes {
+        // The limit on copies is checked only between loads, so one load stops at what `CopyBudget` can save up.
+        let burst = max(settings.copyBytesPerSecondMax / 10, 1)
+        while end < transfer.bytes.count, end - transfer.acknowledged < settings.checkpointWindowBytes,
+            end - transfer.sent < burst
+        {
             end += min(max(settings.checkpointPieceBytes, 1), transfer.bytes.count - end)
         }
         transfers[peer]!.sent = end
