@@ -126,6 +126,17 @@ import Testing
         #expect(figures == [-40, 0, -40])
     }
 
+    @Test func `attempts are listed until they end, even if they have expired`() throws {
+        try ledger.send(Ledger.Reserve(hold: "attempt~a~2", by: -1, releaseIn: 1))
+        try ledger.fire("expiry")
+        for name in ["attempt~a~1", "attempt~b~1", "plain"] { try ledger.send(Ledger.Reserve(hold: name, by: -1)) }
+        let list = try ledger.ask(Ledger.Attempts(prefix: "attempt~a~"))
+        #expect(list.held == 3)
+        #expect(list.holds.map(\.hold) == ["attempt~a~2", "attempt~a~1"])
+        try ledger.send(Ledger.Settle(hold: "attempt~a~1", by: -1))
+        #expect(try ledger.ask(Ledger.Attempts()).holds.map(\.hold) == ["attempt~b~1"])
+    }
+
     @Test func `no figure leaves the range of 64 bits`() throws {
         try ledger.send(Ledger.Reserve(hold: "up", by: .max))
         #expect(try refusal(of: Ledger.Add(by: 1)).reason == .overflow)

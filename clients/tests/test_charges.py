@@ -2,6 +2,7 @@
 
 import json
 import threading
+import time
 import uuid
 from pathlib import Path
 from typing import Any
@@ -408,6 +409,42 @@ def test_an_attempt_follows_the_oldest_of_two_that_disagree(clients: Clients, ur
         working.release()
         [name] = [event["data"]["hold"] for event in ledgers.each[0].events() if event["type"] == "settled"]
         assert (f".{position}." in name, ledgers.balances()) == (True, [900, 900, 0])
+
+    clients.each(test)
+
+
+def expired(ledgers: Ledgers, estimates: dict[str, Any]) -> BlockingLedgerReservation:
+    """An attempt that has outlived its holds, and can still settle."""
+    attempt = ledgers.open(estimates)
+    for ledger, id in zip(ledgers.each, (A, B), strict=False):
+        ledger.release({"hold": attempt.name})
+        ledger.reserve({"hold": attempt.name, "by": estimates[id]["by"], "releaseIn": 1})
+    deadline = time.monotonic() + 60
+    while any(ledger.balance()["held"] for ledger in ledgers.each):
+        assert time.monotonic() < deadline, "the holds did not expire"
+        time.sleep(0.1)
+    return attempt
+
+
+def test_a_retry_settles_on_the_same_ledger_as_an_expired_attempt(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        slow = expired(ledgers, AB)
+        slow.also.append({"id": C.replace("@", ledgers.prefix), "by": 1})
+        assert ledgers.run(driver, keyed(BA, cost({A: 1}), also()), RECEIPT) == ["settled", [999, "finished"]]
+        slow.settle()
+        assert (slow.state, ledgers.balances()) == ("duplicate", [999, 900, 1])
+
+    clients.each(test)
+
+
+def test_a_refund_does_not_release_the_expired_holds_of_its_order(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        order = expired(ledgers, ORDER)
+        assert ledgers.run(driver, keyed(REFUND)) == ["settled"]
+        order.settle()
+        assert (order.state, ledgers.balances()) == ("settled", [1000, 1000, 0])
 
     clients.each(test)
 

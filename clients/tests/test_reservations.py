@@ -308,14 +308,29 @@ def test_a_hold_that_may_have_expired_is_renewed_before_the_work(clients: Client
     clients.each(test)
 
 
+def reserved_on_both(exchange: mocks.Exchange) -> None:
+    exchange.send(200, {"results": [{"status": 200, "body": mocks.RECEIPT | {"reply": {"held": 100}}}] * 2})
+
+
+def no_holds(exchange: mocks.Exchange) -> None:
+    exchange.send(200, {"reply": {"holds": []}})
+
+
+def test_an_older_node_is_asked_for_its_open_holds(clients: Clients) -> None:
+    def test(driver: Driver) -> None:
+        answers = [reserved_on_both, error(404, "unknown-query"), no_holds, outcomes("unused", "unused")]
+        found, seen = perform(driver, answers, [reserve("a", "b", key="call")])
+        assert found == [None]
+        assert [each.summary.split()[0] for each in seen] == ["reserve", "attempts", "holds", "look"]
+
+    clients.each(test)
+
+
 @pytest.mark.parametrize(("oldest", "result"), [(701, None), (702, "HoldfastError 409 request-id-conflict")])
 def test_a_settlement_is_found_up_to_the_edge_of_trimmed_history(
     clients: Clients, oldest: int, result: str | None
 ) -> None:
     settled = {"type": "settled", "requestID": "settle:call", "data": {"hold": "h", "estimate": -1}}
-
-    def reserved(exchange: mocks.Exchange) -> None:
-        exchange.send(200, {"results": [{"status": 200, "body": mocks.RECEIPT | {"reply": {"held": 100}}}] * 2})
 
     def history(exchange: mocks.Exchange) -> None:
         if exchange.command == "POST":
@@ -331,7 +346,7 @@ def test_a_settlement_is_found_up_to_the_edge_of_trimmed_history(
 
     def test(driver: Driver) -> None:
         found, seen = perform(
-            driver, [reserved, outcomes("unused", "accepted"), history], [reserve("a", "b", key="call")]
+            driver, [reserved_on_both, no_holds, outcomes("unused", "accepted"), history], [reserve("a", "b", key="call")]
         )
         assert (found, seen[-1].summary) == ([result], "release a b" if result else "events b")
 

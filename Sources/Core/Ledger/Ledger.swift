@@ -16,6 +16,7 @@ public struct Ledger: Entity, AlwaysStorable, Equatable {
     ]
     public static let queries: Queries<Self> = [
         "balance": Balance.self, "holds": OpenHolds.self, "undelivered": UndeliveredChanges.self,
+        "attempts": Attempts.self,
     ]
 
     /// The sum of all that was added and settled.

@@ -41,6 +41,38 @@ extension Ledger {
         }
     }
 
+    /// Replies with up to 1,000 holds named `attempt~CALL~…`, including expired ones, which may still be settled.
+    ///
+    /// A client uses it to find the other attempts of a call, so that all of them settle on the same ledger.
+    public struct Attempts: Query, Hashable {
+        /// Selects the holds whose names begin with this string, such as `attempt~CALL~`.
+        public var prefix: String?
+
+        private static let countMax = 1_000
+
+        /// Asks for the attempts with this prefix, or for all.
+        public init(prefix: String? = nil) { self.prefix = prefix }
+
+        /// The attempts that were found.
+        public struct List: Codable, Hashable, Sendable {
+            /// As in ``Ledger/Figures``.
+            public let balance, held, available: Int64
+            /// The holds, in the order of their expiry.
+            public let holds: [OpenHold]
+        }
+
+        /// - Complexity: compares the prefix with the name of each open or expired hold.
+        public func answer(_ ledger: Ledger) -> List {
+            let holds = [ledger.holds.byName, ledger.expired.byName].joined()
+                .filter { $0.key.hasPrefix(prefix ?? "") && Hold.call(of: $0.key) != nil }
+                .map { OpenHold(hold: $0.key, by: $0.value.by, until: $0.value.until) }
+                .sorted { ($0.until, $0.hold) < ($1.until, $1.hold) }
+            return List(
+                balance: ledger.balance, held: ledger.held, available: ledger.available,
+                holds: Array(holds.prefix(Self.countMax)))
+        }
+    }
+
     /// An amount that is set aside.
     public struct OpenHold: Codable, Hashable, Sendable {
         /// Its name.

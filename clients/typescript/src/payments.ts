@@ -14,7 +14,7 @@ import { performBatch } from "./batches.js";
 import { HoldfastError, NotCommitted } from "./errors.js";
 import { encoded } from "./json.js";
 import type { _Caller } from "./retries.js";
-import type { LedgerHoldsReply, LedgerReserveReply, LedgerSettled } from "./schemas.js";
+import type { LedgerAttemptsReply, LedgerReserveReply, LedgerSettled } from "./schemas.js";
 import { findSettlement, readLedger } from "./settlements.js";
 
 export const keyIsUsed: unknown[] = ["accepted", "request-id-conflict", "erased"];
@@ -135,11 +135,10 @@ export class _Payment {
    */
   async firstLedgersInUse(replies: _ReserveReplies): Promise<string[]> {
     const heldByOthers = (id: string) => Number(replies.get(id)?.held) / Math.abs(this.estimate(id)) - 1;
-    if (this.ledgers.length === 1 || !this.ledgers.some(heldByOthers)) return [];
+    if (this.ledgers.length === 1) return [];
     // Any ledger would do, and this one probably has the shortest list.
     const quietest = this.ledgers.reduce((best, id) => (heldByOthers(id) < heldByOthers(best) ? id : best));
-    const page = await readLedger<LedgerHoldsReply>(this.caller, quietest, `/holds?after=${this.group}`, "reply");
-    const holds = page.holds.filter(({ hold }) => hold.startsWith(this.group));
+    const holds = await this.attemptsOn(quietest);
     for (const name of this.openAttempts.keys()) {
       if (!holds.some(({ hold }) => hold === name)) this.openAttempts.delete(name);
     }
@@ -150,6 +149,17 @@ export class _Payment {
       else if (first) this.chosenByOtherCalls.add(first);
     }
     return [...this.openAttempts.values()];
+  }
+
+  /** Includes expired holds, because their attempts can still settle. */
+  private async attemptsOn(id: string): Promise<LedgerAttemptsReply["holds"]> {
+    const read = (path: string) => readLedger<LedgerAttemptsReply>(this.caller, id, path, "reply");
+    const page = await read(`/attempts?prefix=${this.group}`).catch((error: unknown) => {
+      if (!(error instanceof HoldfastError && error.status === 404)) throw error;
+      // A node older than 0.7.0 can list only the open holds.
+      return read(`/holds?after=${this.group}`);
+    });
+    return page.holds.filter(({ hold }) => hold.startsWith(this.group));
   }
 
   /** Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers. */

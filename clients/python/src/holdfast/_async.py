@@ -45,6 +45,8 @@ from ._schemas import (
     LedgerAdd,
     LedgerAdded,
     LedgerAddReply,
+    LedgerAttempts,
+    LedgerAttemptsReply,
     LedgerBalanceReply,
     LedgerEvent,
     LedgerEventExpired,
@@ -286,6 +288,10 @@ class AsyncLedger(AsyncEntity[LedgerState]):
         self, body: LedgerUndelivered | None = None, *, is_local: bool = False
     ) -> LedgerUndeliveredReply:
         reply: LedgerUndeliveredReply = await self._requests.ask("undelivered", body, is_local)
+        return reply
+
+    async def attempts(self, body: LedgerAttempts | None = None, *, is_local: bool = False) -> LedgerAttemptsReply:
+        reply: LedgerAttemptsReply = await self._requests.ask("attempts", body, is_local)
         return reply
 
 

@@ -138,13 +138,10 @@ class _Payment:
         if len(self.ledgers) == 1:
             return []
         held_by_others = {id: replies[id]["held"] / abs(int(by)) - 1 for id, by in self._estimates.items()}
-        if not any(held_by_others.values()):
-            return []
         # Any ledger would do, and this one probably has the shortest list.
         quietest = min(held_by_others, key=held_by_others.__getitem__)
-        page = await _read_ledger(self._caller, quietest, f"/holds?after={self._group}", "reply")
         by_position = {str(position): id for position, id in enumerate(self.ledgers)}
-        holds = {each["hold"]: each for each in page["holds"] if each["hold"].startswith(self._group)}
+        holds = {each["hold"]: each for each in await self._attempts_on(quietest)}
         self._open_attempts = {hold: first for hold, first in self._open_attempts.items() if hold in holds}
         for each in sorted(holds.values(), key=operator.itemgetter("until")):
             is_same = self._compare(quietest, each["hold"], each["by"])
@@ -154,6 +151,17 @@ class _Payment:
             elif first:
                 self._chosen_by_other_calls.add(first)
         return list(self._open_attempts.values())
+
+    async def _attempts_on(self, id: str) -> list[Any]:
+        """Includes expired holds, because their attempts can still settle."""
+        try:
+            page = await _read_ledger(self._caller, id, f"/attempts?prefix={self._group}", "reply")
+        except HoldfastError as error:
+            if error.status != 404:
+                raise
+            # A node older than 0.7.0 can list only the open holds.
+            page = await _read_ledger(self._caller, id, f"/holds?after={self._group}", "reply")
+        return [each for each in page["holds"] if each["hold"].startswith(self._group)]
 
     async def is_made(self, first: str, if_unknown: bool = False) -> bool:
         """Whether the key is used on the first ledger, or on another one by a settlement of the same ledgers."""
