@@ -16,6 +16,8 @@ import type {
   CounterState,
   LedgerAdd,
   LedgerAddReply,
+  LedgerAttempts,
+  LedgerAttemptsReply,
   LedgerBalanceReply,
   LedgerEvent,
   LedgerHolds,
@@ -92,6 +94,9 @@ export class Ledger extends Entity<LedgerState> {
   undelivered(body: LedgerUndelivered = {}, options: AskOptions = {}): Promise<LedgerUndeliveredReply> {
     return this._ask("undelivered", body, options);
   }
+  attempts(body: LedgerAttempts = {}, options: AskOptions = {}): Promise<LedgerAttemptsReply> {
+    return this._ask("attempts", body, options);
+  }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
@@ -102,6 +107,7 @@ export class Ledger extends Entity<LedgerState> {
       balance: (body: Record<string, never> = {}) => this._prepareQuery<LedgerBalanceReply>("balance", body),
       holds: (body: LedgerHolds = {}) => this._prepareQuery<LedgerHoldsReply>("holds", body),
       undelivered: (body: LedgerUndelivered = {}) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", body),
+      attempts: (body: LedgerAttempts = {}) => this._prepareQuery<LedgerAttemptsReply>("attempts", body),
     };
   }
   /** Its events up to now, after a revision or from the first one on. */

@@ -266,6 +266,23 @@ export interface LedgerUndeliveredReply {
   complete: boolean;
 }
 
+export interface LedgerAttempts {
+  prefix?: string | null;
+}
+
+export interface LedgerAttemptsReplyHold {
+  hold: string;
+  by: number;
+  until: number;
+}
+
+export interface LedgerAttemptsReply {
+  balance: number;
+  held: number;
+  available: number;
+  holds: Array<LedgerAttemptsReplyHold>;
+}
+
 export interface _Refusals {
   "counter": {
     "increment": CounterRefusal;

@@ -30,6 +30,8 @@ from ._schemas import (
     LedgerAdd,
     LedgerAdded,
     LedgerAddReply,
+    LedgerAttempts,
+    LedgerAttemptsReply,
     LedgerBalanceReply,
     LedgerEvent,
     LedgerEventExpired,
@@ -148,6 +150,9 @@ class _LedgerPreparer(_Preparer):
     def undelivered(self, body: LedgerUndelivered | None = None) -> Prepared[LedgerUndeliveredReply]:
         return self._ask("undelivered", body)
 
+    def attempts(self, body: LedgerAttempts | None = None) -> Prepared[LedgerAttemptsReply]:
+        return self._ask("attempts", body)
+
 
 class Ledger(Entity[LedgerState]):
     """One entity of the kind `ledger`."""
@@ -210,6 +215,10 @@ class Ledger(Entity[LedgerState]):
 
     def undelivered(self, body: LedgerUndelivered | None = None, *, is_local: bool = False) -> LedgerUndeliveredReply:
         reply: LedgerUndeliveredReply = self._ask("undelivered", body, is_local)
+        return reply
+
+    def attempts(self, body: LedgerAttempts | None = None, *, is_local: bool = False) -> LedgerAttemptsReply:
+        reply: LedgerAttemptsReply = self._ask("attempts", body, is_local)
         return reply
 
 

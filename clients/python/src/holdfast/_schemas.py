@@ -279,3 +279,20 @@ class LedgerUndeliveredReply(TypedDict):
     available: int
     undelivered: list[LedgerUndeliveredReplyUndelivered]
     complete: bool
+
+
+class LedgerAttempts(TypedDict):
+    prefix: NotRequired[str | None]
+
+
+class LedgerAttemptsReplyHold(TypedDict):
+    hold: str
+    by: int
+    until: int
+
+
+class LedgerAttemptsReply(TypedDict):
+    balance: int
+    held: int
+    available: int
+    holds: list[LedgerAttemptsReplyHold]
