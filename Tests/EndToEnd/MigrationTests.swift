@@ -177,7 +177,7 @@ extension EndToEnd {
         @Test(arguments: ["nodes", "backup", "export.jsonl", "archive"])
         func `data with atomic requests keeps its tags, balances and keys`(source: String) async throws {
             try await Stage.run { stage in
-                try await unpack("atomic-3", on: stage)
+                try await unpack("0.7.0-3", on: stage)
                 let clock = try clockAnHourAfterRecording(on: stage)
                 let tags = ["--tagged-kinds", "counter"]
                 var nodes: [ChildNode] = []
