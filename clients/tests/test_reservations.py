@@ -345,9 +345,8 @@ def test_a_settlement_is_found_up_to_the_edge_of_trimmed_history(
         return exchange.send(200, {"events": events})
 
     def test(driver: Driver) -> None:
-        found, seen = perform(
-            driver, [reserved_on_both, no_holds, outcomes("unused", "accepted"), history], [reserve("a", "b", key="call")]
-        )
+        answers = [reserved_on_both, no_holds, outcomes("unused", "accepted"), history]
+        found, seen = perform(driver, answers, [reserve("a", "b", key="call")])
         assert (found, seen[-1].summary) == ([result], "release a b" if result else "events b")
 
     clients.each(test)
