@@ -132,8 +132,8 @@ let package = Package(
         .module(
             "Nodes/Node",
             core(
-                "CHoldfastFork", "CHoldfastPlatform", "HoldfastClient", "HoldfastJournal", "HoldfastQueries",
-                "HoldfastSchemas",
+                "CHoldfastFork", "CHoldfastPlatform", "HoldfastClient", "HoldfastJournal", "HoldfastLedger",
+                "HoldfastQueries", "HoldfastSchemas",
                 "HoldfastTestSwitches", "HoldfastTransport", .coreMetrics, .logging, .nioCore, .nioPosix,
                 .serviceLifecycle, .tracing)
         ),
@@ -311,8 +311,8 @@ let package = Package(
         .suite(
             "NodeTests",
             core(
-                "Holdfast", "HoldfastJournal", "HoldfastSchemas", "HoldfastTransport", .inMemoryLogging, .logging,
-                .nioCore, .nioEmbedded, .nioPosix, .serviceLifecycle)),
+                "Holdfast", "HoldfastJournal", "HoldfastLedger", "HoldfastSchemas", "HoldfastTransport",
+                .inMemoryLogging, .logging, .nioCore, .nioEmbedded, .nioPosix, .serviceLifecycle)),
         .suite("LinearizabilityTests", ["HoldfastLinearizability", "HoldfastPrimitives"]),
         .suite(
             "OperationsTests",

@@ -32,14 +32,4 @@ import Testing
         let changes = steps.filter { watch.update(isMissing: $1, now: at($0), timeout: .milliseconds(5)) }
         #expect(changes.map(\.0) == [10, 12] && !watch.isLost)
     }
-
-    @Test(arguments: [(10_999, true), (11_000, false)] as [(Int64, Bool)])
-    func `the loss of a replaced owner matters for ten seconds`(time: Int64, matters: Bool) {
-        var owner = FormerOwner()
-        owner.followed(NodeID(2), now: at(0))
-        #expect(owner.replaced(now: at(1_000)) == NodeID(2))
-        owner.noteLoss(of: NodeID(3), leader: NodeID(1), now: at(time))
-        owner.noteLoss(of: NodeID(2), leader: NodeID(1), now: at(time))
-        #expect(owner.lost == (matters ? NodeID(2) : nil))
-    }
 }

@@ -8,8 +8,8 @@ import Testing
 
 @testable import HoldfastEngine
 
-/// Some clients, as over HTTP, do not say that they retry after a crash. Their command must not crash the next owner as
-/// well (hazard trapping-code).
+/// What was in flight when a process was lost must not crash the next one (hazard trapping-code), and nothing else may
+/// cost a fork.
 @Suite(.queued) struct SuspectTests {
     private func command(_ key: String?, _ attempt: Attempt = .first, by: Int = 1) -> Request {
         .command(
@@ -74,35 +74,132 @@ import Testing
         #expect(node.responses[later] != nil)
     }
 
-    @Test(arguments: [(400, 0), (2_000, 1)])
-    func `an owner that may have been replaced during a pause tries requests first`(pause: Int64, trials: Int) throws {
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
-        let owner = try #require(cluster.engines.first { $0.replica(GroupID(1))?.servingTerm != nil })
-        owner.beginTurn(now: cluster.now + .milliseconds(pause), wall: owner.wall)
-        owner.tick()
-        cluster.ask(command("k"), at: owner.node)
-        var outputs = EngineOutputs()
-        owner.flush(into: &outputs)
-        #expect(outputs.trials.count == trials)
+    private func leader(of cluster: ThreeEngines) throws -> Engine {
+        try #require(cluster.running.first { $0.replica(GroupID(1))?.servingTerm != nil })
     }
 
-    @Test func `an owner that is elected before its predecessor counts as lost tries requests first`() throws {
-        var settings = EngineSettings()
-        (settings.raft.heartbeatInterval, settings.raft.electionTimeout) = (.milliseconds(50), .milliseconds(200))
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1, settings: settings)
-        let isOwner = { (engine: Engine) in engine.replica(GroupID(1))?.servingTerm != nil }
-        let silent = try #require(cluster.engines.first(where: isOwner)).node
-        // An idle shard would wait for the owner to count as lost.
-        cluster.ask(command("wakes"), at: silent)
+    /// A cluster in which all trials are survived, and whose processes are no longer new.
+    private func settledCluster(_ runtime: KindRuntime = KindRuntime(Counter.self)) throws -> ThreeEngines {
+        let cluster = try ThreeEngines(runtime, shards: 1)
+        cluster.performs = { engine, outputs in
+            for run in outputs.trials { engine.tried(run, .survived) }
+            return !outputs.trials.isEmpty
+        }
+        try cluster.pass(.seconds(31))
+        return cluster
+    }
+
+    /// Sends the request to the leader, and returns the number of forks that it causes.
+    private func trials(for request: Request, in cluster: ThreeEngines) throws -> UInt64 {
+        let leader = try leader(of: cluster)
+        let before = leader.tally.trials
+        let token = cluster.ask(request, at: leader.node)
         try cluster.deliver()
-        cluster.loses = { sender, _ in sender == silent }
-        try cluster.pass(.milliseconds(550))
-        let owner = try #require(cluster.engines.first { $0.node != silent && isOwner($0) })
-        try #require(owner.peers.isInReach(silent))
-        cluster.ask(command("k"), at: owner.node)
-        var outputs = EngineOutputs()
-        owner.flush(into: &outputs)
-        #expect(outputs.trials.count == 1)
+        if case .failed(let failure) = try #require(cluster.responses[token]) { Issue.record("\(failure)") }
+        return leader.tally.trials - before
+    }
+
+    @Test func `a leader that was paused or slow does not fork, even for a flagged retry`() throws {
+        let cluster = try settledCluster()
+        let leader = try leader(of: cluster)
+        leader.beginTurn(now: cluster.now + .seconds(2), wall: leader.wall)
+        leader.tick()
+        #expect(try trials(for: command("new"), in: cluster) == 0)
+        #expect(try trials(for: command("retry", .afterLoss), in: cluster) == 0)
+        #expect(try trials(for: query("balance", .afterLoss), in: cluster) == 0)
+    }
+
+    @Test func `after a leader is killed, only flagged retries are tried, and only for a while`() throws {
+        let cluster = try settledCluster()
+        cluster.kill(try leader(of: cluster).node.rawValue)
+        try cluster.pass(.seconds(2))
+        #expect(try trials(for: command("new"), in: cluster) == 0)
+        #expect(try trials(for: query("balance", .first, .local), in: cluster) == 0)
+        #expect(try trials(for: command("retry", .afterLoss, by: 2), in: cluster) == 1)
+        #expect(try trials(for: query("balance", .afterLoss), in: cluster) == 1)
+        try cluster.pass(.seconds(30))
+        #expect(try trials(for: command("late", .afterLoss, by: 3), in: cluster) == 0)
+    }
+
+    @Test func `the loss of a node causes no trial of a built-in kind`() throws {
+        var runtime = KindRuntime(Counter.self)
+        runtime.isBuiltIn = true
+        let cluster = try settledCluster(runtime)
+        let lost = try leader(of: cluster).node
+        for engine in cluster.engines where engine.node != lost { cluster.ask(command("forwarded"), at: engine.node) }
+        cluster.kill(lost.rawValue)
+        try cluster.pass(.seconds(2))
+        var frame = ByteWriter(reserving: 64)
+        frame.write(PeerMessage.crashNotice(.started(last: try execution(query()))))
+        try leader(of: cluster).received(frame.bytes, from: lost)
+        for request in [command("forwarded"), command("retry", .afterLoss), query(), query("balance", .afterLoss)] {
+            #expect(try trials(for: request, in: cluster) == 0)
+        }
+    }
+
+    @Test(arguments: [(Int64(1), UInt64(1)), (5, 0)])
+    func `a timer is tried if it was due before the failover`(expiresIn: Int64, trials: UInt64) throws {
+        let cluster = try settledCluster()
+        let add = EntityCommand(
+            kind: Counter.kind, entity: Array("a".utf8), name: "add",
+            payload: Array(#"{"by":1,"expiresIn":\#(expiresIn)}"#.utf8), request: nil)
+        #expect(try self.trials(for: .command(add), in: cluster) == 0)
+        try cluster.pass(.milliseconds(950))
+        cluster.kill(try leader(of: cluster).node.rawValue)
+        // The survivors cannot elect a leader before the earlier timer is due.
+        cluster.loses = { _, _ in true }
+        try cluster.pass(.milliseconds(200))
+        cluster.loses = { _, _ in false }
+        try cluster.pass(.seconds(6))
+        #expect(try leader(of: cluster).openWork.isEmpty)
+        #expect(try leader(of: cluster).tally.trials == trials)
+    }
+
+    @Test func `a forwarded request is no longer flagged once another leader has responded to it`() throws {
+        let cluster = try settledCluster()
+        let lost = try leader(of: cluster).node
+        for engine in cluster.engines where engine.node != lost { cluster.ask(command(nil), at: engine.node) }
+        cluster.kill(lost.rawValue)
+        try cluster.pass(.seconds(2))
+        let leader = try leader(of: cluster)
+        let follower = try #require(cluster.running.first { $0 !== leader })
+        for _ in 0..<5 {
+            cluster.ask(command(nil), at: follower.node)
+            try cluster.deliver()
+        }
+        #expect(leader.tally.trials == 1)
+    }
+
+    @Test(arguments: [Attempt.first, .afterLoss])
+    func `the load of a state is tried if a flagged retry needs it`(attempt: Attempt) throws {
+        var settings = EngineSettings()
+        settings.shard.cleanEntitiesMax = 1
+        settings.checkpointInterval = .milliseconds(100)
+        let node = try LoneNode(settings: settings)
+        let replica = try #require(node.engine.replica(GroupID(1)))
+        for entity in ["a", "b", "c"] {
+            _ = node.ask(
+                .command(
+                    EntityCommand(
+                        kind: Counter.kind, entity: Array(entity.utf8), name: "increment",
+                        payload: Array(#"{"by":1}"#.utf8), request: nil)))
+            try node.pass(.seconds(1)) { replica.checkpoints.written == replica.applied }
+        }
+        node.trialsTakeTime = true
+        _ = node.ask(query("balance", attempt))
+        let tried = node.engine.execution(0, of: TrialRun(count: 1, isAlone: false))
+        #expect(tried?.step == (attempt == .afterLoss ? .load : nil))
+    }
+
+    @Test func `a request without a flag is tried if a copy has just crashed in an equal one`() throws {
+        let node = try LoneNode()
+        node.trialsTakeTime = true
+        _ = node.ask(command("first", .afterLoss))
+        let equal = node.ask(command("second"))
+        node.endTrial(.ended(after: 0, isProof: true))
+        #expect(node.responses[equal] == nil)
+        for _ in 0..<10 where node.onTrial != nil { node.endTrial(.ended(after: 0, isProof: true)) }
+        #expect(isFatal(node.responses[equal]))
     }
 
     private func query(
@@ -246,51 +343,16 @@ import Testing
         #expect(node.onTrial == 1)
     }
 
-    @Test func `a local read gets one trial while a lost peer has not reported its last execution`() throws {
-        let node = try LoneNode()
-        node.trialsTakeTime = true
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
-        node.turn { $0.peerDisconnected(NodeID(2)) }
-        _ = node.ask(query("balance", .first, .local))
-        #expect(node.onTrial == 1)
-        node.endTrial()
-        _ = node.ask(query("balance", .first, .local))
-        #expect(node.onTrial == nil, "what has survived is not tried again")
-        _ = node.ask(query("", .first, .local))
-        #expect(node.onTrial == 1)
-        node.endTrial()
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 2, version: 2) }
-        var frame = ByteWriter(reserving: 64)
-        frame.write(PeerMessage.crashNotice(.started(last: nil)))
-        try node.engine.received(frame.bytes, from: NodeID(2))
-        _ = node.ask(query("other", .first, .local))
-        #expect(node.onTrial == nil)
-    }
-
-    @Test(arguments: [UInt64(1), 2])
-    func
-        `trials continue until a restarted peer reports its last execution, however often it connects`(
-            start: UInt64
-        ) throws
-    {
-        let node = try LoneNode()
-        node.trialsTakeTime = true
-        node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
-        node.turn { $0.peerDisconnected(NodeID(2)) }
-        for _ in 0..<2 { node.turn { $0.peerConnected(NodeID(2), startCounter: start, version: 2) } }
-        _ = node.ask(query("balance", .first, .local))
-        #expect(node.onTrial == (start == 1 ? nil : 1))
-    }
-
     @Test func `a process that stopped cleanly causes no trials`() throws {
         let node = try LoneNode()
+        node.turn(after: .seconds(31)) { $0.tick() }
         node.trialsTakeTime = true
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: 2) }
         var frame = ByteWriter(reserving: 64)
         frame.write(PeerMessage.crashNotice(.leaving))
         try node.engine.received(frame.bytes, from: NodeID(2))
         node.turn { $0.peerDisconnected(NodeID(2)) }
-        _ = node.ask(query("balance", .first, .local))
+        _ = node.ask(query("balance", .afterLoss, .local))
         #expect(node.onTrial == nil)
     }
 

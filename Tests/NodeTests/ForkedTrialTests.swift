@@ -1,5 +1,9 @@
 import Foundation
 import HoldfastEngine
+import HoldfastEntities
+import HoldfastLedger
+import HoldfastPrimitives
+import HoldfastShards
 import Synchronization
 import TestSupport
 import Testing
@@ -23,6 +27,26 @@ import Testing
 
     @Test func `a crash in the fork spares this process, and is reported with its position`() {
         #expect(dryRun(5) { number in if number == 3 { raise(SIGTRAP) } } == .ended(after: 3, isProof: true))
+    }
+
+    @Test func `forks take a twentieth of the time, and a pause during one does not postpone the next for long`() {
+        var budget = ForkBudget()
+        let start = Instant(nanoseconds: 1_000)
+        #expect(budget.delay(now: start) == nil)
+        budget.forked(from: start, to: start + .milliseconds(10))
+        #expect(budget.delay(now: start + .milliseconds(150)) == .milliseconds(50))
+        #expect(budget.delay(now: start + .milliseconds(200)) == nil)
+        budget.forked(from: start, to: start + .seconds(60))
+        #expect(budget.delay(now: start + .seconds(62)) == nil)
+    }
+
+    @Test func `a kind is built in because of its type, not its name`() {
+        struct OwnLedger: Entity {
+            static let kind = Ledger.kind
+            func apply(_: Never) {}
+        }
+        let runtimes = KindRuntime.withForms([Counter.self, Ledger.self, OwnLedger.self])
+        #expect(runtimes.map(\.isBuiltIn) == [true, true, false])
     }
 
     @Test func `changes in the fork do not affect this process`() {

@@ -31,17 +31,6 @@ import Testing
         #expect(try leader.send(afterLoss(.request(1))) == .done(first))
     }
 
-    @Test func `a command that a lost process may have executed gets a trial, whatever its caller says`() throws {
-        var leader = try Leader()
-        var command = CommandRequest.increment(by: 10, .request(1))
-        command.isDoubtful = true
-        #expect(try leader.send(command) == .mustBeTried)
-        let reply = try #require(
-            try leader.run(command, trial: .fatal), "the refusal of a fatal command was not recorded")
-        #expect(reply.outcome.isFatal)
-        #expect(try leader.send(.increment(by: 10, .request(1))) == .done(reply))
-    }
-
     @Test func `a state that crashes the process that loads it quarantines its entity unread, and the shard goes on`()
         throws
     {

@@ -161,6 +161,7 @@ public final class Engine {
             firstID: settings.broken.contains(.reuseForwardNumbers) ? 1 : identity.starts.count << 40 | 1)
         addressBook = AddressBook(recovery.peers, broken: settings.broken)
         for runtime in runtimes { self.runtimes[runtime.name] = runtime }
+        crashGuard.builtInKinds = Set(runtimes.filter(\.isBuiltIn).map(\.name))
         for group in recovery.groups { start(group) }
         membership.restored(through: directoryReplica?.raft.lastIndex ?? .zero)
         directoryChanged()
@@ -259,6 +260,7 @@ extension Engine {
     public func register(_ runtime: KindRuntime) {
         guard runtimes[runtime.name] == nil else { return }
         runtimes[runtime.name] = runtime
+        if runtime.isBuiltIn { crashGuard.builtInKinds.insert(runtime.name) }
         broadcast(.kinds(ownKinds))
         for replica in replicas where replica.directory == nil && replica.kind == runtime.name {
             replica.shard!.begin(runtime)
@@ -305,7 +307,6 @@ extension Engine {
             // The first gap is the time that recovery took, not a pause.
             if hasTicked { notice("the process was paused for \(gap.milliseconds) ms") }
             resume()
-            doubtOwnership(afterPauseOf: gap)
         }
         hasTicked = true
         let swept = groups.sweep()

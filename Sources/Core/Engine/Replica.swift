@@ -99,10 +99,8 @@ final class Replica {
         @exclusivity(unchecked)
     #endif
     var majority = MajorityWatch()
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var formerOwner = FormerOwner()
+    /// The shard's time when this node became its leader, if that followed the loss of a peer.
+    var failoverTime: WallTime?
 
     init(group: GroupID, tally: KindCounters, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
         self.group = group

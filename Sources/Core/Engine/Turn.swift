@@ -285,9 +285,8 @@ extension Engine {
             // While this node led, the directory may have recorded that the group went on without it.
             membership.isFollowDue = true
         }
-        if let leader = replica.raft.leader, leader != node { replica.formerOwner.followed(leader, now: now) }
         if isServing, replica.servingTerm == nil, !replica.isShard || !needsMigration {
-            replaceOwner(of: replica)
+            replica.failoverTime = crashGuard.hasJustLostPeer(now: now) ? time : nil
             replica.servingTerm = replica.raft.term
             replica.isReportDue = true
             tally.leadershipsGained += 1

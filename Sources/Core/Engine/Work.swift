@@ -68,7 +68,8 @@ extension Engine {
         // An earlier attempt may be under way, from this owner or the previous one.
         var command = EntityCommand(
             kind: message.kind, entity: Array(message.id.utf8), name: message.command, payload: message.payload.bytes,
-            request: .session(replica.shard!.request(for: item, message, from: shard)), attempt: .again)
+            request: .session(replica.shard!.request(for: item, message, from: shard)),
+            attempt: wasInFlightAtFailover(item, in: replica) ? .afterLoss : .again)
         // Without the sender's id: the receiver records it, and an erasure of the sender would not find it there.
         command.caller = "\(replica.kind)/"
         command.previousMessage = replica.shard!.predecessor(of: item.id)
@@ -86,10 +87,17 @@ extension Engine {
     }
 
     private func request(_ command: EntityCommand, completing item: WorkItem, in replica: Replica) -> OpenRequest {
+        var command = command
+        if wasInFlightAtFailover(item, in: replica) { command.attempt = .afterLoss }
         var pending = OpenRequest(
             request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), arrived: now)
         pending.work = item.id
         return pending
+    }
+
+    /// Whether a lost leader may have been deciding the item. It has no caller who could flag its retry.
+    private func wasInFlightAtFailover(_ item: WorkItem, in replica: Replica) -> Bool {
+        replica.failoverTime.map { item.due ?? item.since < $0.milliseconds } ?? false
     }
 
     /// Decides the overdue ones of `Entity.timersBeforeCommands`, ahead of all requests that wait for the entity.

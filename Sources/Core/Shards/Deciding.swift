@@ -18,8 +18,6 @@ public struct CommandRequest: Hashable, Sendable {
     public var attempt: Attempt
     /// The entity's expected revision; nil for any. Not part of the fingerprint.
     public var expectedRevision: Optional<UInt64>
-    /// Whether it may have reached a process that was then lost.
-    public var isDoubtful = false
     /// The caller, if known.
     public var caller: Optional<String>
     /// The caller's span, if it traces.
@@ -98,9 +96,7 @@ extension ShardMachine {
                     return .answer(Answer(outcome: .null(), revision: revision), after: commitBarrier(position))
                 }
                 let isExpected = command.expectedRevision == nil || command.expectedRevision == revision
-                if command.attempt == .afterLoss || command.isDoubtful, trial == .none, isExpected {
-                    return .mustBeTried
-                }
+                if command.attempt == .afterLoss, trial == .none, isExpected { return .mustBeTried }
                 return try decide(
                     command, fingerprint, at: position, value: value, revision: revision, salt: salt, trial,
                     floor: floor)

@@ -68,7 +68,7 @@ extension ShardMachine {
             return try stage([(step, .unchanged(.mismatch(expected: expected, revision: step.revision), []))])
         }
         if trial == .fatal { return try stage([(steps[0], .unchanged(.fatal, []))]) }
-        if trial == .none, commands[0].attempt == .afterLoss || commands[0].isDoubtful { return .mustBeTried }
+        if trial == .none, commands[0].attempt == .afterLoss { return .mustBeTried }
 
         // All commands are decided first, so that a malformed one is rejected before a refusal uses up the key.
         var decisions: [(step: Step, decision: UnappliedDecision)] = []

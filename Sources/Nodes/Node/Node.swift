@@ -275,7 +275,7 @@ public final class Node: ClusterAccess, Service {
                 "the archive may lack the last commands; they stay in the journals until an archiver has stored them",
                 metadata: ["shards": "\(shards)", "reason": "\(obstacle ?? "commands came after its last round")"])
         }
-        // Announces an orderly shutdown, so that the peers do not suspect the last commands of a crash.
+        // Announces an orderly shutdown, so that the peers do not take it for a crash.
         try? await onLoop { $0.turn { $0.announceExit() } }
     }
 

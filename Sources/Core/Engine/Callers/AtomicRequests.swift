@@ -35,7 +35,10 @@ extension Engine {
         crashGuard.groupsWithPins.insert(replica.group)
         let loads = replica.shard!.loadsForAtomicRequest(to: request.parts.map(\.entity), key: pending.request.key)
         guard let first = loads.first else { return true }
-        for load in loads { want(load, replica) }
+        for load in loads {
+            screen(load, for: pending, replica)
+            want(load, replica)
+        }
         var pending = pending
         pending.atomic = request
         // Results are accepted in this order, so the request pins each one before the next can evict it.
@@ -63,7 +66,7 @@ extension Engine {
                 return reject(pending, disk.isImpaired ? disk.failure : .overloaded)
             }
         }
-        let commands = request.commands(like: screen(envelope, pending, replica))
+        let commands = request.commands(like: screen(envelope, work: pending.work))
         switch try submission(of: commands, sentAs: envelope, pending, replica) {
         case .propose where disk.isImpaired: reject(pending, disk.failure)
         case .propose(let records): propose(records, of: request, pending, replica)
@@ -72,7 +75,7 @@ extension Engine {
             replica.tally.counts.refused += 1
             respondOnceConfirmed(
                 refusal(outcome, at: position, of: request).encoded, after: after, for: pending, in: replica)
-        case .mustBeTried: test(pending, Execution(envelope), isKnown: commands[0].attempt == .afterLoss, in: replica)
+        case .mustBeTried: test(pending, Execution(envelope), in: replica)
         }
     }
 
@@ -213,7 +216,7 @@ extension Engine {
     func dryRunAtomic(_ envelope: Request, in replica: Replica) {
         guard let request = try? AtomicRequest(envelope) else { return }
         if case .command(let command) = envelope {
-            for part in request.commands(like: shardRequest(command, work: nil)) { replica.shard?.dryRun(part) }
+            for part in request.commands(like: screen(command, work: nil)) { replica.shard?.dryRun(part) }
         } else {
             for part in request.parts {
                 replica.shard?.dryRun(

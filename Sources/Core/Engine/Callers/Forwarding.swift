@@ -218,6 +218,8 @@ extension Engine {
                 let item = forwarded.take(id)
             else { continue }
             tally.rerouted += 1
+            // The flag lasts for only one attempt, which may find no leader.
+            if attempt == .afterLoss { crashGuard.lost(item.request, now: now) }
             var origin = item.origin
             origin.reroutes += 1
             if item.isCommand { origin.isDoubtful = !settings.broken.contains(.trustAfterReroute) }
@@ -228,8 +230,12 @@ extension Engine {
     func forwardedReply(_ id: UInt64, _ response: Response, from peer: NodeID) {
         // Checked before it is removed: only the node that has the request may answer.
         guard forwarded[id]?.to == peer, let item = forwarded.take(id) else { return }
-        if case .failed(let failed) = response, [.unavailable, .noMajority].contains(failed.failure.code) {
-            router.missed(item.group, at: peer, now: now)
+        if case .failed(let failed) = response {
+            if [.unavailable, .noMajority].contains(failed.failure.code) {
+                router.missed(item.group, at: peer, now: now)
+            }
+        } else {
+            crashGuard.survived(item.request)
         }
         respond(to: item.origin, response)
     }

@@ -99,7 +99,7 @@ extension Engine {
             if waitBehindTrial(pending, in: replica) { return }
             return reject(pending, disk.isImpaired ? disk.failure : .overloaded)
         }
-        let request = screen(command, pending, replica)
+        let request = screen(command, work: pending.work)
         let span = command.traceparent.flatMap { spans?.start("decide", $0) }
         crashGuard.willRun(command)
         let submission = replica.shard!.submit(
@@ -135,7 +135,7 @@ extension Engine {
             respond(to: pending.origin, committed(stored, in: replica).replayed(pending.request.hasKey))
         case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
-        case .mustBeTried: test(pending, Execution(command), isKnown: request.attempt == .afterLoss, in: replica)
+        case .mustBeTried: test(pending, Execution(command), in: replica)
         case .reject(let failure):
             replica.tally.counts.rejected += 1
             if failure.code == .quarantined { noteQuarantine(of: command.entity, failure.message, replica) }
@@ -262,6 +262,7 @@ extension Engine {
             }
         }
         pending.wasParked = true
+        screen(load, for: pending, replica)
         want(load, replica)
         replica.callers.park(pending, until: load, isOrdered: pending.request.orderedEntity != nil)
     }

@@ -1,4 +1,3 @@
-internal import DequeModule
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
@@ -6,17 +5,25 @@ internal import HoldfastShards
 /// Keeps application code that crashes one process from crashing the next one as well (hazard trapping-code).
 ///
 /// A command, a query or the load of a state may trap, or never return. That ends the process, another node takes over
-/// its shards, and the callers repeat their requests there. So what a lost process was executing, or may have been, first
-/// runs in a forked copy of this process: a *trial*. It is refused for good only on proof: two copies trapped in it, the
-/// second of which ran nothing else. Without proof it is tried again, and then refused as *not committed* (hazard
-/// weak-evidence).
+/// its shards, and the callers repeat their requests there. So an execution that was in flight when a process was lost
+/// first runs in a forked copy of this process: a *trial*. It is refused for good only on proof: two copies trapped in
+/// it, the second of which ran nothing else. Without proof it is tried again, and then refused as *not committed*
+/// (hazard weak-evidence).
+///
+/// A fork stops the event loop, just when the cluster is short of a node. So a loss alone makes nothing suspect. There
+/// must be evidence against the execution itself:
+/// - It is one of the `suspects`, because a restarted process has named it, or because this node had forwarded it to
+///   the lost process.
+/// - It is flagged as a retry after a loss, and `believesFlags` agrees that there was one.
+///
+/// For a built-in kind, only this node's own previous process and a crashed copy count as evidence.
 ///
 /// The rest of the engine has three duties:
 /// - It calls `Engine.screen` before a command, query or load. What needs a trial comes back when `Engine.tried`
 ///   concludes it.
 /// - It brackets each execution with `willRun` or `willLoad` and `didRun`, which leave its name in a file that the next
 ///   process reads.
-/// - It reports peers as `lost` and `reached`, and exchanges `CrashNotice`s with them.
+/// - It reports peers as `lost`, and exchanges `CrashNotice`s with them.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
     #if !DEBUG && !CHECKED_ACCESS
@@ -30,7 +37,13 @@ final class CrashGuard {
         @exclusivity(unchecked)
     #endif
     private(set) var entitiesOnTrial: Set<[UInt8]> = []
-    private var lost = LostProcesses()
+    /// The kinds whose code is part of Holdfast.
+    var builtInKinds: Set<String> = []
+    private let startedAt: Instant
+    /// When a peer last vanished or fell silent without announcing its end.
+    private var lostPeerAt: Instant?
+    /// The loads that flagged requests wait for. Such a load may be what ended the lost process.
+    private var flaggedLoads: Set<Execution> = []
     private var trials = Trials()
     /// Names each execution for the next process of this node.
     private let recorder: (any ExecutionRecorder)?
@@ -58,8 +71,6 @@ final class CrashGuard {
     struct Candidate {
         var subject: Subject
         var execution: Execution
-        /// Whether a lost process is known to have had it. Otherwise it only may have had it.
-        var isKnown: Bool
         /// Nothing is suspected of it: it only keeps its place behind an earlier request of its entity.
         var isOnlyInLine = false
         /// Trials of it alone that proved nothing.
@@ -88,11 +99,14 @@ final class CrashGuard {
     /// Trials of one execution alone.
     private static let attemptsMax = 3
     private static let postponement: Span = .seconds(5)
+    /// For how long after a loss the requests that were in flight may still be retried.
+    private static let retryPeriod: Span = .seconds(30)
 
     init(recorder: (any ExecutionRecorder)?, lastExecution: LastExecution?, broken: BrokenRules, now: Instant) {
         self.recorder = recorder
         self.lastExecution = lastExecution
         self.broken = broken
+        startedAt = now
         suspects.remembered = recorder?.remembered ?? []
         guard let lastExecution else { return }
         suspects.insert(lastExecution.execution, lastExecution.request, now: now)
@@ -158,25 +172,31 @@ final class CrashGuard {
         }
     }
 
-    /// Whether a lost process may have been executing this.
+    /// Whether a request of this kind that is flagged as a retry after a loss needs a trial.
     ///
-    /// - Parameter owner: the node whose loss matters; nil: any.
-    @inline(__always)
-    func mayHaveRun(_ execution: @autoclosure () -> Execution, at owner: NodeID?) -> Bool {
-        guard lost.isAny, !broken.contains(.ignoreSuspects) else { return false }
-        guard owner.map(lost.contains) ?? true else { return false }
-        return !lost.isHarmless(execution())
+    /// Clients also flag a retry if this node was only slow to respond, so the flag counts only shortly after a loss.
+    /// A new process cannot know whether there was one before its start.
+    func believesFlags(on kind: String, now: Instant) -> Bool {
+        guard !builtInKinds.contains(kind), !broken.contains(.ignoreSuspects) else { return false }
+        return hasJustLostPeer(now: now) || now - startedAt < Self.retryPeriod
     }
+
+    func hasJustLostPeer(now: Instant) -> Bool { lostPeerAt.map { now - $0 < Self.retryPeriod } ?? false }
+
+    /// A flagged request waits for this load, which therefore needs a trial too.
+    func flag(load: Execution) { flaggedLoads.insert(load) }
+
+    /// - Returns: whether the load was flagged.
+    func unflag(load: Execution) -> Bool { !flaggedLoads.isEmpty && flaggedLoads.remove(load) != nil }
 
     /// Whether copies have crashed in this query. A command's crash is recorded in its shard instead.
     func isRefused(_ query: Execution, now: Instant) -> Bool { suspects.isProven(query, now: now) }
 
     // MARK: Trials
 
-    func test(_ subject: Subject, _ execution: Execution, isKnown: Bool, isOnlyInLine: Bool = false) {
+    func test(_ subject: Subject, _ execution: Execution, isOnlyInLine: Bool = false) {
         if case .request = subject { entitiesOnTrial.insert(execution.entity) }
-        trials.waiting.append(
-            Candidate(subject: subject, execution: execution, isKnown: isKnown, isOnlyInLine: isOnlyInLine))
+        trials.waiting.append(Candidate(subject: subject, execution: execution, isOnlyInLine: isOnlyInLine))
     }
 
     /// The copies to fork now.
@@ -222,7 +242,10 @@ final class CrashGuard {
             crashed(tried[survivors], isProof: isProof, wasAlone: run.isAlone, now, act)
         }
         // They need no copy of their own. With one, a busy entity's requests would never stop waiting for copies.
-        let inLine = trials.together.isEmpty ? Array(trials.waiting.prefix(while: \.isOnlyInLine)) : []
+        let inLine = Array(
+            trials.waiting.prefix {
+                trials.together.isEmpty && $0.isOnlyInLine && !suspects.contains(.execution($0.execution), now: now)
+            })
         trials.waiting.removeFirst(inLine.count)
         for candidate in inLine { act(candidate, .harmless) }
         listEntities()
@@ -235,7 +258,13 @@ final class CrashGuard {
     private func crashed(
         _ candidate: Candidate, isProof: Bool, wasAlone: Bool, _ now: Instant, _ act: (Candidate, Conclusion) -> Void
     ) {
-        guard wasAlone else { return trials.repeated.append(candidate) }
+        guard wasAlone else {
+            // Other callers may send the same request without a flag before there is proof.
+            if !suspects.isProven(candidate.execution, now: now) {
+                suspects.insert(.execution(candidate.execution), now: now)
+            }
+            return trials.repeated.append(candidate)
+        }
         if isProof {
             let alike = takeRequests(like: candidate.subject)
             suspects.insert(.execution(candidate.execution), now: now, isProven: candidate.execution.step == .query)
@@ -245,7 +274,7 @@ final class CrashGuard {
         var candidate = candidate
         candidate.attempts += 1
         guard candidate.attempts >= Self.attemptsMax else { return trials.repeated.append(candidate) }
-        conclude(candidate, isHarmless: !candidate.isKnown, now, act)
+        conclude(candidate, isHarmless: false, now, act)
     }
 
     private func conclude(
@@ -255,14 +284,9 @@ final class CrashGuard {
             act(candidate, .unclear)
             guard candidate.checkpoint != nil else { return }
             if trials.postponed.isEmpty { trials.resumesAt = now + Self.postponement }
-            return trials.postponed.append(
-                Candidate(subject: candidate.subject, execution: candidate.execution, isKnown: candidate.isKnown))
+            return trials.postponed.append(Candidate(subject: candidate.subject, execution: candidate.execution))
         }
-        suspects.remove(.execution(candidate.execution))
-        lost.noteHarmless(candidate.execution)
-        if case .command(let command) = candidate.request?.request, let id = command.request {
-            suspects.remove(.request(id))
-        }
+        suspects.remove(candidate.execution, candidate.request?.request.id)
         act(candidate, .harmless)
     }
 
@@ -300,32 +324,28 @@ final class CrashGuard {
         }
         if !expired.isEmpty { listEntities() }
         suspects.forget(now: now)
-        lost.forget(now: now)
+        // A load is never answered if its replica is removed first.
+        if !flaggedLoads.isEmpty { flaggedLoads = flaggedLoads.filter { believesFlags(on: $0.kind, now: now) } }
         return expired
     }
 
     // MARK: Lost processes
 
     /// The process of `peer` is gone or silent, perhaps because of what it executed.
-    /// - Returns: false if it had announced its end.
-    func lost(_ peer: NodeID, start: UInt64, now: Instant) -> Bool {
-        guard !leaving.contains(peer) else { return false }
-        lost.insert(peer, start: start, now: now)
-        return true
-    }
+    func lost(_ peer: NodeID, now: Instant) { if !leaving.contains(peer) { lostPeerAt = now } }
 
-    /// A process that had this request has ended, perhaps because of it.
+    /// The process to which this node had forwarded the request is gone or silent, perhaps because of it.
     func lost(_ request: Request, now: Instant) {
-        switch request {
-        case .command(let command): suspects.insert(Execution(command), command.request, now: now)
-        case .query(let query): suspects.insert(Execution(query), nil, now: now)
-        case .history, .shard, .cluster: break
-        }
+        guard let execution = Execution(request), !builtInKinds.contains(execution.kind) else { return }
+        suspects.insert(execution, request.id, now: now)
     }
 
-    /// The node can be reached again. The same start means that its process was never away. A later start must still
-    /// report what the lost process was executing.
-    func reached(_ peer: NodeID, start: UInt64) { lost.reached(peer, start: start) }
+    /// Another process has responded to the request, so equal requests need not be flagged for it any more.
+    @inline(__always)
+    func survived(_ request: borrowing Request) {
+        guard !suspects.isEmpty, let execution = Execution(request) else { return }
+        suspects.remove(execution, request.id)
+    }
 
     /// What to send a node on a new connection.
     func introduction(now: Instant) -> [CrashNotice] {
@@ -338,8 +358,7 @@ final class CrashGuard {
     func heard(_ crashNotice: CrashNotice, from peer: NodeID, now: Instant) {
         switch crashNotice {
         case .started(let last):
-            if let last { suspects.insert(last, nil, now: now) }
-            lost.remove(peer)
+            if let last, !builtInKinds.contains(last.kind) { suspects.insert(last, nil, now: now) }
             leaving.remove(peer)
         case .suspect(let execution): suspects.insert(.execution(execution), now: now)
         case .leaving: leaving.insert(peer)
@@ -357,120 +376,20 @@ enum CrashNotice: Hashable {
     case leaving
 }
 
-/// Executions and requests that were running in processes that ended.
-///
-/// Each is remembered for ten minutes of monotonic time; if there are too many, the oldest are dropped.
-struct Suspects {
-    static let countMax = 4_096
-    static let memory: Span = .seconds(600)
-
-    enum Key: Hashable {
-        case request(RequestID)
-        case execution(Execution)
-    }
-
-    private struct Entry {
-        var until: Instant
-        /// Whether a forked copy has crashed in it.
-        var isProven: Bool
-    }
-
-    private var entries: [Key: Entry] = [:]
-    private var order: Deque<Key> = []
-
-    /// Digests of executions that crashed earlier processes of this node, or their copies.
-    var remembered: Set<UInt64> = []
-
-    var isEmpty: Bool { entries.isEmpty && remembered.isEmpty }
-
-    mutating func insert(_ key: Key, now: Instant, isProven: Bool = false) {
-        let isNew = entries.updateValue(Entry(until: now + Self.memory, isProven: isProven), forKey: key) == nil
-        guard isNew else { return }
-        order.append(key)
-        while order.count > Self.countMax, let oldest = order.popFirst() { entries[oldest] = nil }
-    }
-
-    mutating func insert(_ execution: Execution, _ request: RequestID?, now: Instant) {
-        insert(.execution(execution), now: now)
-        if let request { insert(.request(request), now: now) }
-    }
-
-    func contains(_ key: Key, now: Instant) -> Bool {
-        if let entry = entries[key], entry.until > now { return true }
-        guard !remembered.isEmpty, case .execution(let execution) = key else { return false }
-        return remembered.contains(execution.digest)
-    }
-
-    func isProven(_ execution: Execution, now: Instant) -> Bool {
-        guard !entries.isEmpty, let entry = entries[.execution(execution)] else { return false }
-        return entry.isProven && entry.until > now
-    }
-
-    /// The newest executions in which copies have crashed.
-    func proven(limit: Int, now: Instant) -> [Execution] {
-        order.suffix(limit).compactMap { key in
-            guard case .execution(let execution) = key, isProven(execution, now: now) else { return nil }
-            return execution
-        }
-    }
-
-    /// Removes what has expired, oldest first.
-    mutating func forget(now: Instant) {
-        while let oldest = order.first, let entry = entries[oldest], entry.until <= now {
-            order.removeFirst()
-            entries[oldest] = nil
-        }
-        while let oldest = order.first, entries[oldest] == nil { order.removeFirst() }
-    }
-
-    /// It is harmless.
-    mutating func remove(_ key: Key) {
-        // Its slot in `order` is removed when it reaches the front.
-        entries[key] = nil
-        if case .execution(let execution) = key, !remembered.isEmpty { remembered.remove(execution.digest) }
-    }
-}
-
-/// Processes that were lost and may have been executing something that this node does not know.
-///
-/// Until such a process is back and reports what it executed, or for ten minutes, each execution that it may have had
-/// is tried once.
-private struct LostProcesses {
-    private static let memory: Span = .seconds(600)
-    private static let harmlessMax = 65_536
-
-    private var losses: [NodeID: (at: Instant, start: UInt64)] = [:]
-    private var harmless: Set<UInt64> = []
-
-    var isAny: Bool { !losses.isEmpty }
-    func contains(_ peer: NodeID) -> Bool { losses[peer] != nil }
-
-    mutating func insert(_ peer: NodeID, start: UInt64, now: Instant) {
-        losses[peer] = (now, losses[peer]?.start ?? start)
-    }
-
-    mutating func reached(_ peer: NodeID, start: UInt64) { if losses[peer]?.start == start { remove(peer) } }
-
-    mutating func remove(_ peer: NodeID) {
-        losses[peer] = nil
-        if losses.isEmpty { harmless = [] }
-    }
-
-    mutating func forget(now: Instant) {
-        for peer in losses.keys.sorted() where now - losses[peer]!.at > Self.memory { remove(peer) }
-    }
-
-    func isHarmless(_ execution: Execution) -> Bool { harmless.contains(execution.digest) }
-
-    mutating func noteHarmless(_ execution: Execution) {
-        guard isAny else { return }
-        if harmless.count >= Self.harmlessMax { harmless = [] }
-        harmless.insert(execution.digest)
-    }
-}
-
 extension Request {
     var isCommand: Bool { if case .command = self { true } else { false } }
+
+    /// A command's request ID.
+    var id: RequestID? { if case .command(let command) = self { command.request } else { nil } }
+
+    /// Whether its sender says that a process was lost during an earlier attempt.
+    var isFlagged: Bool {
+        switch self {
+        case .command(let command): command.attempt == .afterLoss
+        case .query(let query): query.attempt == .afterLoss
+        case .history, .shard, .cluster: false
+        }
+    }
 
     /// Whether it is another attempt of the same command, or the same query.
     fileprivate func isSame(as other: Request) -> Bool {

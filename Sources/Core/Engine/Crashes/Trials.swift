@@ -44,6 +44,15 @@ public struct Execution: Hashable, Sendable {
         self.init(.query, kind: query.kind, entity: query.entity, name: query.name, payload: Self.digest(query.payload))
     }
 
+    /// Nil for a request that is neither a command nor a query.
+    init?(_ request: borrowing Request) {
+        switch copy request {
+        case .command(let command): self.init(command)
+        case .query(let query): self.init(query)
+        case .history, .shard, .cluster: return nil
+        }
+    }
+
     static func load(_ kind: String, _ entity: [UInt8]) -> Execution {
         Execution(.load, kind: kind, entity: entity, name: "", payload: 0)
     }
@@ -109,22 +118,19 @@ public enum TrialEnd: Hashable, Sendable {
 extension Engine {
     // MARK: Before an execution
 
-    /// The command for the shard, which knows its earlier attempts and decides whether it needs a trial.
-    @inline(__always)
-    func screen(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) -> CommandRequest {
-        var request = shardRequest(command, work: pending.work)
-        if pending.trial == .none, mayHaveRun(Execution(command), in: replica, isLocal: false) {
-            request.isDoubtful = true
+    /// The command for the shard. The shard knows its earlier attempts, and asks for a trial only if it has to decide
+    /// a command that is still flagged here.
+    func screen(_ command: EntityCommand, work: UInt64?) -> CommandRequest {
+        var attempt = command.attempt
+        if crashGuard.wasRunning(Execution(command), command.request, now: now) {
+            attempt = .afterLoss
+        } else if attempt == .afterLoss, !crashGuard.believesFlags(on: command.kind, now: now) {
+            attempt = .again
         }
-        return request
-    }
-
-    func shardRequest(_ command: EntityCommand, work: UInt64?) -> CommandRequest {
-        let wasRunning = crashGuard.wasRunning(Execution(command), command.request, now: now)
         var request = CommandRequest(
             entity: command.entity, name: command.name, payload: command.payload, request: command.request,
-            attempt: wasRunning ? .afterLoss : command.attempt, expectedRevision: command.expectedRevision,
-            caller: command.caller, traceparent: command.traceparent)
+            attempt: attempt, expectedRevision: command.expectedRevision, caller: command.caller,
+            traceparent: command.traceparent)
         request.work = work
         request.firstSentAfter = command.firstSentAfter
         request.previousMessage = command.previousMessage
@@ -140,13 +146,12 @@ extension Engine {
             reject(pending, .fatalQuery)
             return false
         }
-        let isKnown = wasRunning || query.attempt == .afterLoss
-        guard pending.trial == .none, isKnown || mayHaveRun(Execution(query), in: replica, isLocal: view == .committed)
-        else { return true }
+        let isFlagged = query.attempt == .afterLoss && crashGuard.believesFlags(on: query.kind, now: now)
+        guard pending.trial == .none, wasRunning || isFlagged else { return true }
         if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
             park(pending, load, replica)
         } else {
-            test(pending, Execution(query), isKnown: isKnown, in: replica)
+            test(pending, Execution(query), in: replica)
         }
         return false
     }
@@ -155,45 +160,46 @@ extension Engine {
     func screen(_ request: LoadRequest, _ result: LoadResult, isCheckpoint: Bool, _ replica: Replica) -> Bool {
         let load = Execution.load(replica.kind, request.entity)
         // A quarantined entity is read again at each load, and may have crashed a process long ago.
-        let isKnown = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
-        guard request.wantsState, isKnown || mayHaveRun(load, in: replica, isLocal: true) else { return true }
-        crashGuard.test(.load(replica.group, request, result, isCheckpoint: isCheckpoint), load, isKnown: isKnown)
+        let isSuspect = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
+        guard request.wantsState, crashGuard.unflag(load: load) || isSuspect else { return true }
+        crashGuard.test(.load(replica.group, request, result, isCheckpoint: isCheckpoint), load)
         return false
+    }
+
+    /// Asks for a trial of the load if the request that needs it is suspect.
+    func screen(_ load: LoadRequest, for pending: OpenRequest, _ replica: Replica) {
+        guard load.wantsState, isSuspect(pending.request) else { return }
+        crashGuard.flag(load: .load(replica.kind, load.entity))
+    }
+
+    private func isSuspect(_ request: Request) -> Bool {
+        guard request.isFlagged || !crashGuard.suspects.isEmpty, let execution = Execution(request) else {
+            return false
+        }
+        return crashGuard.wasRunning(execution, request.id, now: now)
+            || request.isFlagged && crashGuard.believesFlags(on: execution.kind, now: now)
     }
 
     // MARK: Trials
 
     /// Its entity stays in memory until the trial, which proves nothing without the state.
-    func test(
-        _ pending: OpenRequest, _ execution: Execution, isKnown: Bool, isOnlyInLine: Bool = false, in replica: Replica
-    ) {
+    func test(_ pending: OpenRequest, _ execution: Execution, isOnlyInLine: Bool = false, in replica: Replica) {
         replica.shard!.pin(execution.entity)
         crashGuard.groupsWithPins.insert(replica.group)
-        crashGuard.test(.request(pending), execution, isKnown: isKnown, isOnlyInLine: isOnlyInLine)
+        crashGuard.test(.request(pending), execution, isOnlyInLine: isOnlyInLine)
     }
 
     /// Keeps the order of an entity's requests while an earlier one waits for a trial; false if none does.
     @inline(never)
     func waitBehindTrial(_ pending: OpenRequest, in replica: Replica) -> Bool {
-        // An atomic request can be tried only after all its entities are loaded.
-        if pending.request.isAtomic { return false }
-        let execution: Execution
-        switch pending.request {
-        case .command(let command) where command.attempt != .afterLoss:
-            execution = Execution(command)
-            if crashGuard.wasRunning(execution, command.request, now: now) { return false }
-        case .query(let query) where query.attempt != .afterLoss:
-            execution = Execution(query)
-            if crashGuard.wasRunning(execution, now: now) { return false }
-        // `screen` decides about what a lost process is known to have had.
-        default: return false
-        }
+        // An atomic request can be tried only after all its entities are loaded. `screen` decides about a suspect one.
+        guard !pending.request.isAtomic, !isSuspect(pending.request), let execution = Execution(pending.request)
+        else { return false }
         // Another kind may have an entity with the same id.
         guard pending.trial == .none, crashGuard.entitiesOnTrial.contains(execution.entity),
             replica.shard!.isPinned(execution.entity)
         else { return false }
-        let isDoubtful = mayHaveRun(execution, in: replica, isLocal: false)
-        test(pending, execution, isKnown: false, isOnlyInLine: !isDoubtful, in: replica)
+        test(pending, execution, isOnlyInLine: true, in: replica)
         return true
     }
 
@@ -224,7 +230,7 @@ extension Engine {
             guard let replica = replica(keeping: pending.request) else { return }
             if pending.request.isAtomic { return dryRunAtomic(pending.request, in: replica) }
             switch pending.request {
-            case .command(let command): replica.shard?.dryRun(shardRequest(command, work: pending.work))
+            case .command(let command): replica.shard?.dryRun(screen(command, work: pending.work))
             case .query(let query):
                 replica.shard?.dryRun(
                     entity: query.entity, query: query.name, payload: query.payload,
@@ -292,65 +298,6 @@ extension Engine {
 
     private func replica(keeping request: Request) -> Replica? { group(of: request).flatMap { replica($0) } }
 
-    // MARK: Lost processes
-
-    /// The process of `peer` is gone or silent, perhaps because of what it executed.
-    func lost(_ peer: NodeID) {
-        guard let link = peers[peer], crashGuard.lost(peer, start: link.startCounter, now: now) else { return }
-        for replica in replicas { replica.formerOwner.noteLoss(of: peer, leader: replica.raft.leader, now: now) }
-    }
-
-    /// After a long pause, other nodes may own this one's shards and get the same requests. A request that crashes
-    /// processes would then end two, so all are tried first until this node has heard of its successors.
-    func doubtOwnership(afterPauseOf gap: Span) {
-        guard gap >= settings.peerTimeout else { return }
-        for replica in replicas where replica.servingTerm != nil && replica.raft.configuration.voters.count > 2 {
-            replica.formerOwner.doubtfulUntil = now + settings.peerTimeout
-        }
-    }
-
-    /// This node has become the owner. An election can end before the silent former owner counts as lost, so all
-    /// requests are tried first until it would.
-    func replaceOwner(of replica: Replica) {
-        guard let former = replica.formerOwner.replaced(now: now), peers.isInReach(former),
-            let lastHeard = peers[former]?.lastHeard,
-            now - lastHeard > min(settings.peerTimeout, settings.raft.electionTimeout) / 2
-        else { return }
-        replica.formerOwner.doubtfulUntil = now + settings.peerTimeout
-    }
-
-    /// Whether a lost process or another owner may have been executing this, as far as this node knows.
-    @inline(__always)
-    private func mayHaveRun(_ execution: @autoclosure () -> Execution, in replica: Replica, isLocal: Bool) -> Bool {
-        if isLocal { return crashGuard.mayHaveRun(execution(), at: nil) }
-        let former = replica.formerOwner
-        if let end = former.doubtfulUntil, now < end { return true }
-        return former.lost.map { crashGuard.mayHaveRun(execution(), at: $0) } ?? false
-    }
-
     /// This process is about to end in an orderly way: nothing that it executed is to blame.
     public func announceExit() { broadcast(.crashNotice(.leaving)) }
-}
-
-/// Decides whether a lost process may have been executing a shard's requests.
-struct FormerOwner {
-    /// The last leader other than this node, and until when this node followed it.
-    private var last: (node: NodeID, until: Instant)?
-    /// The last owner whose process was lost.
-    private(set) var lost: NodeID?
-    /// Until then another process may be executing the same requests, although none counts as lost.
-    var doubtfulUntil: Instant?
-
-    mutating func followed(_ leader: NodeID, now: Instant) { last = (leader, now) }
-
-    /// - Returns: the node that this one has replaced, if it knows.
-    mutating func replaced(now: Instant) -> NodeID? {
-        last?.until = now
-        return last?.node
-    }
-
-    /// A replaced leader counts for ten seconds more, as it may have gone on without knowing.
-    mutating func noteLoss(of peer: NodeID, leader: NodeID?, now: Instant) {
-        if leader == peer || last.map({ $0.node == peer && now - $0.until < .seconds(10) }) ?? false { lost = peer }
-    }
 }

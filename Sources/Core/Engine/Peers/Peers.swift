@@ -237,7 +237,6 @@ extension Engine {
         post(.kinds(ownKinds), to: peer)
         sendZone(to: peer)
         if isRestarted { loseForwarded(to: peer) }
-        crashGuard.reached(peer, start: link.startCounter)
         for replica in replicas {
             // A restarted process does not lead what its predecessor led.
             if isRestarted, replica.raft.leader == peer {
@@ -254,7 +253,7 @@ extension Engine {
     /// The connection to `peer` broke, so its process is probably gone: this node's groups stand for election soon.
     public func peerDisconnected(_ peer: NodeID) {
         guard let link = peers[peer] else { return }
-        lost(peer)
+        crashGuard.lost(peer, now: now)
         link.disconnected()
         loseForwarded(to: peer)
         abandonReads(.notLeader) { read in
@@ -271,7 +270,7 @@ extension Engine {
     func watchPeers() {
         for (peer, link) in zip(peers.order, peers.all) where link.suspect(ifSilentFor: settings.peerTimeout, now: now)
         {
-            lost(peer)
+            crashGuard.lost(peer, now: now)
             notice("a connected node is silent", node: peer)
             for replica in replicas {
                 step(replica) { raft, outputs in raft.peerLost(peer, now: now, into: &outputs) }
@@ -291,9 +290,7 @@ extension Engine {
     }
 
     private func hear(_ peer: NodeID) {
-        let link = peers.add(peer)
-        guard link.heard(now: now) else { return }
-        crashGuard.reached(peer, start: link.startCounter)
+        guard peers.add(peer).heard(now: now) else { return }
         for replica in replicas {
             step(replica) { raft, outputs in raft.peerReached(peer, now: now, into: &outputs) }
         }

@@ -19,6 +19,8 @@ public struct KindRuntime: Sendable {
     fileprivate let replay: @Sendable () -> any ReplayedState
     /// Nil where only versions are compared, as for built-in kinds.
     package var form: KindForm?
+    /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost.
+    package var isBuiltIn = false
     /// Whether states without a version can be used, as the kind has never changed.
     public let isSteady: Bool
     let timersBeforeCommands: [String]

@@ -1,6 +1,7 @@
 internal import Dispatch
 internal import HoldfastEngine
 package import HoldfastEntities
+internal import HoldfastLedger
 internal import HoldfastSchemas
 package import HoldfastShards
 package import Logging
@@ -18,8 +19,10 @@ extension KindRuntime {
             warnings.checkInitialState()
             return KindRuntime(kind, reportUnread: { warnings.report($0) })
         }
-        for (index, runtime) in runtimes.enumerated() where !runtime.isSteady && !StableName.isReserved(runtime.name) {
-            runtimes[index].form = form(of: runtime.entity)
+        for (index, runtime) in runtimes.enumerated() {
+            let isReserved = StableName.isReserved(runtime.name)
+            runtimes[index].isBuiltIn = isReserved || runtime.entity == Counter.self || runtime.entity == Ledger.self
+            if !runtime.isSteady, !isReserved { runtimes[index].form = form(of: runtime.entity) }
         }
         return runtimes
     }

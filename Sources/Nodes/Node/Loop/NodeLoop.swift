@@ -57,6 +57,7 @@ final class NodeLoop {
     private let ended: Latch
 
     let watchdog: Watchdog
+    private var forks = ForkBudget()
     /// Performs the effects that entities ask for.
     var effects = EffectHandlers()
     let runningEffects = RunningEffects()
@@ -313,6 +314,14 @@ final class NodeLoop {
     }
 
     private func dryRun(_ run: TrialRun) {
+        let start = clock.now
+        if let delay = forks.delay(now: start) {
+            loop.assumeIsolated().scheduleTask(in: .nanoseconds(delay.nanoseconds)) { [self] in
+                if !hasStopped { dryRun(run) }
+            }
+            return
+        }
+        defer { forks.forked(from: start, to: clock.now) }
         let done = inTurn { [logger] (engine: Engine, result: (end: TrialEnd, code: Int32)) in
             if result.end == .impossible {
                 logger.warning(

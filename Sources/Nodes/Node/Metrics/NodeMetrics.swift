@@ -112,6 +112,11 @@ extension MetricDefinition<NodeMeasurements> {
             concern: "If it keeps growing, add nodes or reduce the load."
         ) { $0.engine.tally.overloaded },
         Self(
+            "holdfast_trials_total", .counter,
+            "Times that this node forked to test commands, queries or states that may have crashed a node.",
+            concern: "If it keeps growing, look for a crash of an entity's code in the nodes' logs."
+        ) { $0.engine.tally.trials },
+        Self(
             "holdfast_entities_quarantined", .gauge,
             """
             Entities that are quarantined, because this binary cannot read them or their replicas differ. An \

@@ -6,8 +6,8 @@ internal import HoldfastShards
 
 /// A command or query that crashes the process that executes it. Callers send it until it is refused.
 ///
-/// Callers may or may not know that a process was lost, as over HTTP. So the nodes' own knowledge must protect the next
-/// process.
+/// A caller who knows that a process was lost flags its retries, which must protect the next process. One who does not
+/// know, as over HTTP, may crash other processes, but not one that has restarted after such a crash.
 final class Poison {
     let number: Int
     let entity: [UInt8]
@@ -17,8 +17,11 @@ final class Poison {
     var attempt: UInt64 = 0
     /// Whether the next caller knows that a process was lost.
     var knowsOfLoss = false
-    /// Processes that crashed.
-    var deaths = 0
+    /// The machines whose processes crashed.
+    var victims: [Int] = []
+    /// Attempts without a flag that were sent before a node had refused it.
+    var unflaggedAttempts = 0
+    var isRefused = false
     /// How many faults occurred before the first crash.
     var faultsBefore = 0
     /// The machines that were not connected to the first process that crashed, and so did not see its end.
@@ -117,6 +120,7 @@ extension Simulation {
         retry(poison, after: host.isRunning ? span(1_600, 2_500) : span(5, 60))
         guard host.isRunning, host.node != nil else { return }
         tally.note(.poison)
+        if !poison.knowsOfLoss, !poison.isRefused { poison.unflaggedAttempts += 1 }
         let request = poison.request(runtime.name)
         let token = poison.token
         after(.zero, in: host) { run in run.turn(host) { $0.request(request, token: token) } }
@@ -132,6 +136,7 @@ extension Simulation {
                 return fail("poison \(poison.number) was refused: \(failure.failure)")
             }
             tally.note(hazard: .trappingCode)
+            poison.isRefused = true
             // Another client sends the same request soon.
             poison.knowsOfLoss = false
         }
@@ -147,18 +152,19 @@ extension Simulation {
         host.fatalExecution = nil
         host.lastExecution = execution
         for poison in poisons where Execution.digest(poison.payload) == execution.execution.payload {
-            poison.deaths += 1
+            let isRepeat = poison.victims.contains(host.number)
+            poison.victims.append(host.number)
             if chance(1, of: 2) { poison.knowsOfLoss = true }
             retry(poison, after: span(1, 40))
-            if poison.deaths == 1 {
+            if poison.victims.count == 1 {
                 poison.faultsBefore = faultCount
                 poison.unaware = hosts.filter { $0 !== host && !network.isUp(between: $0, and: host) }.map(\.number)
             }
-            // A second process may crash if a fault lost the report of the first crash, or if it is unaware. See "Known
-            // gaps" in docs/internals/testing.md.
+            // A fault may have lost the report of an earlier crash. See "Known gaps" in docs/internals/testing.md.
             let isKnownGap = poison.faultsBefore < faultCount || poison.unaware.contains(host.number)
-            guard poison.deaths == 1 || isKnownGap else {
-                return fail("the same \(poison.isCommand ? "command" : "query") crashed a second node, \(host.name)")
+            guard isKnownGap || !isRepeat && poison.victims.count <= poison.unflaggedAttempts else {
+                let request = poison.isCommand ? "command" : "query"
+                return fail("the same \(request) crashed \(host.name), although that node could have known of it")
             }
         }
         crash(host, isNoticed: true, because: "it executed poison")

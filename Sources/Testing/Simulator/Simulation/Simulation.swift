@@ -112,13 +112,16 @@ public final class Simulation {
         self.load = load
         self.isAtomic = isAtomic || mutation?.isAtomic == true
         readersWanted = min(max(readers, 0), 256)
-        runtime = load?.runtime ?? KindRuntime(Counter.self)
+        var runtime = load?.runtime ?? KindRuntime(Counter.self)
         watch = CommitWatch(kind: runtime.name)
         self.trace = trace
         digest = seed
         broken = mutation?.broken ?? []
         var scenario = Scenario(
             seed: seed, load: Scenario.Load(load), nodes: nodes, isAtomic: self.isAtomic, faults: faults)
+        // With poison, the counter stands for an application's kind.
+        runtime.isBuiltIn = load == nil && !scenario.has(.poison)
+        self.runtime = runtime
         network = Network(nodes: scenario.nodes)
         scenario.settings.breakRules(broken)
         if scenario.load == .purses, seed.isMultiple(of: 4) {

@@ -45,6 +45,9 @@ extension Simulation {
         }
         for item in outputs.localResponses { answered(item.token, item.response, by: host) }
         for run in outputs.effects { after(span(1, 80), in: host) { $0.effectEnded(host, run) } }
+        if runtime.isBuiltIn, outputs.trials.contains(where: { engine.execution(0, of: $0)?.step != .load }) {
+            fail("node \(engine.node) forks for a request to a built-in kind")
+        }
         for run in outputs.trials {
             for number in 0..<run.count { engine.dryRun(number, of: run) }
             if poisons.isEmpty { engine.tried(run, .survived) } else { startTrial(run, on: host) }
