@@ -69,14 +69,11 @@ let package = Package(
         .module("Core/Directory", ["HoldfastPrimitives", "HoldfastJSON"]),
         .module(
             "Core/Protocol",
-            ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", .dequeModule]),
+            ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", .dequeModule, .heapModule]),
         .module("Core/Schemas", ["HoldfastJSON", "HoldfastEntities"]),
         .module(
             "Core/Shards",
-            [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", .dequeModule,
-                .product(name: "HeapModule", package: "swift-collections"),
-            ]),
+            ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", .dequeModule, .heapModule]),
         .module(
             "Core/Engine",
             [
@@ -125,8 +122,8 @@ let package = Package(
             "Nodes/Client",
             [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", "HoldfastProtocol",
-                "CHoldfastPlatform", "HoldfastTransport", "HoldfastTestSwitches", .nioCore, .nioPosix, .logging,
-                .serviceLifecycle, .tracing,
+                "CHoldfastPlatform", "HoldfastTransport", "HoldfastTestSwitches", .dequeModule, .nioCore, .nioPosix,
+                .logging, .serviceLifecycle, .tracing,
             ]),
         .target(name: "CHoldfastFork", path: "Sources/Nodes/Fork"),
         .module(
@@ -140,9 +137,8 @@ let package = Package(
         .module(
             "Nodes/Gateway",
             core(
-                "HoldfastTransport", "HoldfastNode", "HoldfastLedger", "HoldfastSchemas", .coreMetrics, .httpTypes,
-                .nioCore, .nioPosix,
-                .logging, .serviceLifecycle, .tracing),
+                "HoldfastTransport", "HoldfastNode", "HoldfastLedger", "HoldfastSchemas", .coreMetrics, .dequeModule,
+                .httpTypes, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing),
             resources: [.embedInCode("Dashboard/dashboard.html")]),
         .module("Nodes/OperationSupport", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses")),
         .module(
@@ -499,6 +495,7 @@ extension Target.Dependency {
     static let coreMetrics: Self = .product(name: "CoreMetrics", package: "swift-metrics")
     static let crypto: Self = .product(name: "Crypto", package: "swift-crypto")
     static let dequeModule: Self = .product(name: "DequeModule", package: "swift-collections")
+    static let heapModule: Self = .product(name: "HeapModule", package: "swift-collections")
     static let httpTypes: Self = .product(name: "HTTPTypes", package: "swift-http-types")
     static let inMemoryLogging: Self = .product(name: "InMemoryLogging", package: "swift-log")
     static let logging: Self = .product(name: "Logging", package: "swift-log")

@@ -186,6 +186,19 @@ import Testing
         #expect(!node.engine.hasBacklog && node.engine.accountProblem == nil)
     }
 
+    @Test func `a waiting request is not decided after its client has disconnected`() throws {
+        let node = try LoneNode()
+        node.engine.isTurnOver = { true }
+        for client in [ClientID(1), ClientID(2)] {
+            node.engine.clientConnected(client)
+            try node.turnThrowing { try $0.received(frame([command()]), from: client) }
+        }
+        node.turn { $0.clientDisconnected(ClientID(1)) }
+        node.engine.isTurnOver = { false }
+        node.turn { $0.proceed() }
+        #expect(node.engine.replica(GroupID(1))?.shard?.newestRevision(of: [97]) == 1)
+    }
+
     @Test func `refused callers get retry times that match the node's capacity`() throws {
         let node = try LoneNode()
         node.engine.isTurnOver = { true }

@@ -122,7 +122,9 @@ import Testing
         }
     }
 
-    @Test func `a client that goes away cancels nothing`() async throws {
+    @Test func `a command that need not wait is carried out even if its client does not wait for the answer`()
+        async throws
+    {
         try await GatewayStage.runNode { address in
             for _ in 0..<20 {
                 try await HTTPConnection.with(address) { _, writer in

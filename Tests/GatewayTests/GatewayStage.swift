@@ -1,4 +1,5 @@
 import Foundation
+import HoldfastClient
 import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
@@ -207,9 +208,13 @@ final class ScriptedBackend: GatewayBackend {
     }
 
     func perform(_ request: Request, timeout: Duration) async -> Response { await answer(request) }
-    func perform(together requests: [(request: Request, completion: @Sendable (Response) -> Void)], timeout: Duration) {
-        for (request, completion) in requests { Task { completion(await answer(request)) } }
+    func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response {
+        await answer(request)
     }
+    func perform(together calls: [NodeCall]) {
+        for call in calls { Task { call.completion(await answer(call.request)) } }
+    }
+    func countRefusal() {}
     func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         throw Failure(.unavailable, "there are no entities here")
     }

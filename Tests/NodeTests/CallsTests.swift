@@ -1,4 +1,5 @@
 import HoldfastEngine
+import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
 import NIOCore
@@ -20,6 +21,32 @@ import Testing
             return true
         }
         func attemptFailed(_ correlation: UInt64) {}
+    }
+
+    private final class Caller: RemoteCaller {
+        let isGone = false
+        private let waits: Bool
+
+        init(waits: Bool) { self.waits = waits }
+
+        func waitsOutOverload() -> Bool { waits }
+    }
+
+    @Test(arguments: [true, false])
+    func `a refusal for overload ends a call unless its remote caller waits`(waits: Bool) async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let refusal = RequestFailure(.notCommitted, .overloaded, "busy", retryAfterMilliseconds: 1_500)
+        let result = try await loop.submit { () -> Response? in
+            let carrier = Carrier()
+            let calls = Calls(loop: loop, clock: MonotonicClock(), attemptTimeout: .seconds(5))
+            calls.carrier = carrier
+            defer { calls.close() }
+            var result: Response?
+            calls.begin(.cluster(.status), timeout: hangLimit.span, remoteCaller: Caller(waits: waits)) { result = $0 }
+            calls.answered(carrier.sent[0], .failed(refusal))
+            return result
+        }.get()
+        #expect(result == (waits ? nil : .failed(refusal)))
     }
 
     @Test func `a caller that sends its next request at once never gets another caller's answer`() async throws {

@@ -211,10 +211,9 @@ struct RetentionTests {
         let response: Response = await withCheckedContinuation { continuation in
             node.perform(
                 together: [
-                    (.cluster(.replica(piece)), { _ in }),
-                    (.cluster(.shardMap), { continuation.resume(returning: $0) }),
-                ],
-                timeout: hangLimit)
+                    NodeCall(.cluster(.replica(piece)), timeout: hangLimit) { _ in },
+                    NodeCall(.cluster(.shardMap), timeout: hangLimit) { continuation.resume(returning: $0) },
+                ])
         }
         await node.stop()
         #expect(try (response.decoded() as ClusterMap).node == node.id)

@@ -26,6 +26,26 @@ import Testing
         #expect(program.table.count == 0)
     }
 
+    @Test func `ticks do not look at open calls until they are due`() {
+        var program = Program(attemptTimeout: .seconds(6))
+        let calls = (0..<1_000).map { _ in program.begin(.balance, timeout: .seconds(5)) }
+        for _ in 0..<49 { program.wait(.milliseconds(100)) }
+        #expect(program.table.checkCount == 1_000 && program.answers.isEmpty)
+        program.wait(.milliseconds(100))
+        #expect(calls.allSatisfy { program.failure($0)?.failure.code == .timedOut })
+    }
+
+    @Test func `a last refusal leaves an earlier attempt's outcome unknown`() throws {
+        var program = Program()
+        let call = program.begin(.increment())
+        program.lose(call)
+        program.resume()
+        let attempt = try #require(program.sent.last).correlation
+        program.table.answeredLast(attempt, RequestFailure(.notCommitted, .overloaded, "busy"), now: program.now)
+        program.wait(.zero)
+        #expect(program.failure(call)?.outcome == .unknown)
+    }
+
     /// The first copy may have reached a node that already knew the kind.
     @Test func `a refusal that does not come from the shard leaves an earlier attempt's outcome unknown`() {
         for (code, outcome) in [

@@ -122,6 +122,8 @@ public final class Engine {
         @exclusivity(unchecked)
     #endif
     public var isTurnOver: () -> Bool = { false }
+    /// Whether somebody still waits for the response to the local request with this token.
+    package var isAwaited: (_ token: UInt64) -> Bool = { _ in true }
     /// Nil unless the program has a tracer.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
@@ -381,7 +383,7 @@ extension Engine {
             abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < ($0.isErasure ? oldestErasure : oldest) }
         }
         expireFlowWaiters()
-        for id in forwarded.ids(where: { $0.arrived + ($0.request.patience ?? .zero) < oldest }) {
+        for id in forwarded.ids(waitingSinceBefore: oldest) {
             guard let item = forwarded.take(id) else { continue }
             router.missed(item.group, at: item.to, now: now)
             respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .unconfirmed))
@@ -395,10 +397,9 @@ extension Engine {
         while let waiter = replica.callers.next(arrivedBefore: oldest) {
             respond(to: waiter.origin, .failed(.uncommitted))
         }
-        for pending in replica.callers.takeQueue(arrivedBefore: oldest) { reject(pending, .noOwner) }
-        for answer in replica.callers.takeAnswers(arrivedBefore: oldest) {
-            respond(to: answer.origin, .failed(answer.expired))
-        }
+        let expired = replica.callers.take(arrivedBefore: oldest)
+        for pending in expired.queued { reject(pending, .noOwner) }
+        for answer in expired.answers { respond(to: answer.origin, .failed(answer.expired)) }
     }
 }
 

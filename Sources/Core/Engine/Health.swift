@@ -13,7 +13,7 @@ public struct EngineCounters: Sendable {
     public internal(set) var unknown: UInt64 = 0
     public internal(set) var invalid: UInt64 = 0
     /// Of these, refused because a limit was reached.
-    public internal(set) var overloaded: UInt64 = 0
+    public package(set) var overloaded: UInt64 = 0
     public internal(set) var forwarded: UInt64 = 0
     /// Requests forwarded again because the node that had them fell silent or lost the shard.
     public internal(set) var rerouted: UInt64 = 0

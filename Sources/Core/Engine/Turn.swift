@@ -297,7 +297,7 @@ extension Engine {
         if !replica.callers.queue.isEmpty,
             replica.servingTerm != nil || replica.raft.leader.map({ $0 != node }) ?? false
         {
-            for pending in replica.callers.takeQueue() { begin(pending) }
+            beginQueue(of: replica)
         }
         if let leader = replica.raft.leader, leader != replica.lastLeader {
             replica.lastLeader = leader

@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import HoldfastEntities
 package import HoldfastPrimitives
 package import HoldfastProtocol
@@ -14,15 +15,25 @@ package protocol CallCarrier: AnyObject {
     func attemptFailed(_ correlation: UInt64)
 }
 
+/// The caller of a request that this process makes for someone else, as the HTTP gateway does.
+package protocol RemoteCaller: AnyObject, Sendable {
+    /// Whether nobody waits for the response any more.
+    var isGone: Bool { get }
+    /// Called after an attempt was refused for overload.
+    /// - Returns: false to pass the refusal to the caller.
+    func waitsOutOverload() -> Bool
+}
+
 /// Runs a `CallTable`: sends its attempts, calls its timer, and completes calls. Confined to its event loop.
 ///
 /// Every request of a node or a client passes through here, and ends exactly once: with a response, at its deadline,
-/// when its caller is cancelled, or by `close`.
+/// when its caller is cancelled or gone, or by `close`.
 package final class Calls {
     /// One for each `CallID.slot`. A struct, as an array allocates a wrapper for each bare closure.
     private struct Completion {
         var body: ((Response) -> Void)?
         var caller: CancellableCaller?
+        var remoteCaller: (any RemoteCaller)?
         var call: CallID?
     }
 
@@ -41,6 +52,12 @@ package final class Calls {
     private var isPerforming = false
     /// The calls whose callers were found cancelled at the last tick.
     private var cancelled: [CallID] = []
+    /// The slots whose callers may be cancellable, in the order in which ticks poll them.
+    private var polledSlots: Deque<Int> = []
+    /// For each slot, whether it is in `polledSlots`.
+    private var isPolled: [Bool] = []
+    /// The most callers that one tick polls. With more, a cancellation is noticed later.
+    static let pollsMax = 1_024
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to
     /// retain and release.
     package var carrier: (any CallCarrier)?
@@ -53,14 +70,24 @@ package final class Calls {
         table.flowWaitMax = flowWaitMax
     }
 
-    /// - Parameter caller: the task that is suspended until `completion` runs, if its cancellation ends the call.
+    /// - Parameters:
+    ///   - caller: the task that is suspended until `completion` runs, if its cancellation ends the call.
+    ///   - remoteCaller: decides whether the request is retried.
     package func begin(
-        _ request: Request, timeout: Span, caller: CancellableCaller? = nil, completion: @escaping (Response) -> Void
+        _ request: Request, timeout: Span, caller: CancellableCaller? = nil, remoteCaller: (any RemoteCaller)? = nil,
+        completion: @escaping (Response) -> Void
     ) {
         guard let carrier else { return reject(completion) }
         let call = table.begin(request, to: carrier.group(of: request), timeout: timeout, now: clock.now)
-        if call.slot == completions.count { completions.append(Completion()) }
-        completions[call.slot] = Completion(body: completion, caller: caller, call: call)
+        if call.slot == completions.count {
+            completions.append(Completion())
+            isPolled.append(false)
+        }
+        completions[call.slot] = Completion(body: completion, caller: caller, remoteCaller: remoteCaller, call: call)
+        if caller != nil, !isPolled[call.slot] {
+            isPolled[call.slot] = true
+            polledSlots.append(call.slot)
+        }
         startTicking()
         perform()
     }
@@ -71,8 +98,23 @@ package final class Calls {
     }
 
     package func answered(_ correlation: UInt64, _ response: Response) {
-        table.answered(correlation, response, now: clock.now)
+        if case .failed(let failure) = response, failure.failure.code == .overloaded,
+            remoteCaller(of: correlation)?.waitsOutOverload() == false
+        {
+            table.answeredLast(correlation, failure, now: clock.now)
+        } else {
+            table.answered(correlation, response, now: clock.now)
+        }
         perform()
+    }
+
+    /// Whether somebody still waits for the response to this attempt.
+    package func isAwaited(_ correlation: UInt64) -> Bool {
+        table.isAwaited(correlation) && remoteCaller(of: correlation)?.isGone != true
+    }
+
+    private func remoteCaller(of correlation: UInt64) -> (any RemoteCaller)? {
+        table.isAwaited(correlation) ? completions[CallTable.slot(of: correlation)].remoteCaller : nil
     }
 
     /// The attempts with these correlations will not be answered.
@@ -111,6 +153,8 @@ package final class Calls {
             completion.body?(response)
         case .pause(let call, let pause):
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in
+                // Both do nothing if the call has ended, and another one has its slot.
+                if completions[call.slot].remoteCaller?.isGone == true { table.cancel(call, now: clock.now) }
                 table.resume(call, now: clock.now)
                 perform()
             }
@@ -129,7 +173,18 @@ package final class Calls {
     /// clean-up code can still read, and a cancelled command rarely ends with an unknown outcome.
     private func endCancelledCalls() {
         for call in cancelled { table.cancel(call, now: clock.now) }
-        cancelled = completions.compactMap { $0.caller?.isCancelled == true ? $0.call : nil }
+        cancelled = []
+        var polls = 0
+        for _ in polledSlots.indices {
+            guard polls < Self.pollsMax, let slot = polledSlots.popFirst() else { break }
+            guard let caller = completions[slot].caller, let call = completions[slot].call else {
+                isPolled[slot] = false
+                continue
+            }
+            polls += 1
+            if caller.isCancelled { cancelled.append(call) }
+            polledSlots.append(slot)
+        }
     }
 
     /// Runs for one interval longer than necessary, so that a caller with one request after another needs no new timer

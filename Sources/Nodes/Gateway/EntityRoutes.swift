@@ -57,7 +57,7 @@ public final class EntityRoutes: Sendable {
         let head = RequestHead(request)
         let bytesMax = responder.configuration.bodyBytesMax
         guard responder.requests.acquire(isLimited: responder.isLimited(head.method, head.target)) else {
-            let refusal = responder.refusal(.tooManyRequests(responder.requests.limit), of: head.fields)
+            let refusal = responder.refusal(responder.refusingOneTooMany(), of: head.fields)
             return Response(refusal, to: request)
         }
         defer { responder.requests.release() }

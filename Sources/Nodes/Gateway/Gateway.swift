@@ -121,8 +121,12 @@ public final class Gateway: Service {
 
 /// What a gateway needs from its node.
 protocol GatewayBackend: ClusterAccess {
-    /// Sends several requests at once. Calls each one's `completion` once, on any thread.
-    func perform(together requests: [(request: Request, completion: @Sendable (Response) -> Void)], timeout: Duration)
+    /// Sends several requests at once.
+    func perform(together calls: [NodeCall])
+    /// Sends one request within the current task's span.
+    func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response
+    /// Adds to the node's count of requests that were refused for overload.
+    func countRefusal()
     /// Why the node should get no requests now; empty if it serves.
     func obstacles() async -> [String]
     /// Problems that need attention although the node serves.

@@ -19,8 +19,13 @@ public struct GatewayConfiguration: Sendable {
     public var drainTimeout = Duration.seconds(2)
     /// The largest request body, in bytes.
     public var bodyBytesMax = 1 << 20
-    /// The total size of all bodies being received, in bytes. Beyond it, the answer is 503.
-    public var arrivingBytesMax = 128 << 20
+    /// The total size of all bodies being received, in bytes. Beyond it, the answer is 503. By default it is a
+    /// sixteenth of the machine's or container's memory, but at least `bodyBytesMax`, and at most 128 MiB.
+    public var arrivingBytesMax: Int {
+        get { chosenArrivingBytesMax ?? defaultArrivingBytesMax(memory: MachineMemory.total) }
+        set { chosenArrivingBytesMax = newValue }
+    }
+    private var chosenArrivingBytesMax: Int?
     /// The size of all header fields of a request, and of a single one, in bytes.
     public var headerBytesMax = 16 << 10
     public var headerFieldsMax = 100
@@ -55,6 +60,8 @@ public struct GatewayConfiguration: Sendable {
     public init(address: String) {
         self.address = address
     }
+
+    func defaultArrivingBytesMax(memory: Int) -> Int { min(max(memory / 16, bodyBytesMax), 128 << 20) }
 }
 
 /// A gateway's port, tokens and routes.

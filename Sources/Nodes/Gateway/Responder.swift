@@ -24,6 +24,7 @@ final class Responder: Sendable {
     let accepting = AcceptWatch()
     let requests: Quota
     let batched: BatchQuota
+    let admission: Admission
     /// Requests that wait for the end of their commands' messages and effects.
     private let waiters: Quota
     /// The memory of bodies being received: a single one may be large, but not all at once.
@@ -31,7 +32,7 @@ final class Responder: Sendable {
     let streams: StreamTable
     let durations = RequestDurations()
     let date = DateField()
-    let shards: ShardQuota
+    private let shards: ShardQuota
     private let browsers: BrowserPolicy
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)
@@ -50,6 +51,7 @@ final class Responder: Sendable {
         clocks = ShardClocks(backend)
         requests = Quota(configuration.requestsMax)
         batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
+        admission = Admission(timeout: configuration.requestTimeout, backend)
         waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
@@ -84,6 +86,19 @@ final class Responder: Sendable {
         return isOfEntities || application.serves(target)
     }
 
+    /// Counts the request among those to its entity's shard, until it is closed.
+    func acquireSlot(of kind: String, _ id: [UInt8], for request: OpenRequest) throws(GatewayError) {
+        do throws(GatewayError) {
+            let slot = try shards.acquire(kind, id)
+            request.routing.withLock { $0.slot = slot }
+        } catch {
+            throw admission.refusing(error)
+        }
+    }
+
+    /// The refusal of a request beyond `requestsMax`.
+    func refusingOneTooMany() -> GatewayError { admission.refusing(.tooManyRequests(requests.limit)) }
+
     // MARK: Answers
 
     /// Begins to answer a request. The caller takes the steps from `firstStep`, and passes their answer to `close`.
@@ -91,7 +106,7 @@ final class Responder: Sendable {
         _ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop,
         from connection: ConnectionHandler.Bound? = nil
     ) -> OpenRequest {
-        OpenRequest(head, body, id: requestID(head.fields), on: loop, from: connection)
+        OpenRequest(head, body, id: requestID(head.fields), on: loop, from: connection, admission: admission)
     }
 
     func firstStep(of request: OpenRequest) -> AnswerStep {
@@ -110,6 +125,7 @@ final class Responder: Sendable {
     /// its wait may last as long as a receiver is away.
     /// - Returns: when the wait ends; now, if there are too many waiters.
     func beginWait(of request: OpenRequest, seconds: UInt64, commands: Int = 1) -> ContinuousClock.Instant {
+        if let ticket = request.routing.withLock({ $0.ticket.take() }) { admission.finish(ticket) }
         // A batch keeps all its results in memory.
         let weight = 1 + commands / 100
         guard waiters.acquire(weight) else { return .now }
@@ -125,6 +141,7 @@ final class Responder: Sendable {
     func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
         let routing = request.routing.withLock { $0 }
         shards.release(routing.slot)
+        if let ticket = routing.ticket { admission.finish(ticket) }
         if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
         durations.record(routing.label, answer.status, .now - request.begun)
         return complete(answer, request.id, request.head.fields)
@@ -167,7 +184,7 @@ final class Responder: Sendable {
             return try route(request, to: target, names)
         }
         return .task { [self] in
-            try await request.loop.answer(after: route(request, to: target, await kinds.names(of: target.kind)))
+            try await request.take(route(request, to: target, await kinds.names(of: target.kind)))
         }
     }
 
@@ -183,10 +200,7 @@ final class Responder: Sendable {
         try operation.check(target.query)
         let request = APIRequest(open, target: target, caller: caller, responder: self)
         if operation.body != nil { try request.checkMediaType() }
-        if operation.isLimitedByShard {
-            let slot = try shards.acquire(target.kind, target.id)
-            open.routing.withLock { $0.slot = slot }
-        }
+        if operation.isLimitedByShard { try acquireSlot(of: target.kind, target.id, for: open) }
         return try operation.firstStep(request)
     }
 

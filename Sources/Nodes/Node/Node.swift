@@ -50,6 +50,7 @@ public final class Node: ClusterAccess, Service {
     private let ready: Latch
     private let ended: Latch
     private let watchdog: Watchdog
+    private let gatewayRefusals = Atomic<UInt64>(0)
     private let stopping = Mutex<Task<Void, Never>?>(nil)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
@@ -346,35 +347,41 @@ public final class Node: ClusterAccess, Service {
     }
 
     /// Passes several requests to the node's loop at once, as each pass may have to wake a thread. Not traced.
-    ///
-    /// - Parameter requests: each with a completion, which is called once, on the node's loop.
-    package func perform(
-        together requests: [(request: Request, completion: @Sendable (Response) -> Void)], timeout: Duration
-    ) {
-        let span = timeout.span
+    package func perform(together calls: [NodeCall]) {
         loop.execute { [core] in
-            for (request, completion) in requests {
-                core.value.calls.begin(request, timeout: span, completion: completion)
+            for call in calls {
+                core.value.calls.begin(
+                    call.request, timeout: call.timeout.span, remoteCaller: call.caller, completion: call.completion)
             }
         }
     }
 
     public func perform(_ request: Request, timeout: Duration) async -> Response {
-        guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout) }
-        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout) }
+        await perform(request, timeout: timeout, for: nil)
     }
 
-    func untraced(_ request: Request, timeout: Duration) async -> Response {
+    package func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response {
+        guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout, for: caller) }
+        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout, for: caller) }
+    }
+
+    func untraced(_ request: Request, timeout: Duration, for remoteCaller: (any RemoteCaller)? = nil) async -> Response
+    {
         if let problem = request.lengthProblem { return .failed(problem) }
         let span = timeout.span
         let caller = CancellableCaller(of: request)
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
         return await withUnsafeContinuation { continuation in
             loop.execute { [core] in
-                core.value.calls.begin(request, timeout: span, caller: caller) { continuation.resume(returning: $0) }
+                core.value.calls.begin(request, timeout: span, caller: caller, remoteCaller: remoteCaller) {
+                    continuation.resume(returning: $0)
+                }
             }
         }
     }
+
+    /// Counts a request that a gateway has refused for overload, and that the engine has therefore never seen.
+    package func countRefusal() { gatewayRefusals.wrappingAdd(1, ordering: .relaxed) }
 }
 
 /// Starts a node, runs `body`, and stops the node, even if `body` throws or the task is cancelled.
@@ -435,10 +442,13 @@ extension Node {
     public func measurements() async -> NodeMeasurements? {
         let health = journal.health
         let readers = monitor.lags.withLock { $0 }
+        let refusals = gatewayRefusals.load(ordering: .relaxed)
         return try? await onLoop { core -> NodeMeasurements? in
             guard !core.hasStopped else { return nil }
+            var engine = core.engine.health
+            engine.tally.overloaded += refusals
             return NodeMeasurements(
-                node: core.engine.node, engine: core.engine.health, transport: core.transport.statistics,
+                node: core.engine.node, engine: engine, transport: core.transport.statistics,
                 clients: core.transport.clientsConnected, journalLatency: core.journalLatency,
                 walBytes: health.walBytes, isWALHeld: health.isWALHeld, freeBytes: health.freeBytes,
                 problems: core.engine.problems, readers: readers, uncopiedWALBytes: health.uncopiedBytes,

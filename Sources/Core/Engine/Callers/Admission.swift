@@ -8,7 +8,8 @@ internal import HoldfastShards
 ///
 /// An overloaded node must go on exchanging heartbeats and finish what it has begun. Otherwise its shards change owners
 /// and callers retry, which makes more work. So a turn begins new requests for a short time only, and the rest waits
-/// here. A request that has waited too long is refused as *not committed* before it costs anything.
+/// here. A request that has waited too long, or whose caller is gone, is refused as *not committed* before it costs
+/// anything.
 struct Admission {
     /// Requests accepted and not yet answered, and their bytes, with those of finished answers that are not sent yet.
     private(set) var count = 0
@@ -102,10 +103,31 @@ extension Engine {
         dispatch(pending)
     }
 
+    /// Begins the requests that have waited for a leader, or for the end of a backup's fence.
+    func beginQueue(of replica: Replica) {
+        for pending in replica.callers.takeQueue() {
+            if isAbandoned(pending) { reject(pending, .noOwner) } else { begin(pending) }
+        }
+    }
+
+    /// Whether the caller of a request has left while the request was waiting.
+    private func isAbandoned(_ pending: OpenRequest) -> Bool {
+        switch pending.origin.caller {
+        case .client(let client, _): !clients.isConnected(client)
+        case .peer(let peer, _): peers[peer]?.isConnected != true
+        case .local(let token): !isAwaited(token)
+        case .announcement, .work, .comparison, .migration, .none: false
+        }
+    }
+
     /// Begins waiting requests until the turn's time is over; at least one.
     public func proceed() {
         repeat {
             guard let (pending, since) = admission.next() else { return }
+            if isAbandoned(pending) {
+                reject(pending, .overloaded)
+                continue
+            }
             guard now - since > settings.backlogPatience else {
                 admission.noteBegun(now: now)
                 dispatch(pending)

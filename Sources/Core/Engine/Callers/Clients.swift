@@ -30,6 +30,8 @@ struct Clients {
         if let position = positions[client] { waiting[position].answers = ClientAnswers() }
     }
 
+    func isConnected(_ client: ClientID) -> Bool { versions[client] != nil }
+
     func name(of client: ClientID) -> String? { names[client] }
 
     func version(of client: ClientID) -> UInt16? { versions[client] }

@@ -60,6 +60,8 @@ struct ForwardedRequests {
     private(set) var loads: [NodeID: ForwardLoad] = [:]
     /// Never reused by a later process of this node: a peer may still answer requests that an earlier one forwarded.
     private var next: UInt64
+    /// No item has been waiting since an earlier time, so a tick need not look at them until this one has expired.
+    private var earliest = Instant.distantFuture
 
     init(firstID: UInt64) { next = firstID }
 
@@ -75,6 +77,7 @@ struct ForwardedRequests {
     mutating func add(_ item: Forwarded) -> UInt64 {
         defer { next += 1 }
         items[next] = item
+        earliest = min(earliest, item.arrived)
         loads[item.to, default: ForwardLoad()].add(1, bytes: item.origin.bytes)
         return next
     }
@@ -89,6 +92,14 @@ struct ForwardedRequests {
     /// In the order of forwarding. Filters before it sorts, as a busy node has thousands under way.
     func ids(where isWanted: (Forwarded) -> Bool) -> [UInt64] {
         items.compactMap { isWanted($0.value) ? $0.key : nil }.sorted()
+    }
+
+    /// The caller must take these items. The time for which a request may wait at its leader does not count.
+    mutating func ids(waitingSinceBefore oldest: Instant) -> [UInt64] {
+        guard earliest < oldest else { return [] }
+        func since(_ item: Forwarded) -> Instant { item.arrived + (item.request.patience ?? .zero) }
+        earliest = items.values.lazy.map(since).filter { $0 >= oldest }.min() ?? .distantFuture
+        return ids { since($0) < oldest }
     }
 }
 

@@ -112,7 +112,7 @@ extension Engine {
 
     private func removeFence(of replica: Replica) {
         replica.fence = nil
-        for pending in replica.callers.takeQueue() { begin(pending) }
+        beginQueue(of: replica)
     }
 
     private func refuseFence(_ pending: OpenRequest, _ reason: String) {

@@ -22,6 +22,9 @@ struct WaitingCallers {
     /// Requests that wait for a leader, or for the end of a backup's fence.
     private(set) var queue: [OpenRequest] = []
     private(set) var queueBytes = 0
+    /// No queued request and no unconfirmed answer arrived earlier, so a tick need not look at them until this time has
+    /// expired.
+    private var earliest = Instant.distantFuture
 
     private struct Line {
         /// What the request ahead of them waits for; nil while they go on.
@@ -70,6 +73,7 @@ struct WaitingCallers {
     /// Adds an answer to the round that is not sent yet, or begins a round with it.
     /// - Returns: the round's token if it is new.
     mutating func joinRound(_ answer: consuming UnconfirmedAnswer) -> UInt64? {
+        earliest = min(earliest, answer.arrived)
         if let last = rounds.indices.last, rounds[last].isOpen {
             rounds[last].answers.append(answer)
             return nil
@@ -84,6 +88,7 @@ struct WaitingCallers {
     }
 
     mutating func confirm(_ answers: [UnconfirmedAnswer]) {
+        for position in answers.indices { earliest = min(earliest, answers[position].arrived) }
         // Appending to an empty array would copy every answer.
         if confirmed.isEmpty { confirmed = answers } else { confirmed += answers }
     }
@@ -104,15 +109,20 @@ struct WaitingCallers {
         return rounds.flatMap(\.answers) + confirmed
     }
 
-    mutating func takeAnswers(arrivedBefore oldest: Instant) -> [UnconfirmedAnswer] {
+    private mutating func takeAnswers(arrivedBefore oldest: Instant) -> [UnconfirmedAnswer] {
         var expired: [UnconfirmedAnswer] = []
+        var earliest = Instant.distantFuture
         func isExpired(_ answer: UnconfirmedAnswer) -> Bool {
-            guard answer.arrived < oldest else { return false }
+            guard answer.arrived < oldest else {
+                earliest = min(earliest, answer.arrived)
+                return false
+            }
             expired.append(answer)
             return true
         }
         for position in rounds.indices { rounds[position].answers.removeAll(where: isExpired) }
         if !confirmed.isEmpty { confirmed.removeAll(where: isExpired) }
+        self.earliest = min(self.earliest, earliest)
         return expired
     }
 
@@ -173,6 +183,7 @@ struct WaitingCallers {
         guard queue.count < settings.waitingRequestsMax, bytes <= settings.waitingBytesMax || !pending.origin.isCounted
         else { return false }
         queue.append(pending)
+        earliest = min(earliest, pending.arrived)
         queueBytes = bytes
         return true
     }
@@ -185,12 +196,14 @@ struct WaitingCallers {
         return queue
     }
 
-    mutating func takeQueue(arrivedBefore oldest: Instant) -> [OpenRequest] {
-        guard queue.contains(where: { $0.arrived < oldest }) else { return [] }
+    /// Removes the queued requests and the unconfirmed answers that have waited too long.
+    mutating func take(arrivedBefore oldest: Instant) -> (queued: [OpenRequest], answers: [UnconfirmedAnswer]) {
+        guard earliest < oldest else { return ([], []) }
         let expired = queue.filter { $0.arrived < oldest }
         queue.removeAll { $0.arrived < oldest }
         for pending in expired { queueBytes -= pending.origin.bytes }
-        return expired
+        earliest = queue.lazy.map(\.arrived).min() ?? .distantFuture
+        return (expired, takeAnswers(arrivedBefore: oldest))
     }
 
     /// Everybody who waits, to check the node's counts.

@@ -90,7 +90,7 @@ struct Call: Sendable {
         case .notCommitted:
             // Nobody knows when the nodes will return, so the caller gets the reason at once.
             if failure.failure.code == .noMajority || failure.failure.code == .versionUnreadable {
-                return .finish(.failed(mayHaveHappened ? Self.doubtful(failure) : failure))
+                return .finish(ended(by: failure))
             }
         case .unknown:
             noteUnknown()
@@ -98,6 +98,11 @@ struct Call: Sendable {
         }
         lastTrouble = failure.failure.message
         return again(suggested: failure.failure.retryAfterMilliseconds, now: now, jitter: &jitter)
+    }
+
+    /// The result if no attempt follows the one that failed.
+    func ended(by failure: RequestFailure) -> Response {
+        .failed(mayHaveHappened && failure.saysNothingHappened ? Self.doubtful(failure) : failure)
     }
 
     private static func doubtful(_ failure: RequestFailure) -> RequestFailure {
@@ -124,12 +129,20 @@ struct Call: Sendable {
     /// Whether to give up the current attempt. Each attempt gets twice the time of the last one, up to four times
     /// `timeout`: an overloaded node would otherwise get new attempts faster than it can answer.
     mutating func isOverdue(after timeout: Span, now: Instant) -> Bool {
-        let limit = timeout * Int64(1 << min(overdue, 2))
-        guard correlation != nil, now - sentAt > limit, now - sentAt > limit + (request.patience ?? .zero) else {
-            return false
-        }
+        guard let end = attemptEnd(after: timeout), now > end else { return false }
         overdue += 1
         return true
+    }
+
+    /// Nil while no attempt is in flight.
+    private func attemptEnd(after timeout: Span) -> Instant? {
+        guard correlation != nil else { return nil }
+        return sentAt + timeout * Int64(1 << min(overdue, 2)) + (request.patience ?? .zero)
+    }
+
+    /// The earliest time at which the call can expire, or its current or a later attempt can be overdue.
+    func nextCheck(attemptTimeout: Span, now: Instant) -> Instant {
+        min(deadline, now + attemptTimeout, attemptEnd(after: attemptTimeout) ?? deadline)
     }
 
     /// An attempt's connection broke, or the answer did not come.

@@ -1,4 +1,5 @@
 internal import DequeModule
+internal import HeapModule
 package import HoldfastEntities
 internal import HoldfastJSON
 public import HoldfastPrimitives
@@ -25,11 +26,28 @@ public struct CallTable: Sendable {
     package var flowWaitMax = UInt32.max
     /// Calls under way.
     public private(set) var count = 0
+    /// The slots that have got a new call since the last tick. Most calls end before a tick, and so never need a check.
+    private var newSlots: [Int] = []
+    /// The next check of each older call. A check stays here after its call has ended.
+    private var checks: Heap<Check> = []
+    /// How often ticks have looked at a call.
+    private(set) var checkCount = 0
 
     private struct Slot {
         var id: CallID
         var call: Call
         var hasEnded = false
+        /// Whether the slot is in `newSlots`.
+        var isNew = true
+    }
+
+    private struct Check: Comparable {
+        var time: Instant
+        var call: CallID
+
+        static func < (left: Check, right: Check) -> Bool {
+            (left.time, left.call.rawValue) < (right.time, right.call.rawValue)
+        }
     }
 
     /// The most shards that are remembered while none of their calls is under way.
@@ -107,19 +125,47 @@ public struct CallTable: Sendable {
         go(position, now)
     }
 
+    /// Like `answered`, but ends the call where that would retry it.
+    package mutating func answeredLast(_ correlation: UInt64, _ failure: RequestFailure, now: Instant) {
+        guard let position = detach(correlation) else { return }
+        finish(position, slots[position].call.ended(by: failure), now)
+    }
+
+    /// Whether a call still waits for the response to this attempt.
+    package func isAwaited(_ correlation: UInt64) -> Bool {
+        let position = Self.slot(of: correlation)
+        return slots.indices.contains(position) && slots[position].call.correlation == correlation
+    }
+
     /// Ends calls whose deadline has come, and makes another attempt where an answer is overdue.
+    ///
+    /// - Complexity: it looks at the calls that are new or due, however many are open.
     public mutating func tick(now: Instant) {
-        for position in slots.indices where !slots[position].hasEnded {
-            let call = slots[position].call
-            if call.deadline <= now {
-                finish(position, slots[position].call.expired(), now)
-            } else if let correlation = call.correlation,
-                slots[position].call.isOverdue(after: attemptTimeout, now: now)
-            {
-                outputs.append(.trouble(correlation: correlation))
-                lost([correlation], now: now)
-            }
+        var due: [Int] = []
+        for position in newSlots {
+            slots[position].isNew = false
+            if !slots[position].hasEnded { due.append(position) }
         }
+        newSlots.removeAll(keepingCapacity: true)
+        while let check = checks.min, check.time <= now {
+            checks.removeMin()
+            if let position = position(of: check.call) { due.append(position) }
+        }
+        for position in due.sorted() { check(position, now) }
+    }
+
+    private mutating func check(_ position: Int, _ now: Instant) {
+        checkCount += 1
+        if slots[position].call.deadline <= now { return finish(position, slots[position].call.expired(), now) }
+        if let correlation = slots[position].call.correlation,
+            slots[position].call.isOverdue(after: attemptTimeout, now: now)
+        {
+            outputs.append(.trouble(correlation: correlation))
+            lost([correlation], now: now)
+        }
+        guard !slots[position].hasEnded else { return }
+        let time = slots[position].call.nextCheck(attemptTimeout: attemptTimeout, now: now)
+        checks.insert(Check(time: time, call: slots[position].id))
     }
 
     /// Ends a call whose caller no longer waits. Does nothing if the call has already ended.
@@ -154,8 +200,8 @@ public struct CallTable: Sendable {
     /// Finds the call that waits for this attempt's answer, and ends the wait; nil if the call has ended or has been
     /// retried since.
     private mutating func detach(_ correlation: UInt64) -> Int? {
+        guard isAwaited(correlation) else { return nil }
         let position = Self.slot(of: correlation)
-        guard slots.indices.contains(position), slots[position].call.correlation == correlation else { return nil }
         slots[position].call.correlation = nil
         return position
     }
@@ -231,9 +277,11 @@ public struct CallTable: Sendable {
     private mutating func add(_ call: consuming Call) -> Int {
         count += 1
         if let position = free.popLast() {
+            if !slots[position].isNew { newSlots.append(position) }
             slots[position] = Slot(id: CallID(rawValue: name(position)), call: call)
             return position
         }
+        newSlots.append(slots.count)
         slots.append(Slot(id: CallID(rawValue: name(slots.count)), call: call))
         return slots.count - 1
     }

@@ -16,6 +16,9 @@ struct AnswerHead {
         case none
     }
 
+    /// The bytes with which every response begins.
+    static let start: StaticString = "HTTP/1.1 "
+
     var status: HTTPResponse.Status
     var fields: AnswerFields
     var framing: Framing
@@ -27,7 +30,7 @@ struct AnswerHead {
         if status == .ok {
             buffer.writeStaticString("HTTP/1.1 200 OK\r\n")
         } else {
-            buffer.write("HTTP/1.1 ", "\(status.code) \(status.reasonPhrase)")
+            buffer.write(Self.start, "\(status.code) \(status.reasonPhrase)")
         }
         fields.write(to: &buffer)
         buffer.write("Date: ", date)

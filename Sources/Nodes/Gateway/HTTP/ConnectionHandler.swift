@@ -40,8 +40,9 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private var exchange: Exchange?
     /// Whether no request has begun yet.
     private var isNew = true
-    /// Whether a request is being answered. That continues if the connection ends.
-    private var isWorking = false
+    /// The request that is being answered. It can outlive the connection.
+    private var current: OpenRequest?
+    private var isWorking: Bool { current != nil }
     /// Keeps `parse` from being entered again when it finishes an exchange.
     private var isParsing = false
     /// Whether bytes have arrived since the last `channelReadComplete`.
@@ -94,8 +95,9 @@ final class ConnectionHandler: ChannelDuplexHandler {
         context.fireChannelInactive()
     }
 
-    /// Called when the client has disconnected. Its request is still carried out.
+    /// Called when the client has disconnected. Its request is dropped wherever it has to wait before it is decided.
     private func abandon() {
+        current?.noteDisconnection()
         guard let exchange = exchange.take() else { return }
         exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
@@ -221,7 +223,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// The error to answer with if there are too many requests.
     private func acquireSlot() -> GatewayError? {
-        exchange?.acquireSlot(in: responder.requests) == false ? .tooManyRequests(responder.requests.limit) : nil
+        exchange?.acquireSlot(in: responder.requests) == false ? responder.refusingOneTooMany() : nil
     }
 
     func releaseSlot() { exchange?.releaseSlot(in: responder.requests) }
@@ -260,9 +262,9 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private func startWork() {
         while !isWorking, let exchange, case .waiting(let head) = exchange.stage, let context {
             exchange.stage = .working
-            isWorking = true
             let bound = Bound(self, eventLoop: context.eventLoop)
             let request = responder.open(head, Self.body(of: exchange, bound), on: loop, from: bound)
+            current = request
             take(responder.firstStep(of: request), of: request, bound)
         }
         if !isWorking, context == nil { unregister() }
@@ -281,9 +283,9 @@ final class ConnectionHandler: ChannelDuplexHandler {
         switch consume step {
         case .answer(let answer):
             write(responder.close(request, with: answer))
-            isWorking = false
+            current = nil
         case .call(let call, let then):
-            loop.send(call) { response in
+            loop.send(call, for: request) { response in
                 let connection = bound.value
                 connection.take(request.step { try then(response) }, of: request, bound)
                 // The next request may have arrived meanwhile.
@@ -305,7 +307,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             try? await stream.write { try await bound.value.send($0).get() }
             bound.value.endStream()
         }
-        bound.value.isWorking = false
+        bound.value.current = nil
         bound.value.startWork()
     }
 
@@ -358,6 +360,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             status: answer.status, fields: answer.headFields, framing: framing, date: responder.date.text,
             connection: isLast ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
         head.write(to: &buffer)
+        if exchange.isProbed { buffer.moveReaderIndex(forwardBy: AnswerHead.start.utf8CodeUnitCount) }
         exchange.releaseSlot(in: responder.requests)
         exchange.keepsAlive = !isLast
         return buffer
@@ -425,11 +428,23 @@ final class ConnectionHandler: ChannelDuplexHandler {
             if buffered > 0 { waitingSince = now } else if waited > Self.lingering { context.close(promise: nil) }
         } else if let exchange {
             if !exchange.hasArrived, now - lastInput > pauseMax || waited > Self.requestMax { fail(.tooSlow("body")) }
+            if isInputClosed, waited > Self.probeDelay { probe(exchange) }
         } else if isWithinHead {
             if waited > pauseMax { fail(.tooSlow("head")) }
         } else if waited > TimeAmount(responder.configuration.idleTimeout) {
             context.close(promise: nil)
         }
+    }
+
+    /// A client may close its connection right after a request, so a node that keeps up does not ask whether it has.
+    private static let probeDelay = TimeAmount.milliseconds(250)
+
+    /// Finds out whether a client that has closed its sending side still reads. TCP shows that only when bytes arrive
+    /// there, so this sends those with which every response begins. A client that is gone resets the connection.
+    private func probe(_ exchange: Exchange) {
+        guard case .working = exchange.stage, exchange.hasArrived, !exchange.isProbed else { return }
+        exchange.isProbed = true
+        context?.writeAndFlush(wrapOutboundOut(ByteBuffer(staticString: AnswerHead.start)), promise: nil)
     }
 }
 

@@ -22,6 +22,8 @@ final class Exchange {
     var expectsContinue = false
     /// Whether the request has been read to its end.
     var hasArrived = false
+    /// Whether `AnswerHead.start` has been sent ahead of the rest of the answer.
+    var isProbed = false
     private var isLimited = false
     private var hasSlot = false
 

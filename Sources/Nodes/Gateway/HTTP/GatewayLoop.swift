@@ -1,3 +1,4 @@
+internal import HoldfastClient
 internal import HoldfastNode
 internal import HoldfastProtocol
 internal import NIOCore
@@ -17,7 +18,7 @@ final class GatewayLoop: Sendable {
     private let clock: (@Sendable () -> NIODeadline)?
     private static let batchSize = 32
     private let connections: NIOLoopBoundBox<[ObjectIdentifier: ConnectionHandler]>
-    private let batch = Mutex<[(request: Request, completion: @Sendable (Response) -> Void)]>([])
+    private let batch = Mutex<[NodeCall]>([])
     private let responses: ResponseQueue
     private let spareBuffer: NIOLoopBoundBox<ByteBuffer?>
 
@@ -68,29 +69,24 @@ final class GatewayLoop: Sendable {
     // MARK: Requests
 
     /// Sends a request to the node, and calls `then` on this loop. Not traced.
-    func send(_ request: consuming Request, then: @escaping @Sendable (Response) -> Void) {
-        enqueue(request) { [responses] in responses.add($0, for: then) }
+    func send(_ request: consuming Request, for caller: OpenRequest, then: @escaping @Sendable (Response) -> Void) {
+        enqueue(NodeCall(request, timeout: caller.timeout, for: caller) { [responses] in responses.add($0, for: then) })
     }
 
-    /// Takes this step and the following ones in the current task.
-    func answer(after step: AnswerStep) async throws -> Answer {
-        switch step {
-        case .answer(let answer): answer
-        case .call(let request, let then): try await answer(after: then(await perform(request)))
-        case .task(let work): try await work()
+    /// - Parameter caller: nil if the request is carried out even if the client disconnects.
+    func perform(_ request: Request, for caller: OpenRequest? = nil) async -> Response {
+        let timeout = caller?.timeout ?? timeout
+        // A span belongs to the task that sends the request.
+        guard !isTraced else { return await backend.perform(request, timeout: timeout, for: caller) }
+        // The unsafe variant, as `completion` is called exactly once.
+        return await withUnsafeContinuation { continuation in
+            enqueue(NodeCall(request, timeout: timeout, for: caller) { continuation.resume(returning: $0) })
         }
     }
 
-    func perform(_ request: Request) async -> Response {
-        // A span belongs to the task that sends the request.
-        guard !isTraced else { return await backend.perform(request, timeout: timeout) }
-        // The unsafe variant, as `completion` is called exactly once.
-        return await withUnsafeContinuation { continuation in enqueue(request) { continuation.resume(returning: $0) } }
-    }
-
-    private func enqueue(_ request: Request, completion: @escaping @Sendable (Response) -> Void) {
+    private func enqueue(_ call: NodeCall) {
         let isFirst = batch.withLock { batch in
-            batch.append((request, completion))
+            batch.append(call)
             return batch.count == 1
         }
         // Runs after all input of this turn is read.
@@ -107,7 +103,7 @@ final class GatewayLoop: Sendable {
     private func sendBatch() {
         let requests = batch.withLock { exchange(&$0, with: []) }
         guard !requests.isEmpty else { return }
-        backend.perform(together: requests, timeout: timeout)
+        backend.perform(together: requests)
     }
 }
 

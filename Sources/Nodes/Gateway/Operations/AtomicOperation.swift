@@ -66,16 +66,17 @@ private struct AtomicOperation: Sendable {
         let key = try idempotencyKey(http.fields)
         let wait = try http.number(.flowLimit)
         return try http.withBody { body in
+            try http.responder.admission.checkWait()
             let document = try AtomicDocument(json: body)
             let request = document.request
             try admit(document, of: http)
-            if document.isRead { return read(request, for: http) }
+            if document.isRead { return http.open.inTurn(size: request.parts.count, read(request, for: http)) }
             if let kind = http.responder.kinds.knownNames(of: request.kind) {
                 return try Self(request, of: kind, key: key, http).send(waiting: wait)
             }
             return .task {
                 let kind = await http.responder.kinds.names(of: request.kind)
-                return try await http.loop.answer(after: Self(request, of: kind, key: key, http).send(waiting: wait))
+                return try await http.open.take(Self(request, of: kind, key: key, http).send(waiting: wait))
             }
         }
     }
@@ -89,8 +90,7 @@ private struct AtomicOperation: Sendable {
                 kind: request.kind, id: part.entity, name: part.message.name, document.isRead ? .entities : .command)
         }
         try Responder.checkUnreserved(request.kind)
-        let slot = try http.responder.shards.acquire(request.kind, request.parts[0].entity)
-        http.open.routing.withLock { $0.slot = slot }
+        try http.responder.acquireSlot(of: request.kind, request.parts[0].entity, for: http.open)
     }
 
     private static func read(_ request: AtomicRequest, for http: APIRequest) -> AnswerStep {
@@ -126,6 +126,10 @@ private struct AtomicOperation: Sendable {
     }
 
     private func send(waiting seconds: UInt64?) -> AnswerStep {
+        http.open.inTurn(size: request.parts.count, call(waiting: seconds))
+    }
+
+    private func call(waiting seconds: UInt64?) -> AnswerStep {
         var command = request.command(key: key, caller: http.caller?.name)
         command.traceparent = http.fields.traceparent
         return .call(.command(command)) { response in

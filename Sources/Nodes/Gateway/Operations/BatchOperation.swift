@@ -54,7 +54,9 @@ struct Batch {
                 "a batch takes no \(name.text), and nothing happened: give each command its own “key” or “ifRevision”")
         }
         let wait = try http.number(.flowLimit)
-        let items = try Self.items(in: try await http.body())
+        let body = try await http.body()
+        try http.responder.admission.checkWait()
+        let items = try Self.items(in: body)
         var refusals: [Int: Answer] = [:]
         var admitted: [Admitted] = []
         admitted.reserveCapacity(items.count)
@@ -77,6 +79,7 @@ struct Batch {
             }
         }
         Self.keepOrder(of: &admitted)
+        try await waitForTurn(with: admitted)
         let responses = await perform(admitted.map { ($0.request, $0.slot) })
         if let wait {
             let deadline = http.responder.beginWait(of: http.open, seconds: wait, commands: admitted.count)
@@ -170,11 +173,20 @@ struct Batch {
         throws(GatewayError) -> ShardQuota.Slot?
     {
         guard overloaded.isEmpty || !overloaded.contains(subject) else {
-            throw .overloaded(
-                "an earlier request for this entity found no room; nothing happened. Send both again a little later.")
+            let message =
+                "an earlier request for this entity found no room; nothing happened. Send both again a little later."
+            throw http.responder.admission.refusing(.overloaded(message))
         }
         do throws(GatewayError) { return try http.responder.batched.acquire(subject.kind, subject.id) } catch {
             overloaded.insert(subject)
+            throw http.responder.admission.refusing(error)
+        }
+    }
+
+    private func waitForTurn(with admitted: [Admitted]) async throws(GatewayError) {
+        guard !admitted.isEmpty, !http.open.startAtOnce(size: admitted.count) else { return }
+        do throws(GatewayError) { try await http.open.waitForTurn(size: admitted.count) } catch {
+            for sent in admitted { http.responder.batched.release(sent.slot) }
             throw error
         }
     }
@@ -202,14 +214,13 @@ struct Batch {
         let quota = http.responder.batched
         return await withCheckedContinuation { continuation in
             let responses = BatchResponses(count: admitted.count, continuation)
-            let requests = admitted.enumerated().map { [quota] position, sent in
-                let completion: @Sendable (Response) -> Void = { [slot = sent.slot] response in
+            let calls = admitted.enumerated().map { [quota, timeout = http.open.timeout] position, sent in
+                NodeCall(sent.request, timeout: timeout, for: http.open) { [slot = sent.slot] response in
                     quota.release(slot)
                     responses.set(response, at: position)
                 }
-                return (request: sent.request, completion: completion)
             }
-            http.backend.perform(together: requests, timeout: http.timeout)
+            http.backend.perform(together: calls)
         }
     }
 

@@ -108,7 +108,7 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
         }
         return .task { [command] in
             let revision = try await condition.revision(for: request)
-            return try await request.loop.answer(after: send(command, of: request, revision: revision, wait: wait))
+            return try await request.open.take(send(command, of: request, revision: revision, wait: wait))
         }
     }
 }
@@ -192,7 +192,7 @@ extension Response {
 private func tryAsQuery(_ response: Response, of request: APIRequest, hasKey: Bool) async throws -> Answer {
     if await !request.responder.kinds.names(of: request.target.kind).isRunning {
         do {
-            return try await request.loop.answer(after: queryFromBody(request))
+            return try await request.open.take(queryFromBody(request))
         } catch let error as Failure where error.code == .unknownQuery {}
     }
     return request.answer(to: response, hasKey: hasKey)

@@ -78,7 +78,7 @@ final class APIRequest: Sendable {
     /// Goes on with the body: at once if it has arrived, otherwise in a task.
     func withBody(_ next: @escaping @Sendable ([UInt8]) throws -> AnswerStep) throws -> AnswerStep {
         if case .arrived(let bytes) = open.body { return try next(authorized(bytes)) }
-        return .task { [self] in try await loop.answer(after: next(await body())) }
+        return .task { [self] in try await open.take(next(await body())) }
     }
 
     /// A body may take minutes to arrive, so the token is checked again after it.

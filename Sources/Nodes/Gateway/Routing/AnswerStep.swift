@@ -1,3 +1,4 @@
+internal import HoldfastClient
 internal import HoldfastProtocol
 internal import Synchronization
 
@@ -13,7 +14,7 @@ enum AnswerStep: Sendable {
 }
 
 /// A request from `Responder.open` until `Responder.close`.
-final class OpenRequest: Sendable {
+final class OpenRequest: RemoteCaller {
     enum Body {
         case arrived([UInt8])
         case awaited(@Sendable () async throws(GatewayError) -> [UInt8])
@@ -26,6 +27,8 @@ final class OpenRequest: Sendable {
         var slot: ShardQuota.Slot?
         /// See `Responder.beginWait`.
         var waiterWeight = 0
+        /// Set while a batch or an atomic request counts as running.
+        var ticket: Admission.Ticket?
     }
 
     let head: RequestHead
@@ -37,9 +40,15 @@ final class OpenRequest: Sendable {
     let connection: ConnectionHandler.Bound?
     let begun = ContinuousClock.now
     let routing = Mutex(Routing())
+    private let admission: Admission
+    private let hasLeft = Atomic(false)
+    private let queuedMilliseconds = Atomic(0)
 
-    init(_ head: RequestHead, _ body: Body, id: String, on loop: GatewayLoop, from connection: ConnectionHandler.Bound?)
-    {
+    init(
+        _ head: RequestHead, _ body: Body, id: String, on loop: GatewayLoop, from connection: ConnectionHandler.Bound?,
+        admission: Admission
+    ) {
+        self.admission = admission
         self.connection = connection
         self.head = head
         self.body = body
@@ -53,7 +62,50 @@ final class OpenRequest: Sendable {
     }
 
     /// Takes this step and the following ones in the current task.
+    func take(_ step: AnswerStep) async throws -> Answer {
+        switch step {
+        case .answer(let answer): answer
+        case .call(let request, let then): try await take(then(await loop.perform(request, for: self)))
+        case .task(let work): try await work()
+        }
+    }
+
+    /// The same, with an error as the answer.
     func answer(after step: AnswerStep) async -> Answer {
-        do { return try await loop.answer(after: step) } catch { return GatewayError(error).answer(requestID: id) }
+        do { return try await take(step) } catch { return GatewayError(error).answer(requestID: id) }
+    }
+
+    // MARK: Overload
+
+    var isGone: Bool { hasLeft.load(ordering: .relaxed) }
+
+    func noteDisconnection() { hasLeft.store(true, ordering: .relaxed) }
+
+    func waitsOutOverload() -> Bool { admission.mayRetry(since: begun, isGone: isGone) }
+
+    /// The time for each call to the node, which is shorter if the request has waited for its turn.
+    var timeout: Duration { admission.timeout - .milliseconds(queuedMilliseconds.load(ordering: .relaxed)) }
+
+    /// Takes the step once the node has room for this number of commands and queries. It needs no task if it need not
+    /// wait.
+    func inTurn(size: Int, _ step: AnswerStep) -> AnswerStep {
+        if startAtOnce(size: size) { return step }
+        return .task { [self] in
+            try await waitForTurn(size: size)
+            return try await take(step)
+        }
+    }
+
+    func startAtOnce(size: Int) -> Bool {
+        guard let ticket = admission.startAtOnce(size: size) else { return false }
+        routing.withLock { $0.ticket = ticket }
+        return true
+    }
+
+    func waitForTurn(size: Int) async throws(GatewayError) {
+        let start = ContinuousClock.now
+        let ticket = try await admission.wait(size: size, for: self)
+        routing.withLock { $0.ticket = ticket }
+        queuedMilliseconds.store(Int((ContinuousClock.now - start) / .milliseconds(1)), ordering: .relaxed)
     }
 }

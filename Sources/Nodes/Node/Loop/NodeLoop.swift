@@ -84,6 +84,7 @@ final class NodeLoop {
             turnChecks &+= 1
             return turnChecks & 3 == 0 && clock.now > turnEnd
         }
+        engine.isAwaited = calls.isAwaited
     }
 
     func start(tickInterval: Span) {

@@ -1,7 +1,10 @@
 internal import Foundation
 
 /// The memory that this process may use.
-enum MachineMemory {
+package enum MachineMemory {
+    /// The result of `bytes()` at its first use.
+    package static let total = bytes()
+
     /// The machine's memory, or the lowest limit of the process's control groups, as in a container.
     ///
     /// - Parameter read: gives the text of a file; nil if there is none.

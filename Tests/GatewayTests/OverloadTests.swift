@@ -1,0 +1,102 @@
+import Foundation
+import HoldfastClient
+import HoldfastEntities
+import HoldfastNode
+import HoldfastPrimitives
+import HoldfastProtocol
+import NIOCore
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import HoldfastGateway
+
+@Suite(.queued, .endsIfHung) struct OverloadTests {
+    private static let increment =
+        "POST /v1/entities/counter/a/increment HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
+        + "Content-Length: 8\r\n\r\n{\"by\":1}"
+
+    @Test func `a waiting command is dropped if its client is gone, but not if that has only stopped sending`()
+        async throws
+    {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        // The node retries commands until their kind is registered.
+        try await withNode(GatewayStage.configuration("a", folder), kinds: [Counter.self]) { node in
+            try await node.waitUntilReady()
+            try await GatewayStage.serve(node, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+                try await HTTPConnection.with(address) { reader, writer in
+                    try await writer.send(Self.increment)
+                    try await writer.channel.close(mode: .output)
+                    #expect(try await reader.read(until: "HTTP/1.1 "))
+                    try await HTTPConnection.with(address) { _, writer in
+                        try await writer.send(Self.increment)
+                        try await wait("the second request") { gateway.responder.requests.used == 2 }
+                    }
+                    try await wait("the end of the second connection") { gateway.responder.requests.used == 1 }
+                    _ = try await node.entities(Counter.self, shards: 1)
+                    try await reader.readToEnd()
+                    let answer = try HTTPAnswer(reader.received)
+                    #expect(answer.status == 200 && answer.json["reply"]?.integer == 1, "\(answer)")
+                }
+                try await wait("the end of both requests") { gateway.responder.connections.count == 0 }
+                #expect(try await node.entities(Counter.self)["a"].ask(Counter.Balance()) == 1)
+            }
+        }
+    }
+
+    @Test func `a batch that waits for its turn is never sent if its client leaves`() async throws {
+        let sent = Mutex<Set<[UInt8]>>([])
+        let backend = ScriptedBackend { request in
+            guard let entity = request.subject?.entity else { return .document([]) }
+            _ = sent.withLock { $0.insert(entity) }
+            return .failed(RequestFailure(.notCommitted, .unavailable, "at last"))
+        }
+        @Sendable func batch(of count: Int, to id: String) -> String {
+            let items = Array(repeating: #"{"kind":"counter","id":"\#(id)","query":"balance"}"#, count: count)
+            let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
+            return "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
+                + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
+        }
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+            // Running work that never counts as stalled during the test.
+            let ticket = try #require(gateway.responder.admission.startAtOnce(size: 1 << 30))
+            try await HTTPConnection.with(address) { _, writer in
+                try await writer.send(batch(of: 3, to: "gone"))
+                try await wait("the batch's arrival") { gateway.responder.requests.used == 1 }
+            }
+            try await wait("the batch's end") { gateway.responder.connections.count == 0 }
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(batch(of: 3, to: "patient"))
+                try await wait("the batch's arrival") { gateway.responder.requests.used == 1 }
+                gateway.responder.admission.finish(ticket)
+                #expect(try await reader.read(until: "at last"))
+            }
+            #expect(sent.withLock { $0 } == [Array("patient".utf8)])
+        }
+    }
+
+    @Test func `a shard's refusal is retried during a burst, and goes to the caller during an overload`() {
+        let admission = Admission(timeout: hangLimit, ScriptedBackend { _ in .document([]) })
+        #expect(admission.mayRetry(since: .now, isGone: false))
+        #expect(!admission.mayRetry(since: .now - hangLimit, isGone: false))
+        #expect(!admission.mayRetry(since: .now, isGone: true))
+    }
+
+    @Test func `the gateway's refusals count in the node's metric`() async throws {
+        try await GatewayStage.runNode(change: { $0.requestsMax = 0 }) { address in
+            let refused = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)
+            #expect(refused.errorCode == "overloaded" && refused.fields["retry-after"] == "1", "\(refused)")
+            let metrics = try await HTTPAnswer.to("GET", "/metrics", at: address).body
+            #expect(metrics.contains("\nholdfast_requests_refused_overload_total 1\n"))
+        }
+    }
+
+    @Test func `the limit on arriving bodies follows the memory, and admits the largest body`() {
+        var configuration = GatewayConfiguration(address: "127.0.0.1:0")
+        #expect(configuration.defaultArrivingBytesMax(memory: 256 << 20) == 16 << 20)
+        #expect(configuration.defaultArrivingBytesMax(memory: 64 << 30) == 128 << 20)
+        configuration.bodyBytesMax = 32 << 20
+        #expect(configuration.defaultArrivingBytesMax(memory: 256 << 20) == 32 << 20)
+    }
+}

@@ -1,0 +1,117 @@
+import HoldfastPrimitives
+import TestSupport
+import Testing
+
+@testable import HoldfastGateway
+
+/// Callers, a queue and a cluster that finishes commands in order and at a fixed rate, in simulated milliseconds.
+private struct Model {
+    struct Caller {
+        var size: Int
+        var arrived: Int64
+        var leaves: Int64
+    }
+
+    /// Commands in a second.
+    let capacity: Int
+    /// The time that a request takes in addition to its CPU time.
+    var latency: Int64 = 5
+    private(set) var queue = WorkQueue<Caller>(timeout: .seconds(10), now: .zero)
+    private(set) var time: Int64 = 0
+    private(set) var succeeded = 0
+    private(set) var refused = 0
+    private(set) var longestWait: Int64 = 0
+    private var running: [(caller: Caller, ticket: UInt64, end: Int64)] = []
+    private var busyUntil = 0.0
+    private var generator = RandomGenerator(seed: 1)
+
+    init(capacity: Int) { self.capacity = capacity }
+
+    private var now: Instant { Instant.zero + .milliseconds(time) }
+
+    mutating func send(size: Int, timeout: Int64) {
+        guard !queue.isFull(now: now) else {
+            refused += size
+            return queue.noteOverload(now: now)
+        }
+        queue.add(Caller(size: size, arrived: time, leaves: time + timeout), size: size, now: now)
+    }
+
+    /// Sends requests at random times, and returns the successful commands in each second as a share of the capacity.
+    @discardableResult
+    mutating func run(seconds: Int, load: Double = 0, size: Int = 100, timeout: Int64 = 2_000) -> Double {
+        let before = succeeded
+        longestWait = 0
+        let chance = load * Double(capacity) / Double(size) / 1_000
+        for _ in 0..<seconds * 1_000 {
+            for _ in 0..<4 where Double.random(in: 0..<4, using: &generator) < chance {
+                send(size: size, timeout: timeout)
+            }
+            step()
+        }
+        return Double(succeeded - before) / Double(seconds * capacity)
+    }
+
+    private mutating func step() {
+        time += 1
+        while let first = running.first, first.end <= time {
+            running.removeFirst()
+            queue.finish(first.ticket, now: now)
+            if first.caller.leaves > time { succeeded += first.caller.size }
+        }
+        if time.isMultiple(of: 50) {
+            for caller in queue.review(now: now, isGone: { [time] in $0.leaves <= time }) { refused += caller.size }
+        }
+        while let (caller, ticket) = queue.next(now: now) {
+            longestWait = max(longestWait, time - caller.arrived)
+            busyUntil = max(busyUntil, Double(time)) + Double(caller.size * 1_000) / Double(capacity)
+            running.append((caller, ticket, Int64(busyUntil) + latency))
+        }
+    }
+}
+
+@Suite(.queued) struct WorkQueueTests {
+    @Test(arguments: [(1_200, 100), (1_200, 4), (20_000, 1_000)], [Int64(2_000), 30_000])
+    func `three times the capacity is refused early, and costs nothing once it is over`(
+        cluster: (capacity: Int, size: Int), timeout: Int64
+    ) {
+        var model = Model(capacity: cluster.capacity)
+        model.run(seconds: 2, load: 0.5, size: cluster.size, timeout: timeout)
+        #expect(model.run(seconds: 20, load: 3, size: cluster.size, timeout: timeout) > 0.8)
+        #expect(model.run(seconds: 5, load: 3, size: cluster.size, timeout: timeout) > 0.9)
+        #expect(model.longestWait < 1_000 && model.refused > 0)
+        model.run(seconds: 1, load: 0.3, size: cluster.size, timeout: timeout)
+        let refused = model.refused
+        #expect(model.run(seconds: 5, load: 0.3, size: cluster.size, timeout: timeout) > 0.2)
+        #expect(model.refused == refused)
+    }
+
+    @Test(arguments: [4, 100, 1_000])
+    func `a burst that can be finished within the timeout succeeds, even on a node that was idle`(size: Int) {
+        var model = Model(capacity: 1_200)
+        for _ in 0..<8_000 / size { model.send(size: size, timeout: 10_000) }
+        model.run(seconds: 10)
+        #expect(model.succeeded == 8_000)
+    }
+
+    @Test func `a slow disk or network does not limit the rate`() {
+        var model = Model(capacity: 10_000)
+        model.latency = 400
+        model.run(seconds: 1, load: 0.01)
+        model.run(seconds: 8, load: 0.5, timeout: 10_000)
+        #expect(model.run(seconds: 4, load: 0.5, timeout: 10_000) > 0.4 && model.refused == 0)
+    }
+
+    @Test func `requests for a shard that does not respond make room for others`() {
+        var queue = WorkQueue<String>(timeout: .seconds(10), now: .zero)
+        for _ in 0..<32 { #expect(queue.startAtOnce(size: 4, now: .zero) != nil) }
+        #expect(queue.startAtOnce(size: 4, now: .zero) == nil)
+        queue.add("other", size: 4, now: .zero)
+        let started = [Int64(450), 550].map { milliseconds -> String? in
+            let now = Instant.zero + .milliseconds(milliseconds)
+            #expect(queue.review(now: now) { _ in false }.isEmpty)
+            return queue.next(now: now)?.waiter
+        }
+        #expect(started == [nil, "other"])
+    }
+}
