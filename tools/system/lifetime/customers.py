@@ -22,6 +22,13 @@ def atomic_body(commands: list[Command]) -> dict[str, Any]:
     return {"kind": commands[0].entity.kind, "commands": parts}
 
 
+def batch_body(commands: list[Command]) -> dict[str, Any]:
+    requests = [
+        {**each.entity._asdict(), "command": each.name, "payload": each.body, "key": each.key} for each in commands
+    ]
+    return {"requests": requests}
+
+
 class Customers:
     def __init__(self, cluster: Cluster, model: Model) -> None:
         self.cluster = cluster
@@ -86,10 +93,7 @@ class Customers:
 
     def batch(self, commands: list[Command]) -> list[Answer]:
         """One attempt. If it fails as a whole, that is the answer to each command."""
-        requests = [
-            {**each.entity._asdict(), "command": each.name, "payload": each.body, "key": each.key} for each in commands
-        ]
-        answer = self._call(self.cluster.any_gateway(), "POST", "/v1/batch", {"requests": requests}, None)
+        answer = self._call(self.cluster.any_gateway(), "POST", "/v1/batch", batch_body(commands), None)
         if answer.status != 200:
             return [answer] * len(commands)
         results = answer.body["results"]

@@ -1,5 +1,6 @@
 """Requests to one node's HTTP gateway."""
 
+import contextlib
 import http.client
 import json
 import queue
@@ -63,6 +64,11 @@ class Gateway:
         self._idle.put(connection)
         is_replayed = response.getheader("Idempotent-Replayed") == "true"
         return Answer(response.status, json.loads(text) if text.startswith(b"{") else text.decode(), is_replayed)
+
+    def send_and_leave(self, path: str, body: str) -> None:
+        """Disconnects without waiting for the response, so the node may carry out any part of the request."""
+        with contextlib.suppress(OSError), contextlib.closing(self._connection()) as connection:
+            connection.request("POST", path, body, {"Content-Type": "application/json"})
 
     def _connection(self) -> http.client.HTTPConnection:
         """One that the node has not closed, as a request on a closed one would be in doubt for no reason."""

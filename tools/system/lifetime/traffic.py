@@ -2,13 +2,14 @@
 
 import functools
 import itertools
+import json
 import random
 import time
 import unicodedata
 from collections.abc import Callable
 
 from . import atomic, claims, ledgers, views
-from .customers import receipt_of
+from .customers import batch_body, receipt_of
 from .life import Life
 from .model import CLOSED, METERS, MORE_THAN_ANYBODY_HAS, NEVER_MILLISECONDS, Command, Entity, Outcome
 from .processes import at_once
@@ -177,7 +178,7 @@ def credits(life: Life, dice: random.Random) -> None:
 
 
 def batches(life: Life, dice: random.Random) -> None:
-    """Of counters and accounts together, and now and then the same again."""
+    """Of counters and accounts together, and now and then the same again, or after a disconnection."""
     if not life.cluster.is_upgraded:
         return
     customers, commands = life.customers, list[Command]()
@@ -185,7 +186,10 @@ def batches(life: Life, dice: random.Random) -> None:
         name, body = _counter_command(dice, entity) if entity.kind == "counter" else ("deposit", {"cents": 1})
         commands.append(customers.begin(entity, name, body, customers.new_key()))
     terms = life.cluster.terms() if life.is_calm else {}
-    is_settled_at_once = customers.send_together(commands)
+    is_retry = dice.random() < 0.2
+    if is_retry:
+        life.cluster.any_gateway().send_and_leave("/v1/batch", json.dumps(batch_body(commands)))
+    is_settled_at_once = customers.send_together(commands) and not is_retry
     done = [(command, command.receipt) for command in commands if command.receipt]
     for (first, one), (second, other) in itertools.combinations(done, 2):
         # A failover may change the order, and a busy machine causes one now and then.

@@ -273,6 +273,13 @@ extension Simulation {
         perform(client: number)
     }
 
+    /// Whether a client still waits for the attempt. The simulator's own requests always wait.
+    func isAwaited(_ token: UInt64) -> Bool {
+        let number = Int(token >> SimulatedClient.correlationBits)
+        guard clients.indices.contains(number) else { return true }
+        return clients[number].table.isAwaited(token & (1 << SimulatedClient.correlationBits - 1))
+    }
+
     func answered(_ token: UInt64, _ response: Response, by host: SimulatedHost) {
         if token == SimulatedRecovery.token { return surveyed(response) }
         if token >> 40 == RouteCheck.tokens { return routes.answered(token, response) }

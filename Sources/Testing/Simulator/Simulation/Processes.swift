@@ -143,6 +143,8 @@ extension Simulation {
         host.fatalExecution = nil
         host.engine = engine
         host.isProceeding = false
+        // A node cannot know that a remote client has given up on an attempt, so such late copies must be covered too.
+        if host.number.isMultiple(of: 2) { engine.isAwaited = { [unowned self] in isAwaited($0) } }
         if scenario.has(.busy) {
             engine.isTurnOver = { [unowned self] in isChaos && drawing(for: .busy) { chance(1, of: 4) } }
         }
