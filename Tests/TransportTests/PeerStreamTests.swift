@@ -197,6 +197,16 @@ import Testing
         #expect(verdicts == Array(repeating: .undecided, count: 5) + [.successor])
     }
 
+    @Test("With more patience, a silent process is replaced by a rival that much later")
+    func patientJudge() {
+        var rivals = Rivals()
+        let process = UniqueID.random()
+        let verdicts = [0, 2, 11, 12].map {
+            rivals.judge(process, incumbentHeard: .zero, now: .zero + .seconds($0), extraPatience: .seconds(10))
+        }
+        #expect(verdicts == [.undecided, .undecided, .undecided, .successor])
+    }
+
     @Test("A node that was paused itself takes a rival neither for a copy nor for a successor at once")
     func pausedJudge() {
         var rivals = Rivals()

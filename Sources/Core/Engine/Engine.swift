@@ -149,7 +149,7 @@ public final class Engine {
         identity = recovery.identity
         self.cluster = cluster
         self.node = node
-        self.settings = settings
+        self.settings = settings.lengthened
         for tombstone in recovery.tombstones { groups.tombstones[tombstone.group] = tombstone }
         generator = RandomGenerator(seed: seed)
         self.now = now

@@ -111,7 +111,8 @@ extension Transport {
         guard rival.lineage == identity.lineage, let node = rival.node, let streams = peers[node],
             let current = streams.inboundMain, current.starts.count < rival.starts.count, let heard = current.heardAt
         else { return nil }
-        switch streams.rivals.judge(rival.starts.process, incumbentHeard: heard, now: now) {
+        let extra = settings.extraPatience
+        switch streams.rivals.judge(rival.starts.process, incumbentHeard: heard, now: now, extraPatience: extra) {
         case .successor: return nil
         case .undecided:
             return Rejection(.notReady, "an earlier process of node \(node) is still connected; it may have ended")
@@ -204,14 +205,16 @@ struct Rivals {
     private static let countMax = 16
 
     /// Called for each handshake of a rival, which repeats it after growing pauses.
-    mutating func judge(_ process: UniqueID, incumbentHeard heard: Instant, now: Instant) -> Verdict {
+    mutating func judge(
+        _ process: UniqueID, incumbentHeard heard: Instant, now: Instant, extraPatience: Span = .zero
+    ) -> Verdict {
         // Never at the first handshake: if this process was paused, it has not read the incumbent's frames yet.
         guard var rival = seen[process] else {
             if seen.count == Self.countMax { seen = [:] }
             seen[process] = (now, heard, 0)
             return .undecided
         }
-        if now - heard >= Self.patience { return .successor }
+        if now - heard >= Self.patience + extraPatience { return .successor }
         if heard > rival.heard {
             rival.heard = heard
             rival.proofs += 1

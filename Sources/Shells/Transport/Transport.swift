@@ -69,8 +69,10 @@ public final class Transport {
         precondition(!isClosed, "the transport is closed")
         if sweeper == nil { sweepLater() }
         let bound = NIOLoopBound(self, eventLoop: loop)
-        return Sockets.listen(on: address, loop, gate: { [accepting, logger] in AcceptGate(accepting, logger: logger) })
-        { channel in
+        return Sockets.listen(
+            on: address, loop, extraPatience: settings.extraPatience,
+            gate: { [accepting, logger] in AcceptGate(accepting, logger: logger) }
+        ) { channel in
             channel.eventLoop.makeCompletedFuture { try bound.value.accept(channel) }
         }.flatMapThrowing { channels in
             let transport = bound.value

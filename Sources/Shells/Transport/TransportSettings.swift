@@ -27,10 +27,20 @@ public struct TransportSettings: Sendable {
     public var security: TransportSecurity?
     /// A client tries the addresses of a host in a random order, so that one which cannot serve it is not always first.
     package var shufflesAddresses = false
+    /// Added to the fixed times after which TCP gives up a connection, or a silent process counts as ended.
+    package private(set) var extraPatience = Span.zero
     /// Seeds the jitter.
     public var seed: UInt64
 
     public init(seed: UInt64 = UInt64.random(in: .min ... .max)) { self.seed = seed }
+
+    /// Waits this much longer before it gives up any connection.
+    package mutating func lengthenTimeouts(by extra: Span) {
+        extraPatience = extraPatience + extra
+        handshakeTimeout = handshakeTimeout + extra
+        connectTimeout = connectTimeout + extra
+        frameTimeout = frameTimeout + extra
+    }
 
     /// Traps for sizes that cannot work together.
     func check() {

@@ -141,7 +141,7 @@ struct Coordinator {
 }
 
 extension EngineSettings {
-    fileprivate var reportLifetime: Span { max(fullReportInterval, reportInterval) * 3 }
+    fileprivate var reportLifetime: Span { max(fullReportInterval, reportInterval) * 3 + extraPatience }
 }
 
 /// Reports from groups' leaders to the coordinator, plans, and orders back.

@@ -72,6 +72,7 @@ struct NodeStarter: Sendable {
                 "a switch for tests is on: unset it, unless this is a test",
                 metadata: ["variable": "\(testSwitch.rawValue)", "effect": "\(testSwitch.effect)"])
         }
+        network.lengthenTimeouts(by: configuration.engine.extraPatience)
         network.security = try await loadSecurity()
         _ = try advertised(listen)
     }
@@ -105,8 +106,10 @@ struct NodeStarter: Sendable {
         let runtimes = KindRuntime.withForms(kinds + SystemKinds.all, logger: configuration.logger)
         let ready = Latch()
         let ended = Latch()
-        let watchdog = Watchdog(
-            limits: Watchdog.Limits(processor: configuration.executionTimeout), logger: configuration.logger)
+        var limits = Watchdog.Limits(processor: configuration.executionTimeout)
+        limits.idle += .nanoseconds(configuration.engine.extraPatience.nanoseconds)
+        limits.silence += .nanoseconds(configuration.engine.extraPatience.nanoseconds)
+        let watchdog = Watchdog(limits: limits, logger: configuration.logger)
         let core = try await loop.submit {
             let engine = makeEngine(membership, recovery, runtimes, watchdog, address: try NodeAddress(advertised))
             // A node that founds a cluster or joins one knows no floor yet.

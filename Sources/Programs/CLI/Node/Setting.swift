@@ -273,16 +273,21 @@ extension Setting {
             sets: \.node.engine.raft.electionTimeout.wholeMilliseconds,
             """
             How long a follower waits to hear from its leader before it starts an election. The actual wait is a \
-            random time between this value and twice this value.
+            random time between this value and twice this value. A value above the default also makes the node \
+            wait longer before it treats a silent node, a slow disk or a stalled connection as failed. Use the same \
+            value on all nodes.
             """
         ),
         Setting(
             "down-after-seconds", \.downAfterSeconds, time, "seconds", sets: \.node.engine.plan.downAfter.wholeSeconds,
-            "A node that is unreachable for this long is marked as `down`."),
+            "A node that is unreachable for this long is marked as `down`. A longer election timeout takes precedence."),
         Setting(
             "replace-after-seconds", \.replaceAfterSeconds, time, "seconds",
             sets: \.node.engine.plan.replaceAfter.wholeSeconds,
-            "A node that is unreachable for this long is replaced by a spare node, if there is one."),
+            """
+            A node that is unreachable for this long is replaced by a spare node, if there is one. A longer election \
+            timeout takes precedence.
+            """),
     ]
 
     /// Far beyond any use, and far from overflow in nanoseconds.

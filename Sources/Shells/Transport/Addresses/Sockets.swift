@@ -1,5 +1,5 @@
 import CHoldfastPlatform
-import HoldfastPrimitives
+package import HoldfastPrimitives
 package import NIOCore
 import NIOPosix
 
@@ -13,12 +13,14 @@ import NIOPosix
 
 /// Opens and configures sockets.
 package enum Sockets {
-    /// No delay for small writes, and keep-alive probes that notice a vanished peer after about 11 s.
-    private static func options() -> [(ChannelOptions.Types.SocketOption, SocketOptionValue)] {
+    /// No delay for small writes, and keep-alive probes that notice a vanished peer after about 11 s and `extra`.
+    private static func options(_ extra: Span) -> [(ChannelOptions.Types.SocketOption, SocketOptionValue)] {
+        // Linux rejects a longer time.
+        let idleSeconds = SocketOptionValue(min(5 + (extra.milliseconds + 999) / 1_000, 32_767))
         var options: [(ChannelOptions.Types.SocketOption, SocketOptionValue)] = [
             (.init(level: .tcp, name: .tcp_nodelay), 1), (.init(level: .socket, name: .so_keepalive), 1),
         ]
-        options.append((.init(level: .tcp, name: .init(rawValue: holdfast_tcp_keep_idle)), 5))
+        options.append((.init(level: .tcp, name: .init(rawValue: holdfast_tcp_keep_idle)), idleSeconds))
         options.append((.init(level: .tcp, name: .init(rawValue: CInt(TCP_KEEPINTVL))), 2))
         options.append((.init(level: .tcp, name: .init(rawValue: CInt(TCP_KEEPCNT))), 3))
         return options
@@ -26,22 +28,23 @@ package enum Sockets {
 
     /// Milliseconds that written bytes may stay unacknowledged before the connection is closed (Linux). Otherwise a
     /// stream would go on waiting after a partition has healed, as TCP's retransmission delays grow.
-    private static let unacknowledgedMilliseconds: SocketOptionValue = 10_000
+    private static let unacknowledgedMilliseconds: Int64 = 10_000
 
     /// Dials `address`, and adds `connection` to the pipeline once the channel is open: a host with several addresses
     /// opens several channels, and all but one are dropped.
     static func dial(
         _ address: NetworkAddress, on loop: any EventLoop, timeout: Span, _ security: TransportSecurity?,
-        _ connection: Connection, isShuffled: Bool = false
+        _ connection: Connection, isShuffled: Bool = false, extraPatience: Span = .zero
     ) -> EventLoopFuture<Void> {
         var bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.nanoseconds))
             .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try closeOnExec(channel) } }
-        for (option, value) in options() { bootstrap = bootstrap.channelOption(option, value: value) }
+        for (option, value) in options(extraPatience) { bootstrap = bootstrap.channelOption(option, value: value) }
         if holdfast_tcp_user_timeout != 0 {
             bootstrap = bootstrap.channelOption(
                 .init(level: .tcp, name: .init(rawValue: holdfast_tcp_user_timeout))
                     as ChannelOptions.Types.SocketOption,
-                value: unacknowledgedMilliseconds)
+                value: SocketOptionValue(min(unacknowledgedMilliseconds + extraPatience.milliseconds, Int64(Int32.max)))
+            )
         }
         // A numeric address skips the resolver and its thread.
         let numeric = try? SocketAddress(ipAddress: address.host, port: address.port)
@@ -73,15 +76,18 @@ package enum Sockets {
     /// Connections are spread over `group`.
     /// - Returns: one listener for each address, at least one.
     package static func listen(
-        on address: NetworkAddress, _ group: any EventLoopGroup, gate: @escaping @Sendable () -> AcceptGate,
+        on address: NetworkAddress, _ group: any EventLoopGroup, extraPatience: Span = .zero,
+        gate: @escaping @Sendable () -> AcceptGate,
         accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) -> EventLoopFuture<[any Channel]> {
         let addresses = address.listenAddresses
-        return addresses.dropFirst().reduce(bind(addresses[0], group, gate, accept).map { [$0] }) { listeners, next in
+        let first = bind(addresses[0], group, extraPatience, gate, accept)
+        return addresses.dropFirst().reduce(first.map { [$0] }) { listeners, next in
             listeners.flatMap { listeners in
                 // If any port was requested, use the one that the first address got.
                 let next = NetworkAddress(host: next.host, port: listeners[0].localAddress?.port ?? next.port)
-                return bind(next, group, gate, accept).map { listeners + [$0] }.flatMapErrorThrowing { error in
+                let listener = bind(next, group, extraPatience, gate, accept)
+                return listener.map { listeners + [$0] }.flatMapErrorThrowing { error in
                     // Without IPv6, localhost has only one address.
                     if (error as? TransportError)?.code == .addressUnavailable { return listeners }
                     for listener in listeners { listener.close(promise: nil) }
@@ -92,7 +98,8 @@ package enum Sockets {
     }
 
     private static func bind(
-        _ address: NetworkAddress, _ group: any EventLoopGroup, _ gate: @escaping @Sendable () -> AcceptGate,
+        _ address: NetworkAddress, _ group: any EventLoopGroup, _ extraPatience: Span,
+        _ gate: @escaping @Sendable () -> AcceptGate,
         _ accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) -> EventLoopFuture<any Channel> {
         var bootstrap = ServerBootstrap(group: group)
@@ -107,7 +114,7 @@ package enum Sockets {
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture { try closeOnExec(channel) }.flatMap { accept(channel) }
             }
-        for (option, value) in options() { bootstrap = bootstrap.childChannelOption(option, value: value) }
+        for (option, value) in options(extraPatience) { bootstrap = bootstrap.childChannelOption(option, value: value) }
         return bootstrap.bind(host: address.host, port: address.port).flatMapErrorThrowing { error in
             throw listenError(address, error)
         }
