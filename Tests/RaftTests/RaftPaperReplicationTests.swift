@@ -354,6 +354,26 @@ import Testing
         #expect(node.raft.snapshotOffer(at: point(9, 3))?.term == Term(1))
     }
 
+    @Test("A follower that was silent after its checkpoint is asked whether it has it, and gets no second one")
+    func silentInstallation() {
+        let leader = Subject(1, of: [1, 2], terms: [1, 1, 1], term: 1)
+        leader.lead()
+        leader.settle(with: [2])
+        leader.raft.trimmed(before: LogIndex(4))
+        leader.change(.addLearner(NodeID(3)))
+        leader.settle(with: [2])
+        let refusal = AppendResponse(
+            term: Term(2), result: .diverging(probe: .zero, probeTerm: .zero, previousIndex: LogIndex(4)), round: .max)
+        #expect(leader.receive(.appendResponse(refusal), from: 3, at(2_000)).snapshotsWanted == [NodeID(3)])
+        leader.raft.snapshotSent(to: NodeID(3), point: leader.raft.snapshotPoint(at: LogIndex(5))!)
+        _ = leader.does { $0.peerLost(NodeID(3), now: at(2_700), into: &$1) }
+        #expect(leader.does { $0.peerReached(NodeID(3), now: at(2_800), into: &$1) }.snapshotsWanted == [])
+        #expect(
+            leader.receive(.alive(Term(2), round: .max), from: 3, at(2_800)).said == [
+                "3 append term 2 after 5@2 [] commit 5 round 1"
+            ])
+    }
+
     @Test("A checkpoint that failed to send is requested again, and a lost one is probed for")
     func retriedSnapshot() {
         let leader = Subject(1, of: [1, 2], terms: [1, 1, 1], term: 1)

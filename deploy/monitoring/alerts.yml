@@ -84,8 +84,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'a replica is more than 10,000 log entries behind its leader'
-          runbook: 'Watch the replica''s lag with `holdfast cluster shards`. If the lag is shrinking, wait. Otherwise check the disk and network of the replica''s node.'
+          summary: 'a replica is more than 10,000 log entries behind its leader, or cannot catch up'
+          runbook: 'Watch the replica''s lag with `holdfast cluster shards`. If the lag is shrinking, wait. If the problem''s message names `--copy-bytes-per-second`, raise that setting on all nodes. Otherwise check the disks, the CPU load and the network of the replica''s node and of its leader, or send fewer commands until the replica has caught up.'
       - alert: HoldfastArchiveDamaged
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-damaged"})'
         for: 2m

@@ -4,6 +4,8 @@ public import HoldfastRaft
 public import HoldfastShards
 
 /// Times and limits of one node's engine.
+///
+/// If `raft.electionTimeout` is longer than its default, the node lengthens its other failure detectors to match.
 public struct EngineSettings: Sendable {
     public var raft = RaftSettings()
     public var shard = ShardSettings()
@@ -111,6 +113,9 @@ public struct EngineSettings: Sendable {
     public var checkpointWindowBytes = 2 << 20
     /// A transfer without progress is abandoned after this long.
     public var checkpointPatience: Span = .seconds(5)
+    /// How far a follower that is sent a checkpoint may fall behind, beyond the size of that copy, before its leader
+    /// trims the entries that it needs.
+    package var keptLogBytesMax = 1 << 30
     /// Rows of an incoming checkpoint that are written in one batch. Other groups wait for it.
     public var checkpointRowsPerBatch = 8_192
     /// A frame to a peer or to a client is closed at this size.

@@ -86,6 +86,7 @@ extension Engine {
         var found = status.diagnosis + diskProblems + formProblems + shardProblems + findArchiveProblems() + others
         // On every node, as the coordinator may run a release that does not look for it.
         found += status.copyProblems(of: directory?.kinds ?? [])
+        found += findCatchUpProblems()
         if isCoordinator { found += coordinatorProblems }
         if let recovery = recoveryProblem {
             // Their usual advice, to start the missing nodes, is wrong now.

@@ -78,6 +78,8 @@ final class Replica {
     #endif
     var receiver = CheckpointReceiver()
     var retention = Retention()
+    var keptLog = KeptLog()
+    var catchUps = CatchUpWatch()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif

@@ -70,6 +70,7 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let ignoreDialers = BrokenRules(44)
     package static let compareStartCounts = BrokenRules(45)
     package static let forgetPeers = BrokenRules(46)
+    package static let trimDuringCatchUp = BrokenRules(47)
     package static let keepForwarded = BrokenRules(48)
     package static let trustAfterReroute = BrokenRules(49)
 

@@ -3,6 +3,9 @@ internal import HoldfastEntities
 package import HoldfastPrimitives
 
 extension ClusterStatus {
+    /// A voter that lacks more entries than this is a problem.
+    package static let voterLagMax = 10_000
+
     /// The problems that members and shards show at this moment. Each node draws them from its own view; a client does
     /// so for a coordinator of release 0.2.
     package var diagnosis: [Problem] {
@@ -79,9 +82,9 @@ extension ClusterStatus {
         if member.isDiskImpaired == true, (member.format ?? 0) < FormatVersion.diskReports {
             found.append(Problem(.diskFull, nodes: [node], "the disk of node \(node) is full or stalled"))
         }
-        // Learners are expected to be behind.
+        // Learners are expected to be behind. Their leader reports those that come no closer.
         let behind = shards.filter { shard in
-            shard.behind.contains { $0.node == node && $0.entries > 10_000 } && shard.voters.contains(node)
+            shard.behind.contains { $0.node == node && $0.entries > Self.voterLagMax } && shard.voters.contains(node)
         }
         if !behind.isEmpty {
             let message = "node \(node) lacks more than 10,000 entries of \(Problem.list(behind.map(\.shard)))"

@@ -219,10 +219,12 @@ package enum ProblemType: String, CaseIterable, Sendable {
             )
         case .replicaBehind:
             (
-                "a replica is more than 10,000 log entries behind its leader",
+                "a replica is more than 10,000 log entries behind its leader, or cannot catch up",
                 """
-                Watch the replica's lag with `holdfast cluster shards`. If the lag is shrinking, wait. Otherwise \
-                check the disk and network of the replica's node.
+                Watch the replica's lag with `holdfast cluster shards`. If the lag is shrinking, wait. If the \
+                problem's message names `--copy-bytes-per-second`, raise that setting on all nodes. Otherwise \
+                check the disks, the CPU load and the network of the replica's node and of its leader, or send \
+                fewer commands until the replica has caught up.
                 """
             )
         case .archiveBehind:

@@ -17,6 +17,8 @@ struct Log: Sendable {
     private var entries: Deque<Entry> = []
     /// The window's size, by `Log.cost`.
     private(set) var bytes = 0
+    /// The payload bytes of all entries that were ever appended to this value.
+    private(set) var appendedBytes = 0
 
     /// An entry's own size in memory beside its payload, so that empty payloads are bounded as well.
     private static let entryOverhead = 64
@@ -106,6 +108,7 @@ struct Log: Sendable {
     mutating func append(_ entry: Entry) {
         entries.append(entry)
         bytes += Self.cost(entry)
+        appendedBytes += entry.payload.count
         last = position(entry)
     }
 

@@ -21,6 +21,8 @@ extension RaftGroup {
     public var windowBase: LogIndex { log.base.index }
     /// Payload bytes and overhead of the entries in memory.
     public var windowBytes: Int { log.bytes }
+    /// A running total of the payload bytes that were appended to the log.
+    package var appendedBytes: Int { log.appendedBytes }
     /// Read it when a batch with every output so far is submitted.
     public var persistencePoint: PersistencePoint { durability.point(lastIndex: log.last.index) }
     /// To whom leadership is being handed over.

@@ -8,6 +8,8 @@ struct CopyBudget {
     private var bytes = 1.0
     /// Reads of the journal that wait for bytes, with the term of the leader that asked.
     fileprivate var waiting: [(load: EngineOutputs.EntryLoad, term: Term)] = []
+    /// For how long in all it has been spent.
+    private(set) var timeSpent = Span.zero
 
     var isSpent: Bool { bytes <= 0 }
 
@@ -15,6 +17,7 @@ struct CopyBudget {
 
     /// Saves up a tenth of a second at most.
     mutating func refill(after span: Span, bytesPerSecond: Int) {
+        if isSpent { timeSpent = timeSpent + span }
         let rate = Double(max(1, bytesPerSecond))
         bytes = min(rate / 10, bytes + rate * Double(span.nanoseconds) / 1e9)
     }

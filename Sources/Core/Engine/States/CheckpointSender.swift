@@ -37,6 +37,9 @@ struct CheckpointSender {
         var next: LogIndex
         /// A page is being read, or is not acknowledged yet.
         var hasPage = false
+        var isReadingPage = false
+        /// The payload bytes of the pages that were read.
+        var pageBytes = 0
     }
 
     enum Progress: Equatable {
@@ -49,6 +52,8 @@ struct CheckpointSender {
 
     var isSending: Bool { !transfers.isEmpty }
     func isSending(to peer: NodeID) -> Bool { transfers[peer] != nil }
+    /// Nil without a transfer.
+    func bytesDelivered(to peer: NodeID) -> Int? { transfers[peer].map { $0.acknowledged + $0.pageBytes } }
     var followers: [NodeID] { transfers.keys.sorted() }
 
     /// - Parameter first: the oldest entry to send with the checkpoint; nil for none.
@@ -120,7 +125,14 @@ struct CheckpointSender {
         transfers[peer]!.lastProgress = now
         guard !isThrottled else { return nil }
         transfers[peer]!.hasPage = true
+        transfers[peer]!.isReadingPage = true
         return transfer.next...transfer.point.index
+    }
+
+    mutating func pageRead(bytes: Int, for peer: NodeID, now: Instant) {
+        transfers[peer]?.isReadingPage = false
+        transfers[peer]?.pageBytes += bytes
+        transfers[peer]?.lastProgress = now
     }
 
     /// Nil if the entries were read for an earlier transfer.
@@ -151,9 +163,10 @@ struct CheckpointSender {
         return .complete(transfer.point)
     }
 
-    /// Pieces may be lost with a connection.
+    /// Pieces may be lost with a connection. The time to read a page does not count, as that read may wait until the
+    /// journal has copied another shard's checkpoint. Starting over would make that shard wait in turn.
     func isStale(_ peer: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
-        transfers[peer].map { now - $0.lastProgress > settings.checkpointPatience } ?? false
+        transfers[peer].map { !$0.isReadingPage && now - $0.lastProgress > settings.checkpointPatience } ?? false
     }
 
     /// - Returns: whether a transfer was under way.

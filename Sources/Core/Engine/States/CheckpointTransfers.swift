@@ -9,6 +9,10 @@ struct CheckpointQueue {
     fileprivate var reading: [EngineOutputs.CheckpointLoad] = []
 
     static let transfersPerPeer = 4
+
+    func isReading(_ replica: Replica, for peer: NodeID) -> Bool {
+        reading.contains { $0.group == replica.group && $0.peer == peer }
+    }
 }
 
 extension Engine {
@@ -31,6 +35,7 @@ extension Engine {
                 replica(load.group)?.raft.snapshotFailed(to: peer)
                 continue
             }
+            if let replica = replica(load.group) { keepLog(of: replica, for: peer) }
             checkpointQueue.reading.append(load)
             outputs.checkpointLoads.append(load)
             busy += 1
@@ -48,13 +53,17 @@ extension Engine {
     ) {
         checkpointQueue.reading.removeAll { $0.group == group && $0.peer == peer }
         guard let replica = replica(group) else { return }
+        if found == nil { replica.catchUps.note(.unreadable, of: peer) }
         guard let found, maySendCheckpoint(of: group, to: peer) else {
             return replica.raft.snapshotFailed(to: peer)
         }
         notice("sends its checkpoint", group: group, node: peer)
         keepActive(replica)
         let takesEntries = peers[peer].map { $0.version >= FormatVersion.retainedTransfers } ?? false
-        let first = takesEntries ? max(replica.raft.firstAvailable, replica.retention.trimming) : nil
+        // The claim may have ended during the read.
+        if replica.keptLog.first(for: peer) == nil { keepLog(of: replica, for: peer) }
+        replica.keptLog.noteCopy(bytes: found.bytes.count, for: peer)
+        let first = takesEntries ? replica.keptLog.first(for: peer).map { max($0, replica.retention.trimming) } : nil
         replica.sender.begin(found.point, found.bytes, digest: found.digest, first: first, to: peer, now: now)
         sendPieces(of: replica, to: peer)
     }
@@ -80,6 +89,7 @@ extension Engine {
         guard let replica = replica(group) else { return }
         guard let bytes else {
             notice("cannot read the copy of its checkpoint", group: group, node: load.peer)
+            replica.catchUps.note(.unreadable, of: load.peer)
             return abandonTransfer(of: replica, to: load.peer)
         }
         for piece in replica.sender.pieces(of: bytes, for: load, settings) {
@@ -90,10 +100,12 @@ extension Engine {
 
     /// The answer to `EngineOutputs.retainedLoads`; without entries if they could not be read.
     package func retainedLoaded(_ load: EngineOutputs.EntryLoad, _ retained: RetainedEntries) {
-        guard let replica = replica(load.group),
-            let page = replica.sender.page(of: retained, through: load.through, for: load.peer)
-        else { return }
-        if replica.isCopied(to: load.peer) { copyBudget.spend(retained.entries.reduce(0) { $0 + $1.payload.count }) }
+        guard let replica = replica(load.group) else { return }
+        let bytes = retained.entries.reduce(0) { $0 + $1.payload.count }
+        replica.sender.pageRead(bytes: bytes, for: load.peer, now: now)
+        guard let page = replica.sender.page(of: retained, through: load.through, for: load.peer) else { return }
+        replica.keptLog.noteCopy(bytes: bytes, for: load.peer)
+        if replica.isCopied(to: load.peer) { copyBudget.spend(bytes) }
         post(.retainedPage(load.group, page), to: load.peer, isBulk: true)
     }
 
@@ -117,6 +129,7 @@ extension Engine {
         guard let offer = replica.raft.snapshotOffer(at: point) else { return replica.raft.snapshotFailed(to: peer) }
         send(offer, of: replica.group, to: peer, isBulk: true)
         replica.raft.snapshotSent(to: peer, point: point)
+        replica.keptLog.noteOffer(at: point.index, to: peer)
     }
 
     /// Sends what waited for `CopyBudget`. After an abandoned transfer, the group asks again if it must.
@@ -125,9 +138,11 @@ extension Engine {
         for replica in activeReplicas {
             perform(replica.receiver.abandon(ifWithin: replica.raft.commit), in: replica.group)
             perform(replica.receiver.reminders, in: replica.group)
+            if !replica.keptLog.isEmpty { reviewKeptLog(of: replica) }
             guard replica.sender.isSending else { continue }
             for peer in replica.sender.followers {
                 let isStale = replica.sender.isStale(peer, now: now, settings)
+                if isStale { replica.catchUps.note(.stalled, of: peer) }
                 if isStale || replica.raft.role != .leader { abandonTransfer(of: replica, to: peer) }
                 sendPieces(of: replica, to: peer)
             }

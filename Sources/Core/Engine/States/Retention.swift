@@ -25,6 +25,8 @@ struct Retention {
         var consumed: Consumed
         /// The last entry that is known to be archived; nil if the cluster has no archive.
         var archived: LogIndex?
+        /// The oldest entry that a follower needs; see `KeptLog`.
+        var needed: LogIndex?
     }
 
     /// How far the consumers of a shard have read.
@@ -38,6 +40,8 @@ struct Retention {
 
     /// Entries before this one are trimmed, or about to be.
     private(set) var trimming: LogIndex = .zero
+    /// What `trimming` would be if no follower needed entries.
+    private(set) var firstWanted: LogIndex = .zero
     /// A consumer is so far behind that entries are trimmed before it has read them.
     private(set) var isLeavingConsumers = false
     /// The last committed entry of this log that was reported to be in an archive.
@@ -53,7 +57,10 @@ struct Retention {
             lastUnwanted(upTo: expired, log.consumed, unreadMax: settings.unreadEntriesMax), log.archived ?? expired)
         if case .through(let read) = log.consumed, read >= unwanted { isLeavingConsumers = false }
         let onMajority = log.votersCheckpoints.sorted(by: >)[log.votersCheckpoints.count / 2]
-        let kept = min(onMajority, log.checkpoint, unwanted).next
+        let wanted = min(onMajority, log.checkpoint, unwanted).next
+        // A new consumer moves it back, but a tick without a report does not.
+        firstWanted = log.consumed == .unknown ? max(firstWanted, wanted) : wanted
+        let kept = min(wanted, log.needed ?? wanted)
         guard kept > log.first, kept > trimming else { return nil }
         trimming = kept
         return kept
@@ -90,10 +97,9 @@ extension Engine {
         // Valid for one tick, as there may be new consumers.
         defer { consumers.through = nil }
         guard !consumers.backups.values.contains(where: { $0 > now }) else { return }
-        // The serving code may need the entries to make the checkpoint's states, so a migration comes first. A follower
-        // that is sent a checkpoint needs those before and after it.
+        // The serving code may need the entries to make the checkpoint's states, so a migration comes first.
         for replica in consumers.through == nil ? activeReplicas : replicas
-        where !replica.isInstalling && !replica.sender.isSending && isMigrated(replica) {
+        where !replica.isInstalling && isMigrated(replica) {
             trim(replica)
         }
     }
@@ -105,13 +111,15 @@ extension Engine {
     }
 
     private func trim(_ replica: Replica) {
+        let isKept = !settings.broken.contains(.trimDuringCatchUp) || replica.sender.isSending
         let log = Retention.Log(
             kind: replica.kind, first: replica.raft.firstAvailable, applied: replica.raft.applied,
             checkpoint: replica.checkpoints.written,
             votersCheckpoints: replica.raft.configuration.voters.map {
                 replica.checkpoints.written(on: $0, seenFrom: node)
             },
-            consumed: consumers.consumed(of: replica), archived: lastArchived(of: replica))
+            consumed: consumers.consumed(of: replica), archived: lastArchived(of: replica),
+            needed: isKept ? replica.keptLog.first : nil)
         let wasLeavingConsumers = replica.retention.isLeavingConsumers
         if let kept = replica.retention.trim(log, settings) {
             disk.batch.trim(replica.group, before: kept)

@@ -156,7 +156,9 @@ extension RaftGroup {
             peers[slot].isLost = true
             peers[slot].isActive = false
             peers[slot].wasActive = false
-            if role == .leader, peers[slot].flow != .probe { peers[slot].becomeProbe(next: peers[slot].match.next) }
+            if role == .leader, peers[slot].flow != .probe, peers[slot].sentSnapshot == nil {
+                peers[slot].becomeProbe(next: peers[slot].match.next)
+            }
             if transfer?.target == peer { transfer = nil }
         }
         guard role != .leader else {
@@ -179,7 +181,8 @@ extension RaftGroup {
         switch role {
         case .leader:
             if peers[slot].flow != .snapshot || peers[slot].sentSnapshot != nil {
-                peers[slot].becomeProbe(next: peers[slot].match.next)
+                // It may have been silent because it installed the checkpoint, so ask before sending another.
+                peers[slot].becomeProbe(next: (peers[slot].sentSnapshot ?? peers[slot].match).next)
             }
             sendHeartbeat(slot, into: &outputs)
             sendEntries(slot, into: &outputs)

@@ -8,6 +8,11 @@ extension RaftGroup {
         role == .leader ? .snapshot(SnapshotOffer(term: term, snapshot: point)) : nil
     }
 
+    /// Whether this leader sends `peer` no entries until it has acknowledged a checkpoint.
+    package func awaitsSnapshot(_ peer: NodeID) -> Bool {
+        peers.slot(of: peer).map { peers[$0].flow == .snapshot } ?? false
+    }
+
     /// The checkpoint and its offer are on their way to `peer`.
     public mutating func snapshotSent(to peer: NodeID, point: SnapshotPoint) {
         guard let slot = peers.slot(of: peer) else { return }

@@ -1,0 +1,154 @@
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+internal import HoldfastRaft
+
+/// Decides which followers of a leader cannot catch up: those that receive no more than the shard writes, and those
+/// whose copies keep failing.
+struct CatchUpWatch {
+    enum Failure {
+        case unreadable, stalled, logLimit, diskFull
+
+        func reason(leader: NodeID) -> String {
+            switch self {
+            case .unreadable: "node \(leader) could not write or read the checkpoint's temporary file"
+            case .stalled: "the replica stopped acknowledging the transfer"
+            case .logLimit: "the log that node \(leader) kept for the replica reached its size limit"
+            case .diskFull: "the disk of node \(leader) was too full to keep the log for the replica"
+            }
+        }
+    }
+
+    /// Running totals: in bytes while a checkpoint is sent, and otherwise in entries.
+    struct Reading {
+        var isInBytes: Bool
+        var written: Int
+        var received: Int
+        /// As `CopyBudget.timeSpent`.
+        var throttled: Span
+        var at: Instant
+    }
+
+    /// The rates per second in a period in which a follower came no closer.
+    struct Shortfall {
+        var isInBytes: Bool
+        var written: Int
+        var received: Int
+        var isThrottled: Bool
+    }
+
+    private struct Follower {
+        var periodStart: Reading?
+        var shortfall: Shortfall?
+        var shortPeriods = 0
+        var failure: Failure?
+        var failures = 0
+    }
+
+    private var followers: [NodeID: Follower] = [:]
+
+    private static let period = Span.seconds(10)
+    /// One bad period or one failed copy may come from a burst or a lost message.
+    private static let repeatsMin = 2
+
+    mutating func note(_ failure: Failure, of peer: NodeID) {
+        followers[peer, default: Follower()].failure = failure
+        followers[peer]?.failures += 1
+        followers[peer]?.periodStart = nil
+    }
+
+    /// - Parameter reading: nil while the follower waits for a checkpoint or installs it, which shows no rate.
+    mutating func note(_ reading: Reading?, of peer: NodeID) {
+        var follower = followers[peer] ?? Follower()
+        defer { followers[peer] = follower }
+        guard let reading, let start = follower.periodStart, start.isInBytes == reading.isInBytes,
+            start.received <= reading.received
+        else { return follower.periodStart = reading }
+        let time = reading.at - start.at
+        guard time >= Self.period else { return }
+        let (written, received) = (reading.written - start.written, reading.received - start.received)
+        follower.periodStart = reading
+        follower.shortPeriods = received > written ? 0 : follower.shortPeriods + 1
+        follower.shortfall = Shortfall(
+            isInBytes: reading.isInBytes, written: written * 1_000 / Int(time.milliseconds),
+            received: received * 1_000 / Int(time.milliseconds),
+            isThrottled: reading.throttled >= start.throttled + time / 2)
+    }
+
+    /// Forgets all other followers.
+    mutating func keep(_ behind: [NodeID]) {
+        if !followers.isEmpty { followers = followers.filter { behind.contains($0.key) } }
+    }
+
+    func shortfall(of peer: NodeID) -> Shortfall? {
+        followers[peer].flatMap { $0.shortPeriods >= Self.repeatsMin ? $0.shortfall : nil }
+    }
+
+    func failures(of peer: NodeID) -> (count: Int, last: Failure)? {
+        guard let follower = followers[peer], follower.failures >= Self.repeatsMin else { return nil }
+        return follower.failure.map { (follower.failures, $0) }
+    }
+}
+
+extension Engine {
+    /// Measures the followers of the groups that this node leads. Unlike the coordinator, it also judges learners.
+    func findCatchUpProblems() -> [Problem] {
+        var found: [Problem] = []
+        for replica in replicas {
+            // A leader with a follower that is behind and in reach is always active.
+            let behind = replica.isActive ? replica.raft.progress.filter { isBehind($0, in: replica) } : []
+            replica.catchUps.keep(behind.map(\.node))
+            for follower in behind {
+                replica.catchUps.note(reading(of: follower, in: replica), of: follower.node)
+                guard let reason = whyBehind(follower.node, in: replica) else { continue }
+                found.append(
+                    Problem(
+                        .replicaBehind, nodes: [follower.node], subject: replica.kind,
+                        "node \(follower.node) cannot catch up with \(replica.name): \(reason)"))
+            }
+        }
+        return found
+    }
+
+    private func isBehind(_ follower: PeerProgress, in replica: Replica) -> Bool {
+        guard peers.isInReach(follower.node) else { return false }
+        if follower.matching < min(replica.raft.windowBase, replica.raft.firstAvailable.previous) { return true }
+        // Under a heavy load, a healthy voter may always lack more entries than a promotion allows.
+        let isCatchingUp = follower.isLearner || replica.keptLog.first(for: follower.node) != nil
+        return replica.raft.lastIndex - follower.matching
+            > (isCatchingUp ? settings.raft.promotionLagMax : ClusterStatus.voterLagMax)
+    }
+
+    private func reading(of follower: PeerProgress, in replica: Replica) -> CatchUpWatch.Reading? {
+        if let sent = replica.sender.bytesDelivered(to: follower.node) {
+            return CatchUpWatch.Reading(
+                isInBytes: true, written: replica.raft.appendedBytes, received: sent, throttled: copyBudget.timeSpent,
+                at: now)
+        }
+        guard !replica.raft.awaitsSnapshot(follower.node) else { return nil }
+        return CatchUpWatch.Reading(
+            isInBytes: false, written: replica.raft.lastIndex - .zero, received: follower.matching - .zero,
+            throttled: copyBudget.timeSpent, at: now)
+    }
+
+    /// Nil if the follower is catching up.
+    private func whyBehind(_ peer: NodeID, in replica: Replica) -> String? {
+        var reasons: [String] = []
+        if let rates = replica.catchUps.shortfall(of: peer) {
+            let cause =
+                if !isFit(peer) {
+                    "its disk is full or stalled"
+                } else if rates.isThrottled, replica.isCopied(to: peer) {
+                    "node \(node) has reached its --copy-bytes-per-second of \(settings.copyBytesPerSecondMax)"
+                } else {
+                    "the network, a disk or a CPU between node \(node) and the replica is too slow"
+                }
+            reasons.append(
+                "the log grows by \(rates.written) \(rates.isInBytes ? "bytes" : "entries") per second and the replica "
+                    + "receives \(rates.received), because \(cause)")
+        }
+        if let (count, last) = replica.catchUps.failures(of: peer) {
+            reasons.append("\(count) copies have failed, the last one because \(last.reason(leader: node))")
+        }
+        return reasons.isEmpty ? nil : reasons.joined(separator: "; ")
+    }
+}
