@@ -59,6 +59,9 @@ struct Scenario {
     /// Whether all nodes crash at the end, so that the last reads come from the disks.
     var endsWithRestart = false
 
+    /// Whether a checkpoint takes so long to read and send that the shard trims several times meanwhile.
+    private(set) var hasLongCopies = false
+
     /// How many machines speak a wire version without pipelined messages, as during a rolling upgrade.
     var olderHosts = 0
 
@@ -142,6 +145,20 @@ struct Scenario {
     mutating func trimOnly(_ kind: String) {
         settings.retainedEntriesByKind = settings.retainedEntries.map { [kind: $0] } ?? ["absent": 0]
         settings.retainedEntries = nil
+    }
+
+    static func hasLongCopies(seed: UInt64) -> Bool { seed % 7 == 6 }
+
+    /// Trims often, and keeps little in memory, so that a replica that falls behind needs a checkpoint.
+    mutating func lengthenCopies() {
+        // See `compareStatesOften`.
+        guard load != .application, !has(.wrongState) else { return }
+        hasLongCopies = true
+        settings.retainedEntries = settings.retainedEntries ?? 10
+        settings.checkpointEntries = 5
+        settings.raft.windowBytesMax = 400
+        // The delay is for each piece.
+        settings.checkpointPieceBytes = 256 << 10
     }
 
     mutating func compareStatesOften() {

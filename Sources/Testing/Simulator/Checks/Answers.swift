@@ -65,6 +65,7 @@ extension Simulation {
             }
             if committed.term < watch.newestTerm(of: committed.group) { tally.note(hazard: .lostIDs) }
         }
+        if case .catchingUp(let since) = phase, operation.invoked >= since { progress.hasCommitted = true }
         finish(number, operation, .ok(value), answer: .replied(revision: committed.revision, json: committed.reply))
         if isChaos, !callers[number].isObserver, chance(1, of: 25) { misuse(number, operation) }
     }
@@ -188,6 +189,7 @@ extension Simulation {
     }
 
     func thinking() -> Span {
-        generator.span(in: Span(nanoseconds: 100_000)..<scenario.thinkTime + Span(nanoseconds: 200_000))
+        if isCatchingUp { return steadyThinking() }
+        return generator.span(in: Span(nanoseconds: 100_000)..<scenario.thinkTime + Span(nanoseconds: 200_000))
     }
 }

@@ -28,18 +28,25 @@ struct RouteCheck {
 /// The end of a run without faults: every caller must get an answer, the cluster must become complete, and logs must
 /// agree.
 extension Simulation {
-    /// The cluster must have recovered within this time after the last fault.
+    /// The longest time for each phase after the last fault.
     private static let bound: Span = .seconds(30)
 
     func checkProgress() {
         if let authorsMistake { return fail(authorsMistake) }
         switch phase {
         case .chaos: return endChaos()
+        case .catchingUp(let since):
+            guard let missing = missingProgress() else { return endLoad() }
+            if now - since >= Self.bound {
+                logReplicas()
+                return fail(
+                    "no progress under load: \(missing), \(Self.bound.milliseconds / 1_000) s after the last fault")
+            }
         case .healing(let until):
             if hasRecovered { return scenario.endsWithRestart ? restartAll() : finish() }
             if now >= until {
                 return fail(
-                    endlessWork ?? "no progress: \(obstacle) \(Self.bound.milliseconds / 1_000) s after the last fault")
+                    endlessWork ?? "no progress: \(obstacle) \(Self.bound.milliseconds / 1_000) s after the load ended")
             }
         case .restarted(let until):
             if hasRecovered { return finish() }
@@ -52,7 +59,7 @@ extension Simulation {
 
     private func endChaos() {
         log("faults are over")
-        phase = .healing(until: now + Self.bound)
+        phase = .catchingUp(since: now)
         network.healAll()
         for host in hosts {
             host.nextWriteFails = false
@@ -63,6 +70,14 @@ extension Simulation {
             if host.runsOlderCode { crash(host, isNoticed: true, because: "upgrade") }
             if !host.isRunning, !host.isGone, host.starts > 0 { restart(host, after: span(1, 200)) }
         }
+        // An application's commands may cause any amount of work, so nothing says that its replicas can keep up.
+        guard scenario.load != .application else { return endLoad() }
+        after(.milliseconds(50)) { $0.checkProgress() }
+    }
+
+    private func endLoad() {
+        log("the load is over")
+        phase = .healing(until: now + Self.bound)
         for (offset, entity) in scenario.entityIDs.enumerated() {
             callers[offset % callers.count].required.append(
                 Caller.RequiredOperation(action: .increment(by: 1), entity: entity))
@@ -100,11 +115,13 @@ extension Simulation {
     private func askEveryNode() {
         guard now - routes.asked >= .milliseconds(500) else { return }
         routes.asked = now
-        for (host, shard) in openRoutes where host.isResponsive {
-            let question = ShardQuestion(
-                kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
-            turn(host) { $0.request(.shard(question), token: RouteCheck.token(host, shard)) }
-        }
+        for (host, shard) in openRoutes where host.isResponsive { askRoute(to: shard, through: host) }
+    }
+
+    func askRoute(to shard: ShardRecord, through host: SimulatedHost) {
+        let question = ShardQuestion(
+            kind: shard.kind, shard: UInt32(shard.number), topic: .code, consistency: .linearizable)
+        turn(host) { $0.request(.shard(question), token: RouteCheck.token(host, shard)) }
     }
 
     // MARK: Recovery

@@ -28,8 +28,12 @@ public struct Mutation: Sendable {
         self.rule = rule
     }
 
+    /// Only runs with long copies notice it.
+    var needsLongCopies: Bool { broken == .trimDuringCatchUp }
+
     /// Whether a seed has `faults`. Costs far less than its run.
     public func isSuited(by seed: UInt64) -> Bool {
+        guard !needsLongCopies || Scenario.hasLongCopies(seed: seed) else { return false }
         let planned = Scenario(seed: seed, load: Scenario.Load(load)).faults
         return faults.allSatisfy { fault in
             guard let times = planned.first(where: { $0.fault == fault })?.times else { return false }
@@ -144,6 +148,9 @@ public struct Mutation: Sendable {
         Mutation(
             "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
+        Mutation(
+            "trim-during-catch-up", .trimDuringCatchUp, 6,
+            "a leader keeps the log after a checkpoint that it sends until the follower has caught up"),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
         Mutation("drop-truncation", .dropTruncation, 74, "a truncation is written to disk"),

@@ -124,7 +124,7 @@ extension Simulation {
             if let host = required.host { callers[number].host = host }
             return begin(number, required.action, on: required.entity, required: isChaos ? nil : required)
         }
-        guard isChaos, !callers[number].isObserver else { return }
+        guard isChaos || isCatchingUp, !callers[number].isObserver else { return }
         if isAtomic, chance(1, of: 2), let operation = atomicOperation(of: number) { return start(number, operation) }
         if chance(scenario.reads, of: 100) {
             guard chance(1, of: 6) else { return begin(number, .read, on: entity()) }

@@ -68,6 +68,7 @@ public final class Simulation {
     var isSettled = false
     var lastStatus: ClusterStatus?
     var routes = RouteCheck()
+    var progress = ProgressCheck()
     var tally: Tally
     var digest: UInt64
     var turns: UInt64 = 0
@@ -80,7 +81,9 @@ public final class Simulation {
 
     enum Phase: Hashable {
         case chaos
-        /// After the last fault, the cluster must recover and every caller must get an answer.
+        /// After the last fault the load goes on: every shard must serve, and every replica must catch up.
+        case catchingUp(since: Instant)
+        /// After the load, the cluster must become complete and every caller must get an answer.
         case healing(until: Instant)
         /// All processes were killed again, so that the last reads come from the disks.
         case restarted(until: Instant)
@@ -130,6 +133,7 @@ public final class Simulation {
             scenario.settings.shard.timersMax = 1
         }
         // Mutations keep the settings with which their seeds were found.
+        if mutation?.needsLongCopies ?? true, Scenario.hasLongCopies(seed: seed) { scenario.lengthenCopies() }
         if mutation == nil, seed % 5 == 4 { scenario.trimOnly(runtime.name) }
         if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
         cluster = UniqueID(using: &scenario.generator)
@@ -219,6 +223,8 @@ public final class Simulation {
     }
 
     var isChaos: Bool { phase == .chaos }
+
+    var isCatchingUp: Bool { if case .catchingUp = phase { true } else { false } }
 
     // MARK: Trace
 

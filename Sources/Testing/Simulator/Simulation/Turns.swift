@@ -226,13 +226,21 @@ extension Simulation {
         for load in outputs.checkpointLoads {
             read { run in
                 let found = host.disk.checkpoint(load.group)
-                run.turn(host) { $0.checkpointRead(load.group, for: load.peer, found) }
+                run.copy(on: host) { $0.checkpointRead(load.group, for: load.peer, found) }
             }
         }
-        for (group, load) in outputs.pieceLoads { read { $0.turn(host) { $0.piecesLoaded(group, load, load.read()) } } }
+        for (group, load) in outputs.pieceLoads {
+            read { $0.copy(on: host) { $0.piecesLoaded(group, load, load.read()) } }
+        }
         for (group, arrival) in outputs.checkpointArrivals {
             read { $0.turn(host) { $0.checkpointDecoded(group, arrival, arrival.decode()) } }
         }
+    }
+
+    /// Ends a step of a checkpoint's copy. A delay stands for a large shard, whose rows would slow the run down.
+    private func copy(on host: SimulatedHost, _ body: @escaping (Engine) -> Void) {
+        guard scenario.hasLongCopies else { return turn(host, body) }
+        after(span(200, 500), in: host) { $0.turn(host, body) }
     }
 
     private func entriesRead(_ host: SimulatedHost, _ load: EngineOutputs.EntryLoad) {
