@@ -82,14 +82,17 @@ extension TombstoneRow {
 
 /// An ascending array without duplicates, used as a set.
 extension Array where Element: Comparable {
-    func containsSorted(_ element: Element) -> Bool {
+    func containsSorted(_ element: Element) -> Bool { firstSorted(from: element) == element }
+
+    /// The first element that is not less than this one.
+    func firstSorted(from element: Element) -> Element? {
         var low = 0
         var high = count
         while low < high {
             let middle = (low + high) / 2
             if self[middle] < element { low = middle + 1 } else { high = middle }
         }
-        return low < count && self[low] == element
+        return low < count ? self[low] : nil
     }
 
     /// - Complexity: linear if `others` are ascending too.

@@ -33,6 +33,8 @@ struct SessionTable: Sendable {
         var isChanged = false
         /// No reply has a higher number. Clients count upwards, so a new request seldom needs a search.
         var highestNumber: UInt64 = 0
+        /// The entries of all replies are in this range; nil if a reply was recorded since the last erasure.
+        var replyIndexes: ClosedRange<LogIndex>?
     }
 
     /// The bytes charged for a reply and a session beside their JSON. Never change them, as they decide what is
@@ -150,15 +152,28 @@ struct SessionTable: Sendable {
 extension SessionTable {
     /// Erases the answers of these entries.
     /// - Parameter entries: ascending.
-    mutating func erase(_ entries: [LogIndex]) {
-        guard !entries.isEmpty else { return }
-        func isErased(_ reply: NumberedReply) -> Bool { entries.containsSorted(reply.reply.index) }
-        for position in positions.values.filter({ sessions[$0].replies.contains(where: isErased) }).sorted() {
-            for offset in sessions[position].replies.indices where isErased(sessions[position].replies[offset]) {
-                sessions[position].replies[offset].reply.blank()
+    /// - Returns: the number of replies that it has visited. Clients that are gone may have left a million, so a series
+    ///   of erasures must not visit all of them each time.
+    @discardableResult
+    mutating func erase(_ entries: [LogIndex]) -> Int {
+        guard !entries.isEmpty else { return 0 }
+        var visited = 0
+        for position in sessions.indices {
+            if let range = sessions[position].replyIndexes {
+                guard let next = entries.firstSorted(from: range.lowerBound), next <= range.upperBound else { continue }
             }
-            markChanged(position)
+            var range: ClosedRange<LogIndex>?
+            for offset in sessions[position].replies.indices {
+                let index = sessions[position].replies[offset].reply.index
+                range = min(range?.lowerBound ?? index, index)...max(range?.upperBound ?? index, index)
+                guard entries.containsSorted(index) else { continue }
+                sessions[position].replies[offset].reply.blank()
+                markChanged(position)
+            }
+            sessions[position].replyIndexes = range
+            visited += sessions[position].replies.count
         }
+        return visited
     }
 
     /// The changes since the last call, for a checkpoint.
@@ -196,6 +211,7 @@ extension SessionTable.Session {
     fileprivate mutating func record(_ reply: StoredReply, to number: UInt64, acknowledgedBelow: UInt64) -> Int {
         let before = bytes
         lastIndex = reply.index
+        replyIndexes = nil
         if acknowledgedBelow > self.acknowledgedBelow {
             self.acknowledgedBelow = acknowledgedBelow
             while let kept = replies.popFirst() {
