@@ -94,6 +94,7 @@ public final class Engine {
     var messageGaps = MessageGaps()
     var reads = JournalReads()
     var wipes = Wipes()
+    var erasureIndexing = ErasureIndexing()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
@@ -329,6 +330,7 @@ extension Engine {
         releasePins()
         divideMemory()
         migrateStates()
+        applyDeferredEntries()
         continueErasures()
         beginCheckpoints()
         reportWipes()

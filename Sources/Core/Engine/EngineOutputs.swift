@@ -26,6 +26,9 @@ public struct EngineOutputs: Sendable {
     package var retainedLoads: [EntryLoad] = []
     /// Bytes of leaders' checkpoints, to be decoded on another thread; report with `checkpointDecoded`.
     package var checkpointArrivals: [(group: GroupID, arrival: CheckpointArrival)] = []
+    /// The state machines of replicas that were removed or replaced. Freeing a million entities would block the node's
+    /// loop, so another thread drops them.
+    package var discardedShards: [ShardMachine] = []
     /// What to read from the journal for callers; report with `readEnded`.
     public var reads: [JournalRead] = []
     /// Reads that nobody waits for any more.

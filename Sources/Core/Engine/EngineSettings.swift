@@ -46,6 +46,10 @@ public struct EngineSettings: Sendable {
     public var requestTimeout: Span = .seconds(5)
     /// How long the journal may search for the entries and keys of an entity that is to be erased.
     var erasureSearchTimeout: Span { max(requestTimeout, .seconds(60)) }
+    /// The entities that a tick indexes for the first erasures of its shards. A timer counts as several.
+    package var indexingPerTick = 131_072
+    /// The entries that a follower applies at once after it has waited for that index.
+    package var deferredEntriesPerStep = 8_192
     /// A message between entities that failed is sent again after this pause, which doubles up to `workPauseMax`.
     public var workPause: Span = .milliseconds(50)
     /// The longest pause between two attempts of a message or effect.

@@ -45,6 +45,8 @@ final class Replica {
     var lastRecord = LogIndex.zero
     /// The commit index that the journal has been given.
     var journaledCommit: LogIndex
+    /// Whether committed entries wait to be applied; see `ErasureIndexing`.
+    var hasDeferredEntries = false
     /// Whether `CommitPace` lists the group.
     var hasNewCommit = false
     /// The newest one that this node has sent ahead of a heartbeat, if it led.

@@ -200,7 +200,8 @@ extension Engine {
         // A node without peers lacks nothing.
         let followsMessages = replica.isShard && !peers.order.isEmpty
         if followsMessages, replica.shard!.messageSteps == nil { replica.shard!.messageSteps = [] }
-        while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
+        let start = replica.applied
+        while outputs.fault == nil, let entry = nextEntryToApply(in: replica, since: start) {
             let outcome: Applied?
             do throws(MalformedBytes) { outcome = try apply(entry, to: replica) } catch {
                 return fail("entry \(entry.index) of group \(replica.group) is committed and cannot be read: \(error)")

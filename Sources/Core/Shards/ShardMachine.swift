@@ -135,7 +135,7 @@ public struct ShardMachine: Sendable {
         clock = ShardClock(age: meta.age, now: meta.now)
         forms = meta.forms
         // While the table is empty, this costs nothing.
-        if let pepper = tombstones.pepper { entities.indexForErasures(by: pepper) }
+        if let pepper = tombstones.pepper { entities.indexForErasures(by: pepper, limit: .max) }
         compareCode()
     }
 

@@ -21,8 +21,8 @@ public struct ShardSettings: Hashable, Sendable {
     public var cachedKeysMax = 4_096
     /// Up to this size, a checkpoint takes no longer to write than a large batch of commands, so it is not sliced.
     package var (smallCheckpointRows, smallCheckpointBytes) = (1_024, 1 << 20)
-    /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the time of a
-    /// shard's first erasure, which hashes each id.
+    /// Unchanged entities kept in memory, within the node's `entityMemoryBytes`. The default bounds the steps
+    /// that move all of a shard's entities in memory, such as when its table grows.
     public var cleanEntitiesMax = 1 << 20
     /// The approximate bytes of their ids and JSON.
     public var cleanBytesMax = 1 << 30

@@ -225,5 +225,6 @@ extension Engine {
         groups.tombstones[replica.group] = Tombstone(
             group: replica.group, term: replica.raft.term, vote: replica.raft.vote, promised: replica.raft.promise)
         disk.batch.retireGroup(replica.group)
+        if let shard = replica.shard { outputs.discardedShards.append(shard) }
     }
 }

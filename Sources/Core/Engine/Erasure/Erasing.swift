@@ -24,8 +24,8 @@ struct ErasureSearch {
 struct ErasureSearches {
     private var byToken: [UInt64: ErasureSearch] = [:]
     private var tokens: [[UInt8]: [UInt64]] = [:]
-    /// For each shard, the searches that have ended, in the order in which they are proposed. They wait only behind one
-    /// with very many keys, as an entry of keys belongs to the next erasure in the log.
+    /// For each shard, the searches that have ended, in the order in which they are proposed. They wait for
+    /// `ErasureIndexing`, and behind one with very many keys, as an entry of keys belongs to the next erasure in the log.
     fileprivate var ended: [GroupID: Deque<(token: UInt64, traces: ShardMachine.Traces)>] = [:]
 
     var isEmpty: Bool { byToken.isEmpty }
@@ -124,7 +124,7 @@ extension Engine {
         if isNext { continueErasures(in: group) }
     }
 
-    /// With each tick, an erasure with very many keys proposes another entry of them.
+    /// With each tick, a shard's first erasure indexes some more, and one with very many keys proposes another entry.
     func continueErasures() {
         for group in reads.searches.ended.keys.sorted() { continueErasures(in: group) }
     }
@@ -143,13 +143,15 @@ extension Engine {
         reads.searches.ended[group] = nil
     }
 
-    /// - Returns: false if only a part of the keys was proposed, and the request goes on.
+    /// - Returns: false if the request goes on with the next tick.
     private func advance(_ search: ErasureSearch, _ traces: inout ShardMachine.Traces) -> Bool {
         guard let replica = replica(search.group), replica.servingTerm == search.term, mayServe(replica) else {
             reject(search.pending, .moving)
             return true
         }
         guard mayErase(search, replica), isAtExpectedRevision(search, replica) else { return true }
+        let pepper = replica.shard!.erasurePepper(orElse: salt())
+        guard indexForErasures(by: pepper, in: replica) else { return false }
         guard traces.hasExcessKeys, formatFloor >= FormatVersion.longErasures else {
             submit(search, traces, replica)
             return true

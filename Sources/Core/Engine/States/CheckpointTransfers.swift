@@ -248,6 +248,7 @@ extension Engine {
         }
         do throws(MalformedBytes) {
             let parsed = if let parsed = state.parsed { parsed } else { try ParsedShard(RestoredShard(state)) }
+            outputs.discardedShards.append(replica.shard!)
             replica.shard = ShardMachine(runtime: replica.shard!.runtime, settings: settings.shard, parsed)
         } catch {
             fail("the checkpoint of group \(replica.group) cannot be read: \(error)")

@@ -20,6 +20,8 @@ struct EntityTable: Sendable {
     /// The slots by the `Erasure.hash` of their ids. Empty without a pepper, that is until the shard's first erasure.
     private var erasureIndex = SlotIndex()
     private var pepper: UniqueID?
+    /// `erasureIndex` has the slots below this position; `.max` once it is complete.
+    private var erasureIndexEnd = Int.max
     /// Indexes of slots that changed since the last checkpoint began, each once.
     private(set) var changed: [Int] = []
     /// Their ids, as the commands brought them. Allocating them all for a checkpoint would stall the node's loop.
@@ -63,24 +65,34 @@ struct EntityTable: Sendable {
     func position(of entity: [UInt8]) -> Int? { index.position(of: entity, in: slots) }
 
     /// The slot that an erasure concerns.
+    /// - Complexity: linear in the slots that `indexForErasures` has not indexed yet.
     mutating func position(erasedBy erasure: Erasure) -> Int? {
-        if pepper != erasure.pepper { indexForErasures(by: erasure.pepper) }
+        indexForErasures(by: erasure.pepper, limit: .max)
         return erasureIndex.position(of: UInt32(truncatingIfNeeded: erasure.entity)) {
             Erasure.hash(slots[$0].id, erasure.pepper) == erasure.entity
         }
     }
 
-    /// - Complexity: linear in the slots.
-    mutating func indexForErasures(by pepper: UniqueID) {
-        self.pepper = pepper
-        erasureIndex = SlotIndex()
-        for position in slots.indices where slots[position].compactID.count > 0 {
+    /// Indexes up to `limit` more slots by the hashes that erasures with this pepper use. The table can be read and
+    /// changed between two calls.
+    /// - Returns: how many slots it has visited, and whether the index is complete.
+    @discardableResult
+    mutating func indexForErasures(by pepper: UniqueID, limit: Int) -> (count: Int, isComplete: Bool) {
+        if self.pepper != pepper {
+            self.pepper = pepper
+            erasureIndex = SlotIndex()
+            erasureIndexEnd = 0
+        }
+        let positions = slots.indices.dropFirst(min(erasureIndexEnd, slots.count)).prefix(limit)
+        for position in positions where slots[position].compactID.count > 0 {
             erasureIndex.insert(erasureHash(of: position, pepper), at: position)
         }
+        erasureIndexEnd = positions.upperBound == slots.count ? .max : positions.upperBound
+        return (positions.count, erasureIndexEnd == .max)
     }
 
     private func erasureHash(of position: Int, _ pepper: UniqueID) -> UInt32 {
-        UInt32(truncatingIfNeeded: Erasure.hash(slots[position].id, pepper))
+        UInt32(truncatingIfNeeded: slots[position].compactID.withBytes { Erasure.hash($0, pepper) })
     }
 
     /// Adds a slot for an entity without one.
@@ -94,7 +106,9 @@ struct EntityTable: Sendable {
         let position = free.popLast() ?? slots.count
         if position < slots.count { slots[position] = slot } else { slots.append(slot) }
         index.insert(slots[position].compactID.withBytes(SlotIndex.hash), at: position)
-        if let pepper { erasureIndex.insert(erasureHash(of: position, pepper), at: position) }
+        if let pepper, position < erasureIndexEnd {
+            erasureIndex.insert(erasureHash(of: position, pepper), at: position)
+        }
         return position
     }
 
@@ -180,7 +194,9 @@ struct EntityTable: Sendable {
         unlist(position)
         memoryBytes -= Int(slots[position].counted.memory)
         index.remove(slots[position].compactID.withBytes(SlotIndex.hash), at: position)
-        if let pepper { erasureIndex.remove(erasureHash(of: position, pepper), at: position) }
+        if let pepper, position < erasureIndexEnd {
+            erasureIndex.remove(erasureHash(of: position, pepper), at: position)
+        }
         // Frees the state now, not when the slot is reused.
         slots[position] = EntitySlot(id: [], base: .notLoaded(revision: 0))
         free.append(position)

@@ -211,6 +211,8 @@ struct WorkTable: Sendable {
     private var byEntity = SortedMap<EntityKey, Void>()
     /// The key of the hashes in `byEntity`: that of the shard's erasures, which know only the hash.
     private var pepper: UniqueID
+    /// The index that will replace `byEntity`. So far it has the items whose numbers are below `end`.
+    private var nextIndex: (pepper: UniqueID, end: UInt64, byEntity: SortedMap<EntityKey, Void>)?
     /// The journal has a row for each item below this number. 0 while checkpoints keep the items in their meta value.
     private var storedBelow: UInt64 = 0
     /// The rows that are out of date.
@@ -357,18 +359,21 @@ struct WorkTable: Sendable {
             .prefix { $0.key.hash == hash && $0.key.flow <= flows.upperBound }.compactMap { self[$0.key.id] }
     }
 
-    private func hash(of entity: String) -> UInt64 {
+    private func hash(of entity: String) -> UInt64 { Self.hash(of: entity, pepper) }
+
+    private static func hash(of entity: String, _ pepper: UniqueID) -> UInt64 {
         var entity = entity
-        return entity.withUTF8 { [pepper] in Erasure.hash(UnsafeRawBufferPointer($0), pepper) }
+        return entity.withUTF8 { Erasure.hash(UnsafeRawBufferPointer($0), pepper) }
     }
 
     private func nameKey(of item: WorkItem, _ order: TimerOrder) -> NameKey {
         NameKey(hash: TimerKey(entity: item.entity, name: order.name).hashValue, id: item.id)
     }
 
-    private func entityKey(of item: WorkItem) -> EntityKey {
+    private static func entityKey(of item: WorkItem, _ pepper: UniqueID) -> EntityKey {
         EntityKey(
-            hash: hash(of: item.entity), flow: item.due == nil ? item.order.flow ?? 0 : EntityKey.timer, id: item.id)
+            hash: hash(of: item.entity, pepper), flow: item.due == nil ? item.order.flow ?? 0 : EntityKey.timer,
+            id: item.id)
     }
 
     /// The number of items of this type; nil if there never were any.
@@ -443,15 +448,31 @@ struct WorkTable: Sendable {
     /// Skips the numbers that entries lost in a recovery may have used, as receivers remember them.
     mutating func begin(epoch: UInt64) { next = max(next, epoch << 40) }
 
-    /// Removes and returns the items of an erased entity.
-    /// - Complexity: linear in all items for a shard's first erasure, which sets the key of the hashes.
-    mutating func removeAll(of erasure: Erasure) -> [WorkItem] {
-        if pepper != erasure.pepper {
-            pepper = erasure.pepper
-            byEntity = SortedMap()
-            for item in items(.outbox) { byEntity[entityKey(of: item)] = () }
-            for item in timers.items(from: 0) { byEntity[entityKey(of: item)] = () }
+    /// Indexes up to `limit` more items by the hashes that erasures with this pepper use. The table can be read and
+    /// changed between two calls.
+    /// - Parameter limit: at least 1.
+    /// - Returns: how many items it has indexed, and whether the index is complete.
+    mutating func indexForErasures(by wanted: UniqueID, limit: Int) -> (count: Int, isComplete: Bool) {
+        guard pepper != wanted else { return (0, true) }
+        if nextIndex?.pepper != wanted { nextIndex = (wanted, 0, SortedMap()) }
+        let page = items(from: nextIndex!.end, limit: limit)
+        for item in page { nextIndex!.byEntity[Self.entityKey(of: item, wanted)] = () }
+        if page.count == limit, let last = page.last, last.id < .max {
+            // New items get higher numbers, so a later call finds them.
+            nextIndex!.end = last.id + 1
+            return (page.count, false)
         }
+        pepper = wanted
+        byEntity = nextIndex!.byEntity
+        nextIndex = nil
+        return (page.count, true)
+    }
+
+    /// Removes and returns the items of an erased entity.
+    /// - Complexity: linear in the items that `indexForErasures` has not indexed yet.
+    mutating func removeAll(of erasure: Erasure) -> [WorkItem] {
+        // In pages, as a `WorkItem` takes several times the memory of a stored timer.
+        while !indexForErasures(by: erasure.pepper, limit: 4_096).isComplete {}
         let erased = items(of: erasure.entity, flows: 0...EntityKey.timer).sorted { $0.id < $1.id }
         for item in erased { remove(item) }
         return erased
@@ -478,7 +499,7 @@ struct WorkTable: Sendable {
 
     private mutating func insert(_ item: WorkItem) {
         let queue = account(for: item, isOpen: true)
-        byEntity[entityKey(of: item)] = ()
+        byEntity[Self.entityKey(of: item, pepper)] = ()
         switch item.order {
         case .tell(let message): queues[queue].channels[MessageChannel(of: message).slot].append(item.id)
         case .timer(let order): timersByName[nameKey(of: item, order)] = ()
@@ -488,7 +509,8 @@ struct WorkTable: Sendable {
 
     private mutating func remove(_ item: WorkItem) {
         let queue = account(for: item, isOpen: false)
-        byEntity[entityKey(of: item)] = nil
+        byEntity[Self.entityKey(of: item, pepper)] = nil
+        if let next = nextIndex?.pepper { nextIndex!.byEntity[Self.entityKey(of: item, next)] = nil }
         switch item.order {
         case .tell(let message):
             let slot = MessageChannel(of: message).slot
