@@ -44,6 +44,13 @@ package enum BlockingThread {
         thread.start()
     }
 
+    /// Empties the array, and frees its elements on another thread.
+    package static func release<Element: Sendable>(_ elements: inout [Element]) {
+        let taken = Mutex(elements)
+        elements = []
+        run("release") { taken.withLock { $0 = [] } }
+    }
+
     /// Waits for the result of `body`, even if the task is cancelled.
     package static func value<Value: Sendable, Failure: Error>(
         _ name: String, _ body: @escaping @Sendable () throws(Failure) -> Value

@@ -202,6 +202,7 @@ final class NodeLoop {
         for (group, arrival) in outputs.checkpointArrivals {
             inBackground(arrival.decode) { $0.checkpointDecoded(group, arrival, $1) }
         }
+        if !outputs.discardedShards.isEmpty { BlockingThread.release(&outputs.discardedShards) }
         for read in outputs.reads { begin(read) }
         for token in outputs.readsAbandoned { reads.end(token) }
         for run in outputs.effects { perform(run) }
@@ -304,7 +305,7 @@ final class NodeLoop {
     private func begin(_ read: JournalRead) {
         reads.begin(
             read,
-            traces: inTurn { [reads] (engine: Engine, traces: ShardMachine.Traces) in
+            traces: inTurn(sharesFlush: true) { [reads] (engine: Engine, traces: ShardMachine.Traces) in
                 reads.end(read.token)
                 engine.tracesRead(read.token, traces)
             },
