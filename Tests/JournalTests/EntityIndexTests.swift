@@ -164,6 +164,19 @@ import Testing
         #expect(try ids([.condition: "balance IS NULL"]).isEmpty)
     }
 
+    @Test func `the search for ids without events decodes no other rows`() throws {
+        let log = try IndexedLog(isAllowed: false)
+        for names in [["a", "1refused", "b"], ["2refused"], ["c"], ["d", "e", "3refused"]] {
+            try log.append(names)
+            try log.append(["other-refused"], to: GroupID(2))
+        }
+        let positions = try log.folder.rows("SELECT position FROM journal WHERE entity != 'other-refused'")
+            .compactMap { Int64($0) }
+        let reader = try JournalReader(path: log.file.path, index: log.file.index)
+        #expect(try reader.offsetsWithoutEvents(among: positions[...]) == [1, 3, 7])
+        #expect(try reader.offsetsWithoutEvents(among: positions[2...]) == [1, 5])
+    }
+
     /// The two spellings of é are equal as Swift's strings, and "e\0" ends early as one of C.
     @Test(arguments: 1...3) func `histories and erasures find the same as without the index`(seed: UInt64) throws {
         var generator = RandomGenerator(seed: seed)

@@ -99,7 +99,8 @@ extension ShardMachine {
     public func changedEntities(where isWanted: ([UInt8]) -> Bool) -> [EntityRow]? {
         var rows: [EntityRow] = []
         for position in positionsAheadOfCheckpoint {
-            let id = entities.slots[position].id
+            // Reading `id` would copy the whole slot.
+            let id = entities.slots[position].compactID.bytes
             guard isWanted(id) else { continue }
             guard let content = content(of: position) else { return nil }
             rows.append(row(of: position, id: id, content))

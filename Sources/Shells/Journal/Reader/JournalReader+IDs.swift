@@ -88,11 +88,11 @@ extension JournalReader {
         guard let indexed = try log.indexedEnd(replica, from: start),
             let run = try log.entities?.run(at: first, prefix: prefix, in: replica)
         else {
-            let hasAll = try log.forEachEntry(replica, from: start, at: positions) {
-                note($0)
-                return true
+            for offset in try offsetsWithoutEvents(among: positions) {
+                let position = positions[positions.startIndex + offset]
+                if let entry = try log.entry(replica, start + offset, at: position) { note(entry) }
             }
-            return (found, hasAll ? start + positions.count : nil)
+            return (found, start + positions.count)
         }
         for position in run.newest { note(try log.indexedEntry(replica, at: position)) }
         // A binary search for the first entry after the run.
@@ -103,6 +103,29 @@ extension JournalReader {
             if position > run.end { high = middle } else { low = middle.next }
         }
         return (found, low)
+    }
+
+    /// The offsets of the rows that may be commands without events. They are rare, and SQLite skips the others several
+    /// times faster than they can be decoded.
+    func offsetsWithoutEvents(among positions: ArraySlice<Int64>) throws(JournalError) -> [Int] {
+        // A payload that does not fit the columns is stored as a BLOB.
+        let row = try connection.prepare(
+            "SELECT position FROM journal WHERE position BETWEEN ?1 AND ?2 AND (events = '[]' OR typeof(events) = 'blob')"
+        )
+        var offsets: [Int] = []
+        var start = positions.startIndex
+        for end in positions.indices where end + 1 == positions.endIndex || positions[end + 1] != positions[end] + 1 {
+            row.bind(1, positions[start])
+            row.bind(2, positions[end])
+            while try row.step() {
+                // SQLite trusts the order of a damaged page.
+                guard (positions[start]...positions[end]).contains(row.integer(0)) else { continue }
+                offsets.append(start - positions.startIndex + Int(row.integer(0) - positions[start]))
+            }
+            row.reset()
+            start = end + 1
+        }
+        return offsets
     }
 
     private func keySightings(in replica: Int64, _ trimmed: Range<LogIndex>) throws(JournalError)
