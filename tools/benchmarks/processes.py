@@ -84,10 +84,10 @@ class Process(subprocess.Popen[bytes]):
     """A server that this program has started, and only this program ends."""
 
     def __init__(self, arguments: Sequence[object], log: pathlib.Path, **options: Any) -> None:
-        self.log = log
+        self.log, self.arguments = log, list(map(str, arguments))
         self.name = os.path.basename(str(arguments[0]))
         with open(log, "wb") as output:
-            super().__init__(list(map(str, arguments)), stdin=subprocess.DEVNULL, stdout=output, stderr=output,
+            super().__init__(self.arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
                              start_new_session=True, **options)
 
     def check(self) -> str:

@@ -51,6 +51,8 @@ class Run:
         self.began, self.ticks = time.monotonic(), machine_ticks()
         self.samples: dict[str, list[Sample]] = collections.defaultdict(list)
         self.rows: list[str] = []
+        # A part's own text, which follows its figures.
+        self.details = ""
 
     def size(self, count: int) -> int:
         return count // 500 if self.options.quick else count
@@ -115,7 +117,7 @@ class Run:
             f"steal time {ticks[-1] / max(1, sum(ticks)):.0%}.\n\n{FIGURES}{''.join(self.rows)}")
         if profiles := [self.profile(name) for name, samples in self.samples.items() if samples]:
             text += f"\n{LEGEND}\n{row(*PROFILE)}{row(*['---'] * len(PROFILE))}{''.join(profiles)}"
-        return text
+        return text + (self.details and f"\n{self.details}")
 
 
 def summary(texts: Iterable[str]) -> str:

@@ -117,12 +117,15 @@ class Etcd(System):
         urls = [f"http://127.0.0.1:{port}" for port in ports]
         cluster = ",".join(f"n{i}={peer}" for i, peer in enumerate(urls[self.nodes:]))
         for i, (client, peer) in enumerate(zip(urls[:self.nodes], urls[self.nodes:], strict=True)):
-            self.spawn(
-                "etcd", "--name", f"n{i}", "--data-dir", self.folder / str(i), "--listen-client-urls", client,
-                "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-                "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error")
+            self.start_member(i, client, peer, cluster)
         self.endpoints = ",".join(f"127.0.0.1:{port}" for port in ports[:self.nodes])
         wait_until("etcd's first put", lambda: all(map(accepts, ports)) and self.load(1, 0.1).operations)
+
+    def start_member(self, number: int, client: str, peer: str, cluster: str, *options: str) -> None:
+        self.spawn(
+            "etcd", "--name", f"n{number}", "--data-dir", self.folder / str(number), "--listen-client-urls", client,
+            "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+            "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error", *options)
 
     def load(self, callers: int, seconds: float, reads: int = 0) -> Sample:
         return Sample.of(json.loads(output_of(

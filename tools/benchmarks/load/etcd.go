@@ -51,3 +51,37 @@ func (s *etcdSession) read(key int) error {
 	_, err := s.client.Get(ctx, fmt.Sprintf("bench-%d", key))
 	return err
 }
+
+// One node of etcd in a timeline. A batch or an atomic request is a transaction of puts.
+type etcdNode struct {
+	address string
+	work    *workload
+	client  *clientv3.Client
+}
+
+func dialEtcdNode(address string, work *workload) (*etcdNode, error) {
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{address}, DialTimeout: 5 * time.Second})
+	return &etcdNode{address, work, client}, err
+}
+
+func (n *etcdNode) send(deadline time.Time) int {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+	defer cancel()
+	var puts []clientv3.Op
+	for _, key := range n.work.randomKeys() {
+		puts = append(puts, clientv3.OpPut(key, "123456"))
+	}
+	request := puts[0]
+	if len(puts) > 1 {
+		request = clientv3.OpTxn(nil, puts, nil)
+	}
+	if _, err := n.client.Do(ctx, request); err != nil {
+		return 0
+	}
+	return len(puts)
+}
+
+// Otherwise gRPC would wait for several seconds after an outage.
+func (n *etcdNode) reconnect() { n.client.ActiveConnection().ResetConnectBackoff() }
+
+func (n *etcdNode) healthURL() string { return "http://" + n.address + "/health" }

@@ -1,5 +1,5 @@
 // A closed loop of callers over etcd, as `holdfast bench` is over Holdfast: every caller sends its next request when the last one
-// is answered. Prints one JSON object with the keys of `holdfast bench --json`.
+// is answered. Prints one JSON object with the keys of `holdfast bench --json`. With -timeline, see timeline.go.
 //
 // Built by tools/measure with Debian's golang-etcd-server-dev.
 package main
@@ -32,15 +32,46 @@ func main() {
 	keys := flag.Int("keys", 1000, "counters")
 	seconds := flag.Float64("seconds", 5, "how long")
 	reads := flag.Int("reads", 0, "reads in a hundred requests")
+	isTimeline := flag.Bool("timeline", false, "follow the rates on standard input, with the options below")
+	balances := flag.Bool("balance", false, "avoid nodes that fail their health checks")
+	var work workload
+	flag.StringVar(&work.shape, "shape", "single", "single, batch or atomic")
+	flag.StringVar(&work.kind, "kind", "", "send commands of this kind to Holdfast, instead of puts to etcd")
+	flag.StringVar(&work.command, "command", "", "their name")
+	flag.StringVar(&work.payload, "payload", "", "their JSON")
+	flag.DurationVar(&work.timeout, "timeout", 2*time.Second, "when a caller gives up")
 	flag.Parse()
 
+	if *isTimeline {
+		work.keys = *keys
+		output, _ := json.Marshal(recordTimeline(dialNodes(strings.Split(*endpoints, ","), &work), &work, *callers, *balances))
+		fmt.Println(string(output))
+		return
+	}
 	sessions, err := dialEtcd(strings.Split(*endpoints, ","), *callers, *connections)
 	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+		fail(err)
 	}
 	output, _ := json.Marshal(run(sessions, *keys, *reads, time.Duration(*seconds*float64(time.Second))))
 	fmt.Println(string(output))
+}
+
+func fail(err error) {
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(1)
+}
+
+func dialNodes(addresses []string, work *workload) (nodes []node) {
+	for _, address := range addresses {
+		if work.kind != "" {
+			nodes = append(nodes, &holdfastNode{address: address, work: work})
+		} else if member, err := dialEtcdNode(address, work); err == nil {
+			nodes = append(nodes, member)
+		} else {
+			fail(err)
+		}
+	}
+	return nodes
 }
 
 func run(sessions []*etcdSession, keys, reads int, duration time.Duration) result {
