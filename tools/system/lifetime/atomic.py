@@ -77,11 +77,9 @@ def read(life: Life, team: str) -> None:
 def expect_rejection(life: Life) -> None:
     """Accounts have no tags. The model does not know these two, so an audit fails if either gets its deposit."""
     deposits = [{"id": f"{name}:@untagged", "command": "deposit", "payload": {"cents": 1}} for name in "ab"]
-    is_upgraded, body = life.cluster.is_upgraded, json.dumps({"kind": "account", "commands": deposits})
+    body = json.dumps({"kind": "account", "commands": deposits})
     for node in life.cluster.nodes:
         response = node.gateway.call("POST", "/v1/atomic", body, {})
-        # A node of the earlier release does not have the route.
-        is_too_early = not is_upgraded and (response.code == "format-holdout" or response.status == 404)
         is_undecided = response.says_nothing_happened or response.is_in_doubt
-        is_right = response.code == "kind-not-tagged" or is_too_early or is_undecided
+        is_right = response.code == "kind-not-tagged" or is_undecided
         life.judge.expect("atomic", is_right, f"an atomic request for accounts gets {response}")

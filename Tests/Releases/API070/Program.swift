@@ -1,0 +1,19 @@
+import Holdfast
+import HoldfastCommands
+
+/// Uses what 0.7.0 added to the public API; the other directories use the rest. With arguments, it is an application's
+/// command line.
+@main
+struct Program {
+    static func main() async {
+        if CommandLine.arguments.count > 1 {
+            await HoldfastProgram(name: "API070", kinds: [TipJar.self]).run()
+        }
+        await runChecks(of: "0.7.0") { folder in
+            try runFieldUpcasts()
+            try runAtomicTester()
+            try runAttempts()
+            try await runNode(in: folder)
+        }
+    }
+}
