@@ -6,12 +6,12 @@ result was wrong. If the old result was right, restore it instead. Empty the lis
 
 import pytest
 
-LONG_NOTE = "It expects a note of 257 bytes to fail the settlement, which left finished work uncharged."
 EXPECTED_FAILURES: dict[str, str] = {
-    "test_ledgers.py::test_a_settlement_that_cannot_be_read_releases": LONG_NOTE,
-    "test_ledgers.py::test_typescript_does_the_same": LONG_NOTE,
-    "test_reservations.py::test_no_work_begins_on_a_hold_that_may_have_run_out[1-NotCommitted 0 timed-out]": (
-        "It expects an error after every slow, replayed reservation, which also rejected holds that were still live."
+    "test_reservations.py::test_javascript_does_not_charge_the_estimate_for_an_unread_stream": (
+        "It expects an error for a Node.js or web stream, which left finished work at a flat price uncharged."
+    ),
+    "test_interruptions.py::test_a_signal_aborts_a_reservation_but_not_its_settlement": (
+        "It expects no warning when a client closes with an open reservation, which hid work that was never charged."
     ),
 }
 
