@@ -26,6 +26,12 @@ class Clients:
     def __init__(self, drivers: list[Driver]) -> None:
         self.drivers = drivers
 
+    @staticmethod
+    @contextlib.contextmanager
+    def started() -> Iterator["Clients"]:
+        with contextlib.ExitStack() as stack:
+            yield Clients([stack.enter_context(contextlib.closing(Driver(name))) for name in COMMANDS])
+
     def each(self, test: Callable[[Driver], Any]) -> dict[str, Any]:
         """Runs the test for all of them at once, as most of its time is waiting."""
 
@@ -42,8 +48,8 @@ class Clients:
 
 @pytest.fixture(scope="module")
 def clients() -> Iterator[Clients]:
-    with contextlib.ExitStack() as stack:
-        yield Clients([stack.enter_context(contextlib.closing(Driver(name))) for name in COMMANDS])
+    with Clients.started() as started:
+        yield started
 
 
 @pytest.fixture(scope="session")

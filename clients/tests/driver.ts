@@ -13,7 +13,7 @@ import {
   type Receipt,
 } from "holdfast";
 
-declare const process: { stdin: AsyncIterable<Uint8Array> };
+declare const process: { argv: [string, string, "fetch" | "node:http"]; stdin: AsyncIterable<Uint8Array> };
 
 /** A call has only the members that it needs. */
 interface Call {
@@ -93,7 +93,7 @@ async function perform(call: Call): Promise<unknown> {
   const options = optionsOf(call);
   switch (call.call) {
     case "client":
-      client = new Client(call.urls, options);
+      client = new Client(call.urls, { ...options, transport: process.argv[2] });
       return null;
     case "add":
       return describe(await client.counter(call.id).add(call.body, options));

@@ -24,10 +24,12 @@ ERROR_KEY = {"$": "error key"}
 
 # Where tools/system/clients has installed the npm package and compiled `driver.ts`.
 APPLICATION = Path(os.environ["CLIENTS_APPLICATION"])
+NODE = ["node", "--require", str(Path(__file__).with_name("clock.cjs")), str(APPLICATION / "driver.js")]
 COMMANDS = {
     "python": [sys.executable, str(Path(__file__).with_name("driver.py")), "blocking"],
     "asyncio": [sys.executable, str(Path(__file__).with_name("driver.py")), "asyncio"],
-    "typescript": ["node", "--require", str(Path(__file__).with_name("clock.cjs")), str(APPLICATION / "driver.js")],
+    "typescript": [*NODE, "fetch"],
+    "node-http": [*NODE, "node:http"],
 }
 ANSWER_SECONDS = 120
 TICK_MILLISECONDS = 20

@@ -131,8 +131,8 @@ class MockNode(http.server.ThreadingHTTPServer):
 
 
 @contextlib.contextmanager
-def running(kinds: Sequence[str], script: Script, certificate: Path | None = None) -> Iterator[list[str]]:
-    """Gives a URL for each of `kinds`.
+def running(kinds: Sequence[str], script: Script, tls: Path | ssl.SSLContext | None = None) -> Iterator[list[str]]:
+    """Gives a URL for each of `kinds`. `tls` is the certificate of the `untrusted` ones, or their whole context.
 
     A `mock` follows the script, and so does an `untrusted` one, behind an unknown CA. A `killed` node refuses
     connections, a `paused` one takes them and reads nothing, and an `unreachable` one does not even take them.
@@ -143,9 +143,9 @@ def running(kinds: Sequence[str], script: Script, certificate: Path | None = Non
             if kind in ("mock", "untrusted"):
                 node = stack.enter_context(MockNode(script, number))
                 if kind == "untrusted":
-                    assert certificate
-                    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-                    context.load_cert_chain(certificate)
+                    context = tls if isinstance(tls, ssl.SSLContext) else ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+                    if isinstance(tls, Path):
+                        context.load_cert_chain(tls)
                     node.socket = context.wrap_socket(node.socket, server_side=True, do_handshake_on_connect=False)
                 threading.Thread(target=node.serve_forever, args=(0.05,), daemon=True).start()
                 stack.callback(node.shutdown)

@@ -465,7 +465,7 @@ def test_simultaneous_attempts_in_different_orders_count_once(
         together.wait()
         return ledgers.run(driver, hold("settle"), hold("status"))[-1]
 
-    assert sorted(clients.each(attempt).values()) == ["duplicate", "duplicate", "settled"]
+    assert sorted(clients.each(attempt).values()) == ["duplicate"] * 3 + ["settled"]
     assert ledgers.balances() == [900, 900, 1]
 
 

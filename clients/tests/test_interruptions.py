@@ -83,10 +83,12 @@ def test_a_cancelled_reservation_and_its_release_share_one_time_out(
 
 
 def test_the_end_of_the_event_loop_waits_for_a_settlement(caplog: pytest.LogCaptureFixture) -> None:
-    script = Script([ok, never, ok])
+    is_ending = threading.Event()
+    script = Script([ok, after(lambda: is_ending.wait(mocks.WAIT_SECONDS), hang_up), ok])
 
     async def main(client: AsyncClient) -> asyncio.Task[None]:
         task = asyncio.create_task(paid_call(client))
+        task.add_done_callback(lambda _: is_ending.set())
         await asyncio.to_thread(script.wait_for, 2)
         return task
 
@@ -251,9 +253,10 @@ def test_javascript_need_not_await_a_settlement(last: Answer, state: str) -> Non
         assert ("is left in the state settling" in javascript(program, url)) == (last is DOWN)
 
 
-def test_a_signal_aborts_every_call_of_javascript() -> None:
+@pytest.mark.parametrize("transport", ["fetch", "node:http"])
+def test_a_signal_aborts_every_call_of_javascript(transport: str) -> None:
     program = """
-        const narrow = new Client(url, { connectionsMax: 1 });
+        const narrow = new Client(url, { connectionsMax: 1, transport: "TRANSPORT" });
         const { counter } = narrow;
         const one = counter("a");
         const abort = new AbortController();
@@ -280,7 +283,7 @@ def test_a_signal_aborts_every_call_of_javascript() -> None:
 
     script = Script([answer])
     with mocks.running(["mock"], script) as [url]:
-        assert javascript(program, url) == ""
+        assert javascript(program.replace("TRANSPORT", transport), url) == ""
     assert len(script.seen) == 3
 
 
@@ -297,18 +300,20 @@ def test_a_signal_aborts_a_reservation_but_not_its_settlement() -> None:
         await hold.settle();"""
     script = Script([ok])
     with mocks.running(["mock"], script) as [url]:
-        assert javascript(program, url) == ""
+        [line] = javascript(program, url).splitlines()
+    assert "on a is left in the state open" in line
     assert [each.summary for each in script.seen] == ["reserve a", "reserve b", "release b", "settle a"]
 
 
-def test_a_signal_aborts_a_feed_that_waits_for_events() -> None:
+@pytest.mark.parametrize("transport", ["fetch", "node:http"])
+def test_a_signal_aborts_a_feed_that_waits_for_events(transport: str) -> None:
     program = """
         const abort = new AbortController();
-        const feed = client.counter.follow({ signal: abort.signal });
+        const feed = new Client(url, { transport: "TRANSPORT" }).counter.follow({ signal: abort.signal });
         await feed.next();
         setImmediate(() => abort.abort());
         await assert.rejects(feed.next(), { name: "AbortError" });"""
     script = Script([mocks.stream('data: {"id": "a"}\nid: first\n\n', never)])
     with mocks.running(["mock"], script) as [url]:
-        javascript(program, url)
+        javascript(program.replace("TRANSPORT", transport), url)
     assert len(script.seen) == 1

@@ -206,6 +206,31 @@ def test_a_reservation_that_is_dropped_while_it_is_open_is_logged(caplog: pytest
         assert text.count("the reservation") == text.count("on dropped is left in the state open") == 1
 
 
+def test_javascript_logs_a_reservation_that_is_open_when_its_client_closes() -> None:
+    program = """
+        const open = (id) => client.openReservation({ [id]: { by: -1 } });
+        const holds = [await open("settled"), await open("released"), await open("forgotten")];
+        holds[0].settle();
+        holds[1].release();
+        await client.close();
+        await client.close();"""
+    with mocks.running(["mock"], mocks.Script([ok])) as [url]:
+        [line] = javascript(program, url).splitlines()
+    assert line.endswith("on forgotten is left in the state open: its client is being closed")
+
+
+def test_a_pickled_reservation_has_only_the_slots_of_release_0_6_unless_it_needs_more() -> None:
+    script = mocks.Script([ok])
+    with mocks.running(["mock"], script) as [url], Client(url) as own:
+        held = own.open_reservation({"a": {"by": -1}})
+        pickled = pickle.dumps(held)
+        assert b"_to_fence" not in pickled
+        pickle.loads(pickled).settle()
+        held._to_fence = ["b"]
+        assert pickle.loads(pickle.dumps(held))._to_fence == ["b"]
+    assert script.seen[-1].summary == "settle a"
+
+
 def test_a_cost_that_a_closed_generator_drops_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     def words(url: str) -> Generator[None, None, None]:
         with Client(url).reserve({"a": {"by": -100}}) as held:
@@ -352,22 +377,34 @@ def test_a_settlement_is_found_up_to_the_edge_of_trimmed_history(
     clients.each(test)
 
 
-def test_javascript_does_not_charge_the_estimate_for_an_unread_stream() -> None:
+def test_javascript_does_not_charge_the_estimate_for_a_generator_that_has_not_started() -> None:
     program = """
-        const { Readable } = await import("node:stream");
         const call = (work) => client.reserve({ a: { by: -100 } }, work);
-        const unread = [async function* () {}, function* () {}, () => new ReadableStream(), () => Readable.from("a")];
-        unread.push(() => unread[0](), async () => unread[0]());
+        const unread = [async function* () {}, function* () {}, () => unread[0](), async () => unread[0]()];
         for (const work of unread) await assert.rejects(call(work), /unread stream/);
-        const read = Readable.from("a");
-        await read.toArray();
-        for (const result of [read, [1], [1].values(), new Response("a"), null]) await call(() => result);
-        await call((hold) => ((hold.cost = 5), new ReadableStream()));"""
+        for (const result of [[1], [1].values(), new Response("a"), null]) await call(() => result);
+        await call((hold) => ((hold.cost = 5), unread[0]()));"""
     script = mocks.Script([ok])
     with mocks.running(["mock"], script) as [url]:
-        assert javascript(program, url).count("nothing was charged") == 6
-    assert [each.summary for each in script.seen[:12]] == ["reserve a", "release a"] * 6
-    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [*[-100] * 5, -5]
+        assert javascript(program, url).count("nothing was charged") == 4
+    assert [each.summary for each in script.seen[:8]] == ["reserve a", "release a"] * 4
+    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [*[-100] * 4, -5]
+
+
+@pytest.mark.parametrize("stream", ['Readable.from(["a"])', 'new Response("a").body'])
+def test_javascript_charges_the_estimate_for_a_stream_and_warns_once(stream: str) -> None:
+    program = f"""
+        const {{ Readable }} = await import("node:stream");
+        const {{ text }} = await import("node:stream/consumers");
+        const call = (work) => client.reserve({{ a: {{ by: -100 }} }}, work);
+        await call((hold) => ((hold.cost = 5), {stream}));
+        console.warn("so far nothing");
+        for (const work of [() => {stream}, async () => {stream}]) assert.equal(await text(await call(work)), "a");"""
+    script = mocks.Script([ok])
+    with mocks.running(["mock"], script) as [url]:
+        first, second = javascript(program, url).splitlines()
+    assert first == "so far nothing" and "returned a stream without setting a cost" in second
+    assert [each.body["by"] for each in script.seen if each.summary == "settle a"] == [-5, -100, -100]
 
 
 def test_javascript_charges_for_a_result_that_may_have_been_read() -> None:

@@ -51,7 +51,7 @@ struct TypeScriptSource {
             return this._atomic(requests, options);
           }
 
-          /** Waits for the settlements and releases that have begun. The connections belong to `fetch`. */
+          /** Waits for the settlements and releases that have begun, and logs the reservations that are still open. */
           \(names.claim("close"))(): Promise<void> {
             return this._close();
           }

@@ -17,7 +17,7 @@ import type {
 import type { _Command, _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
 import { _Caller } from "./retries.js";
 
-/** A cluster's nodes, which share the calls: each can answer for any entity. `fetch` keeps the connections open. */
+/** A cluster's nodes, which share the calls: each can answer for any entity. Its connections stay open. */
 export class Cluster {
   /** @internal */
   readonly _caller: _Caller;
@@ -31,6 +31,7 @@ export class Cluster {
       "batchBytesMax",
       "connectionsMax",
       "exactIntegers",
+      "transport",
     ]);
     this._caller = new _Caller(urls, options);
   }
@@ -51,7 +52,11 @@ export class Cluster {
   }
 
   protected async _close(): Promise<void> {
-    while (this._caller.endings.size > 0) await Promise.allSettled(this._caller.endings);
+    const { endings, openReservations, nodes } = this._caller;
+    while (endings.size > 0) await Promise.allSettled(endings);
+    for (const subject of openReservations.values()) console.warn(`${subject}its client is being closed`);
+    openReservations.clear();
+    for (const node of nodes) node.connections?.closeIdle();
   }
 }
 

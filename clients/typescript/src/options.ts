@@ -14,6 +14,11 @@ export interface ClusterOptions {
   connectionsMax?: number;
   /** Read integers beyond 2^53 as `bigint`, although their type says `number`. By default they are rounded. */
   exactIntegers?: boolean;
+  /**
+   * "node:http" takes much less CPU time than the default, "fetch", but ignores whatever configures or observes
+   * `fetch`, such as a proxy or a mock. Browsers and Node.js before 20.16 always use `fetch`.
+   */
+  transport?: "fetch" | "node:http";
 }
 
 export interface _CallOptions {

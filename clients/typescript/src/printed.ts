@@ -139,7 +139,7 @@ export class Client extends Cluster {
     return this._atomic(requests, options);
   }
 
-  /** Waits for the settlements and releases that have begun. The connections belong to `fetch`. */
+  /** Waits for the settlements and releases that have begun, and logs the reservations that are still open. */
   close(): Promise<void> {
     return this._close();
   }

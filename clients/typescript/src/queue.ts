@@ -27,6 +27,14 @@ export class _Place {
     return this.priority !== "slow" && this.isAdmitted && urgent.waiting.size + normal.waiting.size > 0;
   }
 
+  /** Spares most requests the preparations for a wait. */
+  enterIfFree(): boolean {
+    const { queue, priority } = this;
+    const isFree = priority !== "slow" && queue.count("waiting") === 0 && queue.count("admitted") < queue.size;
+    if (isFree) queue[priority].admitted.add(this);
+    return isFree;
+  }
+
   /** Waits until it is admitted, the time is up or the signal is aborted. It keeps its position for a further wait. */
   async enter(milliseconds: number, signal: _CallOptions["signal"]): Promise<void> {
     if (signal?.aborted) return;
@@ -50,7 +58,7 @@ export class _Place {
   leave(): void {
     this.queue[this.priority].waiting.delete(this);
     this.queue[this.priority].admitted.delete(this);
-    this.queue.admit();
+    if (this.queue.count("waiting") > 0) this.queue.admit();
   }
 }
 

@@ -11,7 +11,7 @@ import { _Payment, type _ReserveReplies, hasTag } from "./payments.js";
 import type { Prepared, Receipt } from "./results.js";
 import { forgetOldest } from "./retries.js";
 import type { LedgerAlso, LedgerReserveReply, LedgerSettleReply } from "./schemas.js";
-import { isGenerator, isUnreadStream, observeWork } from "./streams.js";
+import { isGenerator, isStream, isUnstartedGenerator, observeWork } from "./streams.js";
 import { now, onAbort } from "./timing.js";
 
 /** What to set aside on one ledger: negative for credits, with a `min`; positive for a quota, with a `max`. */
@@ -69,14 +69,18 @@ export const ranOut =
 const differentOrders =
   "other attempts under its key have different first ledgers, so the changes in `also` may count twice";
 const unreadStream =
-  "the work returned an unread stream without setting a cost, so nothing was charged. To charge as it is read, use " +
-  "openReservation() and settle(). To charge in advance, set hold.cost";
+  "the work returned a generator, which is an unread stream, without setting a cost, so nothing was charged. To " +
+  "charge as it is read, use openReservation() and settle(). To charge in advance, set hold.cost";
 const chargedInAdvance =
   "without setting a cost, so its estimate is charged now. To charge as it is read, use openReservation() and settle()";
 const otherAttemptFailed = "another attempt was settling under this key, but has not paid: call settle() again";
-// Has a warning for each open reservation. Some runtimes lack it.
-const openReservations =
-  globalThis.FinalizationRegistry && new globalThis.FinalizationRegistry<string>((warning) => console.warn(warning));
+// Reports the reservations that are collected while they are open. Some runtimes lack it.
+const droppedReservations =
+  globalThis.FinalizationRegistry &&
+  new globalThis.FinalizationRegistry<[globalThis.Map<string, string>, string]>(([open, id]) => {
+    if (open.has(id)) console.warn(`${open.get(id)}it was dropped without settle() or release()`);
+    open.delete(id);
+  });
 
 /** Copies, as the caller may change its objects before the settlement. */
 function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerEstimate> {
@@ -194,8 +198,11 @@ export class LedgerReservation {
       const reserving = hold._releaseIfFails(async () => {
         await hold._reserve().finally(stopListening);
         if (signal?.aborted) throw signal.reason;
-        const warning = hold._warning("it was dropped without settle() or release()");
-        if (hold._state === "open") openReservations?.register(hold, warning, hold._mayBeHeld);
+        if (hold._state === "open") {
+          const { openReservations } = cluster._caller;
+          openReservations.set(hold._id, hold._warning(""));
+          droppedReservations?.register(hold, [openReservations, hold._id], hold._mayBeHeld);
+        }
         resolve(guarded);
       });
       hold._complete(reserving.catch(reject));
@@ -287,12 +294,13 @@ export class LedgerReservation {
     this._isInBlock = true;
     const { result, hasWaited } = await this._releaseIfFails(() => observeWork(() => work(this)));
     const paysEstimate = this._state === "open" && this._cost === undefined;
-    if (paysEstimate && isUnreadStream(work, result, hasWaited)) {
+    if (paysEstimate && isUnstartedGenerator(work, result, hasWaited)) {
       await Promise.allSettled([this._beginReleasing()]);
       this._warn(unreadStream);
       throw new TypeError(unreadStream);
     }
     if (paysEstimate && isGenerator(result)) warnOnce("the work returned a generator", chargedInAdvance);
+    if (paysEstimate && isStream(result)) warnOnce("the work returned a stream", chargedInAdvance);
     if (this._state === "open" || this._state === "settling") await LedgerReservation.prototype.settle.call(this);
     return result;
   }
@@ -308,8 +316,9 @@ export class LedgerReservation {
 
   /** Lets `close` wait for the step. Its failure is logged, so it need not end the process if nobody awaits it. */
   private _complete(step: Promise<void>): Promise<void> {
-    openReservations?.unregister(this._mayBeHeld);
-    const { endings } = this._cluster._caller;
+    const { endings, openReservations } = this._cluster._caller;
+    openReservations.delete(this._id);
+    droppedReservations?.unregister(this._mayBeHeld);
     const forget = () => endings.delete(step);
     endings.add(step);
     step.then(forget, forget);

@@ -1,7 +1,8 @@
 // Chooses nodes and retries.
 
-import { tokenField, within } from "./arguments.js";
+import { tokenField, warnOnce, within } from "./arguments.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import { _Connections } from "./exchanges.js";
 import type { _CallOptions, ClusterOptions } from "./options.js";
 import { _Place, _Progress, _Queue } from "./queue.js";
 import type { _Command } from "./results.js";
@@ -26,6 +27,8 @@ const nodeConnectionsMax = 128;
 const clientConnectionsMax = 512;
 // How many keys of unknown outcome a client remembers.
 const doubtsMax = 100_000;
+
+const readinessRequest = { method: "GET", path: "/readyz", member: "status" };
 
 const identity = (command: _Command) => JSON.stringify([command.kind, `${command.id}`, `${command.key}`.trim()]);
 
@@ -67,7 +70,7 @@ export class _Attempts {
       const wasDown = node.isDown(patience);
       const place = new _Place(node.queue, this.isSlow ? "slow" : isUrgent ? "urgent" : "normal");
       try {
-        await this.awaitTurn(place, millisecondsLeft);
+        if (!place.enterIfFree()) await this.awaitTurn(place, millisecondsLeft);
         if (this.signal?.aborted) return new _Failure(0, { message: "the call was aborted" }, false);
         if (!place.isAdmitted) {
           const reason = `${node.url}: all ${node.queue.size} connections were in use until the time-out`;
@@ -102,14 +105,19 @@ export class _Attempts {
     request: _Request,
     isRepeatable: boolean,
   ): Promise<Result | _Failure> {
+    if (node.needsAddress) await this.caller.findAddress(node, this.deadline, this.signal);
     const isLong = request.answerMilliseconds === Infinity || (request.waitMilliseconds && !request.isUrgent);
     this.last = this.attempt(node, request, isRepeatable);
     this.last.place = place;
     this.last.mayGiveWay = isRepeatable && !isLong;
     this.isTypical = this.last.mayGiveWay && !request.waitMilliseconds;
     const answer = await this.last.exchange(request);
-    if (answer instanceof _Failure) return answer;
+    if (answer instanceof _Failure) {
+      this.caller.noteNoAnswer(this.last);
+      return answer;
+    }
     node.noteAnswer();
+    if (node.address && [502, 503, 504].includes(answer.status)) node.needsAddress = true;
     this.hasAnswer = true;
     const document = answer.lines ?? documentOf(answer, request.member, this.caller.isExact);
     if (document instanceof _Failure) return document;
@@ -158,11 +166,12 @@ export class _Attempts {
       this.untried = nodes;
       this.hasAnswer = false;
       this.rounds++;
-      rest = failure.retryAfter ?? Math.min(1_000, 50 * 2 ** this.rounds);
+      rest = Math.max(Math.min(1_000, 50 * 2 ** this.rounds), failure.retryAfter ?? 0);
     }
     this.isExhausted = now() + rest >= this.deadline || this.untrusted.size === nodes.length;
     if (this.isExhausted) return false;
-    await pause(rest, this.signal);
+    // Calls that were refused together must not return together. The jitter leaves time for another attempt.
+    await pause(rest + (Math.random() * Math.min(rest, this.deadline - now() - rest)) / 2, this.signal);
     return true;
   }
 }
@@ -182,6 +191,8 @@ export class _Caller {
   readonly progress = new _Progress();
   /** The settlements and releases that are under way. */
   readonly endings = new globalThis.Set<Promise<void>>();
+  /** For each open reservation, by its random id: the beginning of a warning that it was left open. */
+  readonly openReservations = new globalThis.Map<string, string>();
   /** Since when each of these ledgers has refused all reservations. */
   readonly refusingSince = new globalThis.Map<string, number>();
   private readonly doubts = new globalThis.Set<string>();
@@ -192,7 +203,14 @@ export class _Caller {
     const hasExtras = (url: URL) => url.username || url.password || url.search || url.hash;
     const share = Math.max(2, Math.min(nodeConnectionsMax, Math.floor(clientConnectionsMax / listed.length)));
     const connectionsMax = within("connectionsMax", options.connectionsMax ?? share, 1, Infinity);
-    this.nodes = listed.map((url) => new _Node(url.href.replace(/\/+$/, ""), new _Queue(connectionsMax)));
+    const transport = options.transport ?? "fetch";
+    if (transport !== "fetch" && transport !== "node:http") {
+      warnOnce("the option “transport”", "has no effect, unless it is “fetch” or “node:http”");
+    }
+    this.nodes = listed.map((url) => {
+      const connections = transport === "node:http" ? _Connections.to(url) : undefined;
+      return new _Node(url.href.replace(/\/+$/, ""), new _Queue(connectionsMax), connections);
+    });
     const [first] = this.nodes;
     if (!first || listed.some((url) => !/^https?:$/.test(url.protocol) || hasExtras(url))) {
       throw new RangeError("name nodes by their URLs, as http://127.0.0.1:7480, without a password or parameters");
@@ -212,8 +230,9 @@ export class _Caller {
   }
 
   choose(nodes: _Node[], isLocal = false): _Node {
+    if (this.nodes.length === 1) return this.local;
     for (const node of this.nodes) {
-      if (node.isDown(this.patience) && this.nodes.length > 1) this.checkSoon(node, this.patience);
+      if (node.isDown(this.patience)) this.checkSoon(node, this.patience);
     }
     if (isLocal) return least(nodes, (node) => [node.isSilent(this.patience), node !== this.local]);
     const well = nodes.filter((node) => node.isWell && node.avoidedUntil <= now());
@@ -235,16 +254,35 @@ export class _Caller {
 
   /** Asks a node whether it is ready. One that is cut off from the others is not. */
   private async check(node: _Node): Promise<void> {
-    const answer = await new _Attempt(this, node, checkMilliseconds, Infinity).exchange({
-      method: "GET",
-      path: "/readyz",
-      member: "status",
-    });
+    const answer = await new _Attempt(this, node, checkMilliseconds, Infinity).exchange(readinessRequest);
     if (!(answer instanceof _Failure)) {
-      node.isReady = ![502, 503, 504].includes(answer.response.status);
+      node.isReady = ![502, 503, 504].includes(answer.status);
       node.askedSince = Infinity;
     }
     node.checkedAt = now();
+  }
+
+  /** One name may stand for several nodes. A paused one takes connections, so the system would choose it again. */
+  noteNoAnswer({ node, address, hasGivenWay, reason }: _Attempt): void {
+    if (this.nodes.length > 1 || !node.connections || address !== node.address || hasGivenWay) return;
+    node.needsAddress ||= reason !== undefined || address !== undefined;
+  }
+
+  async findAddress(node: _Node, deadline: number, signal: _CallOptions["signal"]): Promise<void> {
+    const addresses = (await node.connections?.addresses()) ?? [];
+    let ready: string | undefined;
+    for (const address of addresses.length > 1 ? addresses : []) {
+      const milliseconds = Math.min(2 * this.patience, deadline - now());
+      if (milliseconds <= 0 || signal?.aborted) return;
+      const attempt = new _Attempt(this, node, milliseconds, Infinity, signal);
+      attempt.address = address;
+      if ((await attempt.exchange(readinessRequest)).status === 200) {
+        ready = address;
+        break;
+      }
+    }
+    node.address = ready;
+    node.needsAddress = false;
   }
 
   noteReceipt(command: _Command | undefined): void {

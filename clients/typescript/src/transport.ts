@@ -1,6 +1,7 @@
 // One request to one node: when it is given up, and what its answer means.
 
 import type { ErrorDetails } from "./errors.js";
+import { type _Connections, type _Exchange, type _Incoming, exchangeWithFetch } from "./exchanges.js";
 import { decoded } from "./json.js";
 import type { _CallOptions } from "./options.js";
 import type { _Place, _Progress, _Queue } from "./queue.js";
@@ -18,7 +19,7 @@ const slowTicks = 10;
 // When a connection breaks, a browser sends the request again by itself. So any answer may be that of a second attempt.
 export const isBrowser = "document" in globalThis || "importScripts" in globalThis;
 
-/** What Node.js adds to an error of `fetch`. */
+/** What Node.js says about a failed request. */
 interface _Cause {
   code?: string;
   syscall?: string;
@@ -43,9 +44,7 @@ export interface _Request extends _CallOptions {
   isUrgent?: boolean;
 }
 
-interface _Answer {
-  response: Response;
-  text: string;
+interface _Answer extends _Incoming {
   /** The lines of an event stream that is still open. */
   lines?: AsyncIterableIterator<string>;
 }
@@ -81,10 +80,15 @@ export class _Node {
   askedSince = Infinity;
   /** When its last check ended; infinite while one is under way. */
   checkedAt = -Infinity;
+  /** Where to connect, after another address of the URL's name was silent. */
+  address: string | undefined;
+  needsAddress = false;
 
+  /** Without `connections`, requests go through `fetch`. */
   constructor(
     readonly url: string,
     readonly queue: _Queue,
+    readonly connections?: _Connections,
   ) {}
 
   isSilent(milliseconds: number): boolean {
@@ -123,8 +127,9 @@ export class _Attempt {
   /** Whether it makes room by being sent again later. Otherwise it keeps its connection, beyond the bound. */
   mayGiveWay = false;
   hasGivenWay = false;
+  address: string | undefined;
   private ticks = 0;
-  private readonly abort = new AbortController();
+  private current: _Exchange | undefined;
   private end: number;
   private quietSince = this.began;
   private wasLost = false;
@@ -137,6 +142,7 @@ export class _Attempt {
     private readonly signal?: _CallOptions["signal"],
   ) {
     this.end = this.began + milliseconds;
+    this.address = node.address;
   }
 
   private get tick(): number {
@@ -144,28 +150,16 @@ export class _Attempt {
   }
 
   async exchange(request: _Request): Promise<_Answer | _Failure> {
+    const { method, path, body } = request;
     const headers = { ...this.caller.fields, ...request.fields };
-    // Some frameworks replace `fetch` by one that caches.
-    const options = {
-      method: request.method,
-      body: request.body,
-      headers,
-      redirect: "manual",
-      cache: "no-store",
-    } as const;
-    new Request(this.node.url, options); // Throws if the request is invalid.
+    const outgoing = { method, path, body, headers, wantsStream: !request.member };
+    this.current =
+      this.node.connections?.exchange(outgoing, this.address) ?? exchangeWithFetch(this.node.url, outgoing);
     try {
-      const response = await this.watched(
-        fetch(this.node.url + request.path, { ...options, signal: this.abort.signal }),
-      );
-      const isStream =
-        !request.member &&
-        response.status === 200 &&
-        response.headers.get("Content-Type")?.startsWith("text/event-stream");
-      return isStream
-        ? { response, text: "", lines: this.lines(response) }
-        : { response, text: await this.watched(response.text()) };
+      const incoming = await this.watched(this.current.incoming);
+      return incoming.read ? { ...incoming, lines: this.lines(incoming.read) } : incoming;
     } catch (error) {
+      this.current.validate?.();
       return this.failure(error);
     }
   }
@@ -180,15 +174,16 @@ export class _Attempt {
     const isUnconnected =
       ["connect", "getaddrinfo"].includes(cause?.syscall ?? "") ||
       ["ECONNREFUSED", "ENOTFOUND", "UND_ERR_CONNECT_TIMEOUT"].includes(code);
-    const advice = this.isUntrusted ? ". Check the host's name, and name your CA in NODE_EXTRA_CA_CERTS" : "";
-    const message = `${this.node.url}: ${this.reason ?? (cause?.message || cause?.code || error)}${advice}`;
-    return new _Failure(0, { message }, !isUnconnected && !this.isUntrusted);
+    const reason = `${this.reason ?? (cause?.message || cause?.code || error)}`.trim();
+    const isTLS = this.isUntrusted || /^err_(ssl|tls)_/i.test(code) || reason.includes("SSL routines");
+    const message = `${this.node.url}: ${isTLS ? tlsFailure(code, reason, this.isUntrusted) : reason}`;
+    return new _Failure(0, { message }, !isUnconnected && !this.isUntrusted && !this.current?.isUnsent);
   }
 
   private async watched<Result>(step: Promise<Result>): Promise<Result> {
     const timer = setInterval(() => this.watch(), this.tick);
-    const stopListening = onAbort(this.signal, () => this.abort.abort());
-    if (this.signal?.aborted) this.abort.abort();
+    const stopListening = onAbort(this.signal, () => this.current?.abort());
+    if (this.signal?.aborted) this.current?.abort();
     try {
       return await step;
     } finally {
@@ -206,7 +201,7 @@ export class _Attempt {
     // If this process was stalled, an answer may be waiting. So it takes two ticks in a row.
     if (isLost && this.wasLost) {
       this.reason = isLate ? "timed out" : this.node.isReady ? "it does not answer" : "it is not ready";
-      this.abort.abort();
+      this.current?.abort();
       return;
     }
     this.wasLost = isLost;
@@ -226,13 +221,11 @@ export class _Attempt {
     if (!this.mayGiveWay) return;
     this.hasGivenWay = true;
     this.reason = "its answer was slow, and other calls needed the connection";
-    this.abort.abort();
+    this.current?.abort();
   }
 
   /** Complete lines, until the connection is lost or silent. */
-  private async *lines(response: Response): AsyncIterableIterator<string> {
-    if (!response.body) return;
-    const reader = response.body.getReader();
+  private async *lines(read: () => Promise<{ done?: boolean; value?: Uint8Array }>): AsyncIterableIterator<string> {
     const decoder = new TextDecoder();
     this.patience = Math.max(this.patience, streamPatienceMilliseconds);
     try {
@@ -240,24 +233,36 @@ export class _Attempt {
         this.quietSince = now();
         this.end = this.quietSince + silenceMilliseconds;
         this.wasLost = false;
-        const chunk = await this.watched(reader.read()).catch(() => undefined);
+        const chunk = await this.watched(read()).catch(() => undefined);
         if (!chunk || chunk.done) return;
         const lines = (rest + decoder.decode(chunk.value, { stream: true })).split("\n");
         rest = lines.pop() ?? "";
         yield* lines;
       }
     } finally {
-      this.abort.abort();
+      this.current?.abort();
     }
   }
 }
 
+function tlsFailure(code: string, reason: string, isUntrusted: boolean): string {
+  const words = `${code} ${reason}`.toLowerCase().replace(/_/g, " ");
+  let advice = "";
+  if (isUntrusted && /expired|not yet valid/.test(words)) {
+    advice = ". Renew the server's certificate, or correct this machine's clock";
+  } else if (isUntrusted) {
+    advice = ". Check the host's name, and name your CA in NODE_EXTRA_CA_CERTS";
+  } else if (/alert.*(certificate|unknown ca)/.test(words)) {
+    advice = ". The server requires a client certificate, and has not got one that it accepts";
+  } else if (/wrong version number|packet length too long/.test(words)) {
+    advice = ". Check that this port serves HTTPS";
+  }
+  return `TLS failed: ${reason}${advice}`;
+}
+
 /** A node's document. Its error, and anything from a proxy, is a `_Failure`. */
-export function documentOf({ response, text }: _Answer, member: string | undefined, isExact: boolean): object {
-  const { status, headers } = response;
+export function documentOf({ status, header, text }: _Answer, member: string | undefined, isExact: boolean): object {
   const isSuccess = status === 200 || status === 202;
-  const seconds = headers.get("Retry-After") ?? "";
-  const retryAfter = /^\d+$/.test(seconds) ? Number(seconds) * 1_000 : undefined;
   let document: { error?: ErrorDetails; [member: string]: unknown } | undefined;
   try {
     document = decoded(text, isExact);
@@ -265,10 +270,12 @@ export function documentOf({ response, text }: _Answer, member: string | undefin
     // It is not from a node.
   }
   if (isSuccess && member && document?.[member] !== undefined) {
-    return headers.get("Idempotent-Replayed") === "true" && ("reply" in document || member === "results")
+    return header("idempotent-replayed") === "true" && ("reply" in document || member === "results")
       ? { ...document, replayed: true }
       : document;
   }
+  const seconds = header("retry-after") ?? "";
+  const retryAfter = /^\d+$/.test(seconds) ? Number(seconds) * 1_000 : undefined;
   const details = document?.error;
   if (!isSuccess && typeof details?.code === "string" && typeof details.requestID === "string") {
     return new _Failure(status, details, true, retryAfter);

@@ -1,9 +1,11 @@
-"""Carries the attempts of the asynchronous client over aiohttp."""
+"""Carries the attempts of the asynchronous client: on its own connections if it can, and otherwise over aiohttp."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import http.client
+import operator
 import socket
 import ssl
 import time
@@ -20,10 +22,18 @@ from ._queue import _Place, _Queue
 from ._reservations import LedgerReservation
 from ._results import _Result
 from ._retries import _Caller
+from ._sockets import _Sockets
 from ._transport import _IDLE_SECONDS
+from ._wire import _is_hooked, _message
 
 # A cancellation needs some turns of the event loop to pass through each of a framework's nested tasks.
 _CANCELLATION_TURNS = 100
+# What a request passes through in aiohttp.
+_AIOHTTP_FUNCTIONS = operator.attrgetter(
+    *(f"ClientSession.{name}" for name in ("__init__", "request", "_request")),
+    *(f"TCPConnector.{name}" for name in ("__init__", "connect", "_resolve_host")),
+    *("ClientRequest.__init__", "ClientResponse.read"),
+)
 
 
 class _UncancellableTask(asyncio.Task[_Result]):
@@ -43,14 +53,20 @@ class Connections:
         self._timeout = caller._timeout
         self._context = caller._context
         self._tasks: set[asyncio.Task[Any]] = set()
-        self._session: aiohttp.ClientSession | None = None
-        self._lifetime: AsyncGenerator[aiohttp.ClientSession, None] | None = None
+        self.sockets = {node.url: _Sockets(node.url, caller._context) for node in caller._nodes}
+        self._sessions: list[aiohttp.ClientSession] = []
+        self._lifetime: AsyncGenerator[None, None] | None = None
+
+    async def close_with_loop(self) -> None:
+        if not self._lifetime:
+            self._lifetime = _lifetime(self._tasks, list(self.sockets.values()), self._sessions)
+            await anext(self._lifetime)
 
     async def session(self) -> aiohttp.ClientSession:
-        if not self._session or self._session.closed:
-            self._lifetime = _session_lifetime(self._context, self._tasks)
-            self._session = await anext(self._lifetime)
-        return self._session
+        await self.close_with_loop()
+        if not self._sessions:
+            self._sessions.append(_new_session(self._context))
+        return self._sessions[0]
 
     def keep(self, task: asyncio.Task[_Result]) -> asyncio.Task[_Result]:
         self._tasks.add(task)
@@ -77,7 +93,7 @@ class Connections:
         await self._await_cancelled_work()
         await _end_tasks(self._tasks)
         lifetime = self._lifetime
-        self._lifetime = self._session = None
+        self._lifetime = None
         if lifetime:
             await lifetime.aclose()
 
@@ -91,23 +107,30 @@ async def _end_tasks(tasks: set[asyncio.Task[Any]]) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def _session_lifetime(
-    context: ssl.SSLContext | None, tasks: set[asyncio.Task[Any]]
-) -> AsyncGenerator[aiohttp.ClientSession, None]:
+async def _lifetime(
+    tasks: set[asyncio.Task[Any]], sockets: list[_Sockets], sessions: list[aiohttp.ClientSession]
+) -> AsyncGenerator[None, None]:
     """A generator, as an event loop closes those at its end. Under WSGI, Django has a loop for each request."""
+    try:
+        yield
+    finally:
+        await _end_tasks(tasks)
+        for each in sockets:
+            await each.close()
+        while sessions:
+            await sessions.pop().close()
+
+
+def _new_session(context: ssl.SSLContext | None) -> aiohttp.ClientSession:
     tracing = aiohttp.TraceConfig()
     tracing.on_request_headers_sent.append(_note_sent)
-    async with aiohttp.ClientSession(
+    return aiohttp.ClientSession(
         # The queue is the limit. A wait in aiohttp would be taken for a node's silence.
         connector=aiohttp.TCPConnector(limit=0, keepalive_timeout=_IDLE_SECONDS, ssl=context or True),
         cookie_jar=aiohttp.DummyCookieJar(),
         timeout=aiohttp.ClientTimeout(total=None),
         trace_configs=[tracing],
-    ) as session:
-        try:
-            yield session
-        finally:
-            await _end_tasks(tasks)
+    )
 
 
 async def _note_sent(_session: aiohttp.ClientSession, trace: SimpleNamespace, _parameters: object) -> None:
@@ -169,11 +192,21 @@ class AsyncCluster(_Caller):
         return self._connect().keep(_UncancellableTask(step))
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
+        message = None if _is_hooked(aiohttp, _AIOHTTP_FUNCTIONS) else _message(attempt)
         try:
-            return await _watched(attempt, self._ask(attempt))
+            if not message:
+                return await _watched(attempt, self._ask(attempt))
+            own = self._connect()
+            sockets = own.sockets[attempt.node.url]
+            if not (connection := sockets.take(attempt)):
+                await own.close_with_loop()
+                connection = await _watched(attempt, sockets.connect(attempt))
+            answer = await connection.ask(attempt, message)
+            sockets.keep(connection)
+            return answer
         except aiohttp.ClientConnectorCertificateError as error:
             raise attempt.failure(error.certificate_error) from None
-        except (aiohttp.ClientError, OSError) as error:
+        except (aiohttp.ClientError, OSError, http.client.HTTPException) as error:
             raise attempt.failure(error) from None
 
     async def _ask(self, attempt: _Attempt) -> _Answer:

@@ -64,8 +64,11 @@ def _for_json(value: object) -> int:
     return number
 
 
+_ENCODER = json.JSONEncoder(allow_nan=False, default=_for_json)
+
+
 def _encoded(document: Any) -> bytes:
-    return json.dumps(document, allow_nan=False, default=_for_json).encode()
+    return _ENCODER.encode(document).encode()
 
 
 def _search(choices: dict[str, Any]) -> str:

@@ -12,7 +12,7 @@ from typing import Any, Generic, Literal, Unpack, overload
 from ._aiohttp import AsyncCluster
 from ._arguments import _id_text, _known, _search
 from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
-from ._atomic import _AtomicRequest
+from ._atomic import _atomic_request
 from ._attempts import _Command
 from ._batches import _perform_batch
 from ._entities import _Entity, _Event
@@ -325,7 +325,7 @@ class AsyncClient(AsyncCluster):
         The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
         single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
         """
-        request = _AtomicRequest(self, requests, key)
+        request = _atomic_request(self, requests, key)
         with _keeping_key(request.command) if request.command else contextlib.nullcontext():
             return tuple(await request.send(wait))
 

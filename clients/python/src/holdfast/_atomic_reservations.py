@@ -10,7 +10,7 @@ from ._atomic import _AtomicRequest
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._notes import _storable_note
 from ._payments import _KEY_IS_USED, _key_paid_another_call, _key_used_up, _key_without_history, _look_up, _Payment
-from ._requests import _EntityRequests, _Preparer
+from ._requests import _receipt
 from ._reservations import _RAN_OUT, _RELEASE_IN_DEFAULT, _RENEWALS_MAX, LedgerReservation
 from ._results import Receipt
 
@@ -30,9 +30,8 @@ class _AtomicReservation(LedgerReservation):
         return f"settle:{self._key or self._id}"
 
     def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
-        ledgers = {id: _Preparer(_EntityRequests(self._caller, "ledger", id)) for id in bodies}
-        commands = [ledgers[id]._send(command, body, None, None) for id, body in bodies.items()]
-        return _AtomicRequest(self._caller, commands, key)
+        parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
+        return _AtomicRequest(self._caller, "ledger", parts, [_receipt] * len(parts), key)
 
     async def _hold_unless_paid(self) -> bool:
         shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}

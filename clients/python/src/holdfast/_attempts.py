@@ -6,6 +6,7 @@ import builtins
 import contextlib
 import json
 import math
+import re
 import ssl
 import time
 import typing
@@ -25,7 +26,7 @@ _STREAM_PATIENCE_SECONDS = 2.0
 _SLOW_TICKS = 10
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class _Request:
     method: str
     path: str
@@ -43,7 +44,7 @@ class _Request:
     is_urgent: bool = False
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class _Answer:
     status: int
     header: Callable[[str], str | None]
@@ -204,9 +205,11 @@ class _Attempt:
 
     def failure(self, error: builtins.BaseException) -> _Failure:
         """What an error of the transport means for the call."""
-        if isinstance(error, ssl.SSLCertVerificationError):
-            self.is_untrusted = True
-            return self._failure(f"{error}. Check the host's name, and pass your CA in `context`")
+        # aiohttp wraps the error of TLS.
+        for cause in (error.__cause__, error):
+            if isinstance(cause, ssl.SSLError):
+                self.is_untrusted = isinstance(cause, ssl.SSLCertVerificationError)
+                return self._failure(f"TLS failed: {cause}{_tls_advice(cause)}")
         if isinstance(error, builtins.TimeoutError):
             self.node.asked_since = min(self.node.asked_since, self.began)
             return self.give_up("timed out")
@@ -216,17 +219,32 @@ class _Attempt:
         return _Failure(0, {"message": f"{self.node.url}: {reason}"}, is_sent=self.is_sent)
 
 
+def _tls_advice(error: ssl.SSLError) -> str:
+    words = str(error).lower().replace("_", " ")
+    if isinstance(error, ssl.SSLCertVerificationError):
+        if re.search("expired|not yet valid", words):
+            return ". Renew the server's certificate, or correct this machine's clock"
+        return ". Check the host's name, and pass your CA in `context`"
+    if re.search("alert.*(certificate|unknown ca)", words):
+        return ". The server requires a client certificate that it accepts: load a current one into `context`"
+    if re.search("wrong version number|packet length too long|record layer failure", words):
+        return ". Check that this port serves HTTPS"
+    return ""
+
+
 def _document(answer: _Answer, member: str | None) -> Any:
     """A node's document. Raises `_Failure` for its error, and for anything from a proxy."""
     is_success = answer.status in (200, 202)
-    retry_after = answer.header("Retry-After") or ""
-    with contextlib.suppress(ValueError, TypeError, LookupError):
+    document: Any
+    try:
         document = json.loads(answer.text)
-        if is_success and isinstance(document, dict) and member in document:
-            is_replayed = answer.header("Idempotent-Replayed") == "true" and (
-                "reply" in document or member == "results"
-            )
-            return document | {"replayed": True} if is_replayed else document
+    except ValueError:
+        document = None
+    if is_success and isinstance(document, dict) and member in document:
+        is_replayed = answer.header("Idempotent-Replayed") == "true" and ("reply" in document or member == "results")
+        return document | {"replayed": True} if is_replayed else document
+    retry_after = answer.header("Retry-After") or ""
+    with contextlib.suppress(TypeError, LookupError):
         details = document["error"]
         if not is_success and isinstance(details["code"], str) and isinstance(details["requestID"], str):
             raise _Failure(answer.status, details, retry_after=retry_after)

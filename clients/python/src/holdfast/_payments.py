@@ -15,7 +15,7 @@ import operator
 from typing import Any
 
 from ._arguments import _encoded, _log
-from ._atomic import _AtomicRequest
+from ._atomic import _atomic_request
 from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted
 from ._results import Prepared
@@ -24,13 +24,15 @@ from ._schemas import LedgerSettled
 from ._settlements import _find_settlement, _read_ledger
 
 _KEY_IS_USED = ("accepted", "request-id-conflict", "erased")
+_FNV_PRIME = 2**88 + 0x13B
+_FNV_MASK = 2**128 - 1
 
 
 def _digest(text: str) -> str:
     """FNV-1a with 128 bits. All clients must agree on it, and not every browser has SHA-256."""
     value = 0x6C62272E07BB014262B821756295C58D
     for byte in text.encode():
-        value = (value ^ byte) * (2**88 + 0x13B) % 2**128
+        value = (value ^ byte) * _FNV_PRIME & _FNV_MASK
     return f"{value:032x}"
 
 
@@ -50,7 +52,7 @@ async def _is_tagged(caller: _Caller, id: str) -> bool:
         return False
     query = Prepared(None, _encoded({"kind": "ledger", "id": id, "query": "balance"}), lambda _: None)
     try:
-        await _AtomicRequest(caller, [query], None).send(is_urgent=True)
+        await _atomic_request(caller, [query], None).send(is_urgent=True)
     except NotCommitted:
         raise
     except HoldfastError:

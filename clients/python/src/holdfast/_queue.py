@@ -30,6 +30,15 @@ class _Place:
         waiting = self.queue.waiting
         return self.priority != "slow" and self.is_admitted and bool(waiting["urgent"] or waiting["normal"])
 
+    def enter_if_free(self) -> bool:
+        """Spares most requests the preparations for a wait."""
+        queue = self.queue
+        with queue.lock:
+            is_free = self.priority != "slow" and not any(queue.waiting.values()) and queue.has_room
+            if is_free:
+                queue.admitted[self.priority].add(self)
+            return is_free
+
     def enter(self, on_admission: Callable[[], object]) -> None:
         """Can be repeated, and keeps its position."""
         with self.queue.lock:
@@ -44,7 +53,8 @@ class _Place:
         with self.queue.lock:
             self.queue.waiting[self.priority].pop(self, None)
             self.queue.admitted[self.priority].discard(self)
-            self.queue.admit()
+            if any(self.queue.waiting.values()):
+                self.queue.admit()
 
 
 class _Queue:
@@ -60,10 +70,14 @@ class _Queue:
             priority: collections.OrderedDict() for priority in self._shares
         }
 
+    @property
+    def has_room(self) -> bool:
+        return sum(map(len, self.admitted.values())) < self._size
+
     def admit(self) -> None:
         for priority, share in self._shares.items():
             waiting, admitted = self.waiting[priority], self.admitted[priority]
-            while waiting and len(admitted) < share and sum(map(len, self.admitted.values())) < self._size:
+            while waiting and len(admitted) < share and self.has_room:
                 place, on_admission = waiting.popitem(last=False)
                 admitted.add(place)
                 on_admission()

@@ -20,9 +20,17 @@ NO_KEY = "\0no key"
 
 
 def _receipt(answer: Any) -> Receipt[Any]:
-    place = {name: answer["receipt"][name] for name in ("shard", "index", "term", "revision")}
-    replayed = answer.get("replayed", False)
-    return Receipt(answer["reply"], **place, replayed=replayed, unfinished=answer.get("unfinished"))
+    receipt = answer["receipt"]
+    place = receipt["shard"], receipt["index"], receipt["term"], receipt["revision"]
+    return Receipt(answer["reply"], *place, answer.get("replayed", False), answer.get("unfinished"))
+
+
+def _new_command(kind: str, id: str, key: str | None) -> _Command:
+    if key is None:
+        return _Command(kind, id, str(uuid.uuid4()))
+    if isinstance(key, (bytes, bytearray)):
+        key = key.decode("latin-1")
+    return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True)
 
 
 def _reply(answer: Any) -> Any:
@@ -48,11 +56,7 @@ class _EntityRequests:
         self._path = f"/v1/entities/{kind}/{quote(id, safe='')}"
 
     def command(self, key: str | None) -> _Command:
-        if key is None:
-            return _Command(self.kind, self.id, str(uuid.uuid4()))
-        if isinstance(key, (bytes, bytearray)):
-            key = key.decode("latin-1")
-        return _Command(self.kind, self.id, None if key == NO_KEY else key, has_own_key=True)
+        return _new_command(self.kind, self.id, key)
 
     async def state(self, revision: int | None, at: datetime | str | None, is_local: bool) -> Snapshot[Any]:
         if isinstance(at, datetime):

@@ -121,7 +121,11 @@ class LedgerReservation:
     def __getstate__(self) -> object:
         """Any of the copies may end it, so none knows that it was dropped."""
         self._is_copied = True
-        return super().__getstate__()
+        state: Any = super().__getstate__()
+        # Release 0.6.0 lacks this slot, and could not load the copy.
+        if not state[1].get("_to_fence"):
+            state[1].pop("_to_fence", None)
+        return state
 
     def __del__(self) -> None:
         # The member is missing if the arguments were refused.
@@ -383,7 +387,7 @@ class LedgerReservation:
         return self._failure
 
     async def _request_settlement(self) -> Receipt[LedgerSettleReply]:
-        # A reservation that an earlier release has pickled lacks the attribute.
+        # A pickled reservation may lack the attribute.
         others = [id for id in getattr(self, "_to_fence", []) if id != self._first_ledger()]
         if others and (payment := self._payment()):
             await _fence(self._caller, others, f"settle:{self._key}", payment)

@@ -40,6 +40,8 @@ _NODE_CONNECTIONS_MAX = 128
 _CLIENT_CONNECTIONS_MAX = 512
 # How many keys of unknown outcome a client remembers.
 _DOUBTS_MAX = 100_000
+# An application may seed the usual generator, with the same number in every process.
+_RANDOM = random.SystemRandom()
 
 
 def _default_connections(nodes: int) -> int:
@@ -74,10 +76,12 @@ class _Attempts:
         seconds_left = self._deadline - time.monotonic()
         while True:
             node = caller._choose(self._untried, request.is_local)
-            was_down = node.is_down(caller._patience)
             place = _Place(caller._queue(node), priority)
             try:
                 node.places.add(place)
+                if place.enter_if_free():
+                    return await self._send(node, place, request, commands)
+                was_down = node.is_down(caller._patience)
                 await self._await_turn(place, seconds_left)
                 if not place.is_admitted:
                     reason = f"{node.url}: all {caller._connections_max} connections were in use until the time-out"
@@ -173,11 +177,12 @@ class _Attempts:
             self._untried = list(caller._nodes)
             self._has_answer = False
             self._rounds += 1
-            pause = min(1.0, 0.05 * 2 ** min(self._rounds, 5)) if failure.retry_after is None else failure.retry_after
+            pause = max(min(1.0, 0.05 * 2 ** min(self._rounds, 5)), failure.retry_after or 0)
         if now + pause >= self._deadline or len(self._untrusted) == len(caller._nodes):
             self.is_exhausted = True
             return False
-        await caller._sleep(pause)
+        # Calls that were refused together must not return together. The jitter leaves time for another attempt.
+        await caller._sleep(pause + _RANDOM.random() * min(pause, self._deadline - now - pause) / 2)
         return True
 
 
@@ -222,7 +227,7 @@ class _Caller:
         self._batch_count_max = batch_count_max
         self._batch_bytes_max = batch_bytes_max
         # Programs that make a single call must not all choose the first node.
-        self._turn = random.SystemRandom().randrange(len(self._nodes))
+        self._turn = _RANDOM.randrange(len(self._nodes))
         # Local reads stay with one node, as another replica may be behind it.
         self._local = self._nodes[0]
         self._doubts: collections.OrderedDict[tuple[str, str, str | None], None] = collections.OrderedDict()
@@ -260,8 +265,10 @@ class _Caller:
         raise builtins.NotImplementedError
 
     def _choose(self, nodes: list[_Node], is_local: bool) -> _Node:
+        if len(self._nodes) == 1:
+            return self._nodes[0]
         for node in self._nodes:
-            if node.is_down(self._patience) and len(self._nodes) > 1:
+            if node.is_down(self._patience):
                 self._check_soon(node, self._patience)
         if is_local:
             return min(nodes, key=lambda node: (node.is_silent(self._patience), node is not self._local))
@@ -321,7 +328,8 @@ class _Caller:
     def _note_receipt(self, command: _Command | None) -> None:
         if command:
             command.may_have_happened = True
-            self._doubts.pop(command.identity, None)
+            if self._doubts:
+                self._doubts.pop(command.identity, None)
 
     def _note_failure(self, command: _Command | None, failure: _Failure) -> tuple[HoldfastError, bool]:
         """Returns what the caller gets if this is the last attempt, and whether another may follow."""

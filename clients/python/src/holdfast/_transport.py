@@ -1,4 +1,4 @@
-"""Carries the attempts of the blocking client over http.client."""
+"""Carries the attempts of the blocking client, on connections that http.client opens."""
 
 from __future__ import annotations
 
@@ -7,8 +7,9 @@ import collections.abc
 import contextlib
 import http.client
 import io
+import operator
 import os
-import selectors
+import select
 import socket
 import ssl
 import threading
@@ -17,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, TypeVar, overload
 from urllib.parse import urlsplit
 
-from ._atomic import _AtomicRequest
+from ._atomic import _atomic_request
 from ._attempts import _Answer, _Attempt, _Node
 from ._batches import _perform_batch
 from ._errors import HoldfastError
@@ -25,18 +26,34 @@ from ._queue import _Place, _Queue
 from ._requests import _Page
 from ._results import Prepared, _Result, _Second, _Third
 from ._retries import _Caller
+from ._wire import _READ_BYTES, _is_hooked, _message, _Response
 
 _Cluster = TypeVar("_Cluster", bound="Cluster")
 
 
 # A node closes a connection that is idle for 120 seconds; a firewall may forget it sooner, and tell nobody.
 _IDLE_SECONDS = 30.0
+# What a request passes through in http.client.
+_HTTP_FUNCTIONS = operator.attrgetter(
+    *(f"HTTPConnection.{name}" for name in ("request", "_send_request", "putrequest", "putheader", "endheaders")),
+    *("HTTPConnection.send", "HTTPConnection.getresponse", "HTTPResponse.begin", "HTTPResponse.read"),
+)
 
 
 def _pass_on_alarm(error: Exception) -> None:
     """A time-out without an error number is not from the network, but from the caller's signal handler."""
     if isinstance(error, builtins.TimeoutError) and error.errno is None:
         raise error
+
+
+def _is_ready(connection: socket.socket, is_writing: bool, seconds: float) -> bool:
+    """Waits until the socket can be read or written. Unlike epoll, these calls take no further file."""
+    if hasattr(select, "poll"):
+        poll = select.poll()
+        poll.register(connection, select.POLLOUT if is_writing else select.POLLIN)
+        return bool(poll.poll(1_000 * seconds))
+    readers, writers = ([], [connection]) if is_writing else ([connection], [])
+    return any(select.select(readers, writers, writers, seconds))
 
 
 def _http_connection(attempt: _Attempt, context: ssl.SSLContext | None, seconds: float) -> http.client.HTTPConnection:
@@ -101,7 +118,8 @@ class _Connection(io.RawIOBase):
             return isinstance(error, (BlockingIOError, ssl.SSLWantReadError))
         return False
 
-    def ask(self, attempt: _Attempt) -> http.client.HTTPResponse:
+    def ask(self, attempt: _Attempt) -> tuple[_Answer, bool]:
+        """Uses http.client. Also returns whether the connection can carry another request."""
         self.attempt = attempt
         request = attempt.request
         try:
@@ -109,37 +127,49 @@ class _Connection(io.RawIOBase):
         except OSError as error:
             # A proxy may answer and hang up before it has read the whole body.
             _pass_on_alarm(error)
-        return self.http.getresponse()
+        response = self.http.getresponse()
+        if attempt.is_stream(response.status, response.getheader("Content-Type", "")):
+            return _Answer(response.status, response.getheader, stream=(self, response)), False
+        return _Answer(response.status, response.getheader, response.read()), not response.will_close
+
+    def ask_directly(self, attempt: _Attempt, message: bytes) -> tuple[_Answer, bool]:
+        """As `ask`, for a request that is written out already."""
+        self.attempt = attempt
+        try:
+            self.sendall(message)
+        except OSError as error:
+            _pass_on_alarm(error)
+        response = _Response()
+        while not (answer := response.take(self._watched(self.socket.recv, _READ_BYTES, False))):
+            pass
+        return answer, response.is_reusable
 
     def sendall(self, data: bytes) -> None:
         self.attempt.is_sent = True
         rest = memoryview(data)
         while rest:
-            rest = rest[self._watched(self.socket.send, rest, selectors.EVENT_WRITE) :]
+            rest = rest[self._watched(self.socket.send, rest, True) :]
 
     def readinto(self, buffer: Any) -> int:
-        return self._watched(self.socket.recv_into, buffer, selectors.EVENT_READ)
+        return self._watched(self.socket.recv_into, buffer, False)
 
-    def _watched(self, transfer: Callable[[Any], int], buffer: Any, event: int) -> int:
+    def _watched(self, transfer: Callable[[Any], _Result], argument: Any, is_writing: bool) -> _Result:
         while True:
             try:
-                count = transfer(buffer)
+                result = transfer(argument)
             except BlockingIOError:
-                self._wait_for(event)
+                self._wait(is_writing)
             except ssl.SSLWantReadError:
-                self._wait_for(selectors.EVENT_READ)
+                self._wait(is_writing=False)
             except ssl.SSLWantWriteError:
-                self._wait_for(selectors.EVENT_WRITE)
+                self._wait(is_writing=True)
             else:
                 self.attempt.check_time()
-                return count
+                return result
 
-    def _wait_for(self, event: int) -> None:
-        # Unlike epoll, these take no further file.
-        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
-            selector.register(self.socket, event)
-            if not selector.select(self.attempt.tick):
-                self.attempt.watch()
+    def _wait(self, is_writing: bool) -> None:
+        if not _is_ready(self.socket, is_writing, self.attempt.tick):
+            self.attempt.watch()
 
     def readable(self) -> bool:
         return True
@@ -160,13 +190,15 @@ class _Pool:
         self._idle: list[tuple[_Connection, float]] = []
 
     def take(self, attempt: _Attempt) -> _Connection:
-        with contextlib.suppress(IndexError):
-            while True:
+        while True:
+            try:
                 connection, since = self._idle.pop()
-                is_fresh = time.monotonic() < since + _IDLE_SECONDS
-                if is_fresh and connection.address == attempt.address and connection.is_open():
-                    return connection
-                connection.socket.close()
+            except IndexError:
+                break
+            is_fresh = time.monotonic() < since + _IDLE_SECONDS
+            if is_fresh and connection.address == attempt.address and connection.is_open():
+                return connection
+            connection.socket.close()
         return _Connection(self._url, self._context, attempt)
 
     def keep(self, connection: _Connection) -> None:
@@ -276,22 +308,23 @@ class Cluster(_Caller):
             self._own.endings.pop(has_ended, None)
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
-        if _is_http_replaced():
+        is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or getattr(http.client.HTTPConnection, "debuglevel", 0)
+        if is_hooked and _is_http_replaced():
             return _exchange_unwatched(attempt, self._context)
+        message = None if is_hooked else _message(attempt)
         pool = self._own.pools[attempt.node.url]
         try:
             connection = pool.take(attempt)
-            with contextlib.ExitStack() as unless_kept:
-                unless_kept.callback(connection.socket.close)
-                response = connection.ask(attempt)
-                if attempt.is_stream(response.status, response.getheader("Content-Type", "")):
-                    unless_kept.pop_all()
-                    return _Answer(response.status, response.getheader, stream=(connection, response))
-                answer = _Answer(response.status, response.getheader, response.read())
-                if not response.will_close:
-                    unless_kept.pop_all()
-                    pool.keep(connection)
-                return answer
+            try:
+                answer, is_reusable = connection.ask_directly(attempt, message) if message else connection.ask(attempt)
+            except builtins.BaseException:
+                connection.socket.close()
+                raise
+            if is_reusable:
+                pool.keep(connection)
+            elif not answer.stream:
+                connection.socket.close()
+            return answer
         except (OSError, http.client.HTTPException) as error:
             _pass_on_alarm(error)
             raise attempt.failure(error) from None
@@ -339,7 +372,7 @@ class Cluster(_Caller):
         The entities must be of one kind, and their ids must share a tag. `key`, `wait` and the errors are those of a
         single command. A `Refused` names its command in `details["id"]` and `details["index"]`.
         """
-        return tuple(_result_of(_AtomicRequest(self, requests, key).send(wait)))
+        return tuple(_result_of(_atomic_request(self, requests, key).send(wait)))
 
     def _batch(
         self, requests: Iterable[Prepared[_Result]], *, wait: int | None = None
