@@ -1,0 +1,151 @@
+"""The part of tools/measure for the Python and TypeScript clients. The callers are in clients/benchmarks."""
+
+import collections
+import contextlib
+import os
+import pathlib
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from dataclasses import dataclass
+from statistics import median
+
+from atomic_calls import METERED, PAID
+from processes import output_of
+from report import Run, number
+from same_job import KeyedPostgres
+from systems import DEPLOYED, HERE, KEYS, Holdfast, Redis
+
+ROOT = HERE.parents[1]
+PEERS = ROOT / ".build/bench/clients"
+REQUIREMENTS = ["aiohttp==3.14.5", "asyncpg==0.32.0", "psycopg[binary]==3.3.11", "redis==8.2.1"]
+# Each job, with the calls of one measurement for each of --seconds.
+JOBS = {"increment": 500, "read": 500, "metered": 250, "paid": 125}
+CALLERS = {"blocking Python": 1, "asyncio": 16, "Node.js": 16}
+# Node.js needs some thousand calls until it has compiled their code.
+WARM_UP_ROUNDS = {"blocking Python": 0.2, "asyncio": 0.2, "Node.js": 2}
+OURS, PREVIOUS = "Holdfast", "the previous release"
+
+
+class TaggedKinds(Holdfast):
+    def node_options(self) -> list[str]:
+        return ["--kinds", "counter,ledger", "--tagged-kinds", "counter,ledger"]
+
+
+@dataclass
+class Caller:
+    runtime: str
+    name: str
+    system: str
+    process: subprocess.Popen[str]
+
+    def call(self, job: str, count: int) -> float:
+        """Returns the calls per CPU second of the caller's process."""
+        assert self.process.stdout
+        print(job, count, file=self.process.stdin, flush=True)
+        if not (line := self.process.stdout.readline()):
+            raise RuntimeError(f"the caller for {self.name} in {self.runtime} has failed")
+        print(f"{job} in {self.runtime}, {self.name}: {1e6 * float(line) / count:,.0f} µs", file=sys.stderr)
+        return count / float(line)
+
+
+def _install_peers() -> None:
+    mark = PEERS / "installed"
+    if mark.exists() and mark.read_text().split() == REQUIREMENTS:
+        return
+    output_of(sys.executable, "-m", "venv", "--clear", PEERS)
+    output_of(PEERS / "bin/pip", "install", "--quiet", *REQUIREMENTS)
+    # Installing them would need Debian's Node.js, which conflicts with any other.
+    output_of("apt-get", "download", "node-pg", "node-split2", "node-xtend", cwd=PEERS)
+    for package in PEERS.glob("*.deb"):
+        output_of("dpkg-deb", "--extract", package, PEERS)
+    mark.write_text(" ".join(REQUIREMENTS))
+
+
+def _packages(clients: pathlib.Path, built: pathlib.Path) -> dict[str, str]:
+    """Builds the npm package. Returns the environment in which callers find it, the Python package and their peers."""
+    output_of("tsc", "--project", clients / "typescript", "--module", "commonjs", "--outDir", built / "holdfast")
+    modules = [built, *PEERS.glob("usr/*/nodejs"), *PEERS.glob("usr/lib/*/nodejs")]
+    return os.environ | {"PYTHONPATH": str(clients / "python/src"), "NODE_PATH": os.pathsep.join(map(str, modules))}
+
+
+@contextlib.contextmanager
+def _callers(run: Run, addresses: dict[str, str]) -> Iterator[list[Caller]]:
+    archive = run.folder / "previous.tar"
+    release = (ROOT / "Tests/Releases/newest").read_text().strip()
+    output_of("git", "-C", ROOT, "archive", "--output", archive, release, "clients")
+    shutil.unpack_archive(archive, run.folder)
+    current = _packages(ROOT / "clients", run.folder / "current")
+    previous = _packages(run.folder / "clients", run.folder / "previous")
+    python = [str(PEERS / "bin/python"), "-B", str(ROOT / "clients/benchmarks/caller.py")]
+    node = ["node", str(ROOT / "clients/benchmarks/caller.cjs")]
+    cases = [
+        *[(runtime, name, [*python, mode], system)
+          for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
+          for name, system in [(OURS, "holdfast"), (PREVIOUS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]
+          ],
+        ("Node.js", OURS, [*node, "node:http"], "holdfast"), ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
+        ("Node.js", PREVIOUS, [*node, "fetch"], "holdfast"), ("Node.js", "pg", [*node, "none"], "postgres")]
+    with contextlib.ExitStack() as stack:
+        callers = []
+        for runtime, name, command, system in cases:
+            process = stack.enter_context(subprocess.Popen(
+                [*command, system, addresses[system], str(CALLERS[runtime])], stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE, text=True, env=previous if name == PREVIOUS else current))
+            stack.callback(process.kill)
+            callers.append(Caller(runtime, name, system, process))
+        yield callers
+
+
+def _check_totals(node: Holdfast, postgres: KeyedPostgres, made: collections.Counter[tuple[str, str]]) -> None:
+    def total(kind: str, prefix: str) -> int:
+        return int(node.command("entity", "aggregate", kind, "--sum", "balance", "--prefix", prefix))
+
+    found = {
+        ("holdfast", "increment"): total("counter", "bench-"), ("holdfast", "metered"): total("counter", "usage"),
+        ("holdfast", "paid"): total("ledger", "user") / PAID.changes["user"],
+        ("postgres", "paid"): int(postgres.psql("-c", PAID.count))}
+    for (system, job), count in found.items():
+        if count != made[system, job]:
+            raise RuntimeError(f"after {made[system, job]:,} calls of {job}, {system} shows {count:,}")
+
+
+def _report(run: Run, job: str, runtime: str, rates: dict[str, list[float]]) -> None:
+    work = f"{job} in {runtime}"
+    run.figure(f"{work}: calls per CPU second of the client", rates[OURS])
+    for name, theirs in rates.items():
+        if name == OURS:
+            continue
+        ratios = [a / b for a, b in zip(rates[OURS], theirs, strict=True)]
+        run.figure(f"the same against {name}, which makes {number(median(theirs))}", ratios)
+
+
+def client_calls(run: Run) -> None:
+    """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg, pg and the last release."""
+    _install_peers()
+    made: collections.Counter[tuple[str, str]] = collections.Counter()
+    with (TaggedKinds(run, 1, has_http=True, environment=DEPLOYED) as node, Redis(run, "redis-server") as redis,
+          KeyedPostgres(run, KEYS) as postgres):
+        for schema in (METERED, PAID):
+            postgres.psql("-v", f"keys={KEYS}", "-f", HERE / f"postgres/{schema.name}-call-schema.sql")
+        script = output_of("redis-cli", "-p", redis.port, "SCRIPT", "LOAD", (HERE / "keyed-increment.lua").read_text())
+        server = dict(setting.split("=") for setting in postgres.address.split())
+        addresses = {
+            "holdfast": f"http://127.0.0.1:{node.ports[0][1]}", "redis": f"redis://127.0.0.1:{redis.port} {script}",
+            "postgres": "postgresql://{user}@{host}:{port}/{dbname}".format(**server)}
+        with _callers(run, addresses) as callers:
+            for job, runtime in [(job, runtime) for job in JOBS for runtime in CALLERS]:
+                count = 20 if run.options.quick else JOBS[job] * run.seconds
+                # The script for Redis does only an increment.
+                peers = [each for each in callers if each.runtime == runtime
+                         and (each.system != "redis" or job in ("increment", "read"))]
+                warm_up = int(count * WARM_UP_ROUNDS[runtime])
+                rates: dict[str, list[float]] = {each.name: [] for each in peers}
+                for each in peers:
+                    each.call(job, warm_up)
+                    made[each.system, job] += warm_up + count * len(run.rounds)
+                for each in run.alternating(*peers):
+                    rates[each.name].append(each.call(job, count))
+                _report(run, job, runtime, rates)
+        _check_totals(node, postgres, made)
