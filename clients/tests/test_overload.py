@@ -61,7 +61,7 @@ def pauses_of_javascript(url: str, timeout: float) -> list[float]:
         (error(503, "overloaded", {"Retry-After": "0"}), 600, 0.1, 0.15),
         (refused_item, 600, 0.1, 0.15),
         # The jitter must leave time for the retry.
-        (error(503, "overloaded", {"Retry-After": "3000"}), 3600, 3000, 3300),
+        (error(503, "overloaded", {"Retry-After": "3000"}), 3600, 3000, 3150),
     ],
 )
 def test_a_refusal_is_retried_after_a_pause_with_jitter(

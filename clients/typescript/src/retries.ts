@@ -171,7 +171,7 @@ export class _Attempts {
     this.isExhausted = now() + rest >= this.deadline || this.untrusted.size === nodes.length;
     if (this.isExhausted) return false;
     // Calls that were refused together must not return together. The jitter leaves time for another attempt.
-    await pause(rest + (Math.random() * Math.min(rest, this.deadline - now() - rest)) / 2, this.signal);
+    await pause(rest + Math.random() * Math.min(rest / 2, (this.deadline - now() - rest) / 4), this.signal);
     return true;
   }
 }

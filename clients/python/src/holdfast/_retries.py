@@ -182,7 +182,7 @@ class _Attempts:
             self.is_exhausted = True
             return False
         # Calls that were refused together must not return together. The jitter leaves time for another attempt.
-        await caller._sleep(pause + _RANDOM.random() * min(pause, self._deadline - now - pause) / 2)
+        await caller._sleep(pause + _RANDOM.random() * min(pause / 2, (self._deadline - now - pause) / 4))
         return True
 
 

@@ -308,7 +308,7 @@ class Cluster(_Caller):
             self._own.endings.pop(has_ended, None)
 
     async def _exchange(self, attempt: _Attempt) -> _Answer:
-        is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or getattr(http.client.HTTPConnection, "debuglevel", 0)
+        is_hooked = _is_hooked(http.client, _HTTP_FUNCTIONS) or http.client.HTTPConnection.debuglevel > 0
         if is_hooked and _is_http_replaced():
             return _exchange_unwatched(attempt, self._context)
         message = None if is_hooked else _message(attempt)
