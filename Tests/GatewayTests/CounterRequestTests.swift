@@ -41,17 +41,22 @@ import Testing
         }
     }
 
-    @Test func `increment rejects the fields of a batch item, unless they change nothing`() async throws {
+    @Test func `increment rejects a key or revision that has no effect, and lists a caller's own fields`() async throws
+    {
         try await GatewayStage.runNode { address in
             func increment(_ body: String, _ headers: [String] = []) async throws -> HTTPAnswer {
                 try await .to("POST", Self.path + "/increment", headers, body: body, at: address)
             }
-            for field in ["key", "Key", "ifRevision", "IFREVISION", "id", "kind", "payload", "outcomeOf"] {
+            for field in ["key", "Key", "ifRevision", "IFREVISION"] {
                 let answer = try await increment(#"{"by":1,"\#(field)":"x"}"#)
                 #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
             }
             let repeated = try await increment(#"{"by":1,"id":"a","key":"k","Max":null}"#, ["Idempotency-Key: k"])
             #expect(repeated.json["reply"] == 1 && repeated.json["ignored"] == ["Max", "id", "key"], "\(repeated)")
+            let own = try await increment(#"{"by":1,"id":"event-17","kind":"download","query":"shoes","payload":{}}"#)
+            #expect(own.json["reply"] == 2 && own.json["ignored"] == ["id", "kind", "payload", "query"], "\(own)")
+            let keyed = try await increment(#"{"by":1,"key":"photo.png"}"#, ["Idempotency-Key: other"])
+            #expect(keyed.json["reply"] == 3 && keyed.json["ignored"] == ["key"], "\(keyed)")
             #expect(try await !increment(#"{"by": 1}"#).body.contains("ignored"))
 
             let items = ["key", "ttl"].map {

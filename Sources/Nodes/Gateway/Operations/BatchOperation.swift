@@ -42,8 +42,6 @@ struct Batch {
         ).closed.named("BatchItem"),
     ]
 
-    static var itemFields: [String] { schema["items"]?["properties"]?.object?.members.map(\.key) ?? [] }
-
     private let http: APIRequest
 
     fileprivate init(_ http: APIRequest) { self.http = http }

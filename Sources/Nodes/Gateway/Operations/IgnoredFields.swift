@@ -5,7 +5,7 @@ package import HoldfastProtocol
 
 /// Finds the unknown fields of a counter's `increment`, which accepts them because callers of release 0.1 may send some.
 ///
-/// The command itself rejects the fields of `add`. Those of a batch item are unknown to it, and are rejected here.
+/// The command itself rejects the fields of `add`. A key or a revision that the request lacks is rejected here.
 package enum IgnoredFields {
     /// A check that is cheap enough for every command: an object with a second field contains a comma.
     static func mayExist(in command: borrowing EntityCommand) -> Bool {
@@ -26,17 +26,11 @@ package enum IgnoredFields {
     /// - Throws: if the caller evidently expects a field to have an effect, as with `"key": "call-17"`.
     static func of(_ command: EntityCommand, _ kind: KindNames.Names) throws(Failure) -> [String] {
         let ignored = all(in: command.payload, of: command.name, code: kind.code)
-        for (name, text) in ignored {
-            guard let meant = batchFields[name.lowercased()] else { continue }
-            // Nothing is lost if the field is null, or repeats what the request says in the right place.
-            if let value = try? JSONValue.parse(text.bytes), value.isNull || item(for: command)[meant] == value {
-                continue
-            }
+        for (name, text) in ignored where (try? JSONValue.parse(text.bytes))?.isNull != true {
+            guard let advice = advice(about: name, in: command) else { continue }
             throw Failure(
                 .unknownMember,
-                "increment has no field “\(name)”, and nothing happened. “\(meant)” is a field of a batch item, and has "
-                    + "no effect inside a payload. Outside a batch, send a key in the header Idempotency-Key. Send a "
-                    + "revision in If-Match, or beside the payload in an atomic request")
+                "the field “\(name)” has no effect in the payload of increment, and nothing happened. \(advice)")
         }
         return ignored.map(\.key)
     }
@@ -52,16 +46,15 @@ package enum IgnoredFields {
         }
     }
 
-    private static let batchFields = Dictionary(uniqueKeysWithValues: Batch.itemFields.map { ($0.lowercased(), $0) })
-
-    /// The command as a batch would list it, without its payload.
-    private static func item(for command: EntityCommand) -> [String: JSONValue] {
-        var item: [String: JSONValue] = [
-            "kind": .string(command.kind), "id": .string(String(decoding: command.entity, as: UTF8.self)),
-            "command": .string(command.name),
-        ]
-        if case .key(let key)? = command.request { item["key"] = .string(String(decoding: key, as: UTF8.self)) }
-        if let revision = command.expectedRevision { item["ifRevision"] = .integer(Int64(clamping: revision)) }
-        return item
+    /// Nil unless the field stands for a protection that the request does not have. Any other may be the caller's own.
+    private static func advice(about field: String, in command: EntityCommand) -> String? {
+        switch field.lowercased() {
+        case "key":
+            if case .key? = command.request { return nil }
+            return "Send a key in the header Idempotency-Key, or beside the payload in a batch"
+        case "ifrevision" where command.expectedRevision == nil:
+            return "Send a revision in the header If-Match, or beside the payload in a batch or an atomic request"
+        default: return nil
+        }
     }
 }

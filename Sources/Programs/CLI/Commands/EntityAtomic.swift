@@ -77,7 +77,7 @@ struct EntityAtomic: AsyncParsableCommand {
         let command = request.command(key: try RequestID(key: key))
         let code = Program.current.kinds.first { $0.kind == request.kind }
         // This rejects a condition or a key inside the payload of `increment`, where it would have no effect.
-        let ignored = try IgnoredFields.of(request, key: command.request, code: code)
+        let ignored = try IgnoredFields.of(request, key: requestID == nil ? nil : command.request, code: code)
         switch AtomicResponse(await connection.perform(.command(command), timeout: cluster.limit), to: request) {
         case .succeeded(let responses):
             let receipts = try responses.map { response in
