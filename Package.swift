@@ -114,6 +114,7 @@ let package = Package(
             "Shells/Transport",
             [
                 "CHoldfastPlatform", "HoldfastPrimitives", .nioCore, .nioPosix, .logging,
+                .product(name: "NIOEmbedded", package: "swift-nio", condition: .when(traits: ["TLS"])),
                 .product(name: "NIOSSL", package: "swift-nio-ssl", condition: .when(traits: ["TLS"])),
             ]),
 

@@ -49,16 +49,16 @@ import Testing
             #expect(try stage.make("x", .client, of: name).certificate.name == name)
         }
         let der = try #require(try NIOSSLCertificate.fromPEMFile(stage.file("x.pem")).first).toDERBytes()
-        #expect(CertificateSubject.commonName(of: der) == "a=b,c")
+        #expect(CertificateFields(der: der)?.commonName == "a=b,c")
         for count in 0..<der.count {
-            #expect(CertificateSubject.commonName(of: Array(der.prefix(count))) == nil, "\(count) bytes")
+            #expect(CertificateFields(der: Array(der.prefix(count)))?.commonName == nil, "\(count) bytes")
         }
         // Every possible byte at every offset, which includes all lengths.
         for offset in 0..<min(der.count, 400) {
             var other = der
             for byte: UInt8 in [0, 0x7F, 0x80, 0x81, 0x84, 0xFF] {
                 other[offset] = byte
-                _ = CertificateSubject.commonName(of: other)
+                _ = CertificateFields(der: other)?.commonName
             }
         }
     }

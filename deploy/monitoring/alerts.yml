@@ -149,12 +149,19 @@ groups:
         annotations:
           summary: 'background maintenance of a node''s journal has been falling behind for a minute'
           runbook: 'The problem''s message names the cause. If disk space is low, free or add some. If a long-running read is blocking the write-ahead log, stop the process that is reading `journal.db`. If the disk is too slow, add nodes, or send fewer commands and erasures.'
+      - alert: HoldfastCertificateUnusable
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="certificate-unusable"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a node''s TLS files do not work, or the node has rejected their replacement'
+          runbook: 'The problem''s message names the file and the reason. Correct the file, which the node then reloads without a restart. Do not restart the node before that, because it would lose its previous files.'
       - alert: HoldfastCertificateExpiring
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="certificate-expiring"})'
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'the certificate of a node or its CA expires within 14 days'
+          summary: 'the certificate of a node, or a CA certificate in its chain, expires within 14 days'
           runbook: 'Replace the certificate''s file with a renewed one. The node reloads the file without a restart.'
       - alert: HoldfastClocksApart
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="clocks-apart"})'
@@ -259,7 +266,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'a node''s certificate expires within two days'
+          summary: 'a certificate in a node''s chain expires within two days'
           runbook: 'Replace the certificate''s file with a renewed one. The node reloads the file without a restart.'
       - alert: HoldfastArchiveLongBehind
         expr: 'time() - max by (job, namespace) (last_over_time(holdfast_archive_restorable_time_seconds[2m])) > 3600 or time() - min by (job, namespace) (min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="archive-behind"})) > 3600'
@@ -290,7 +297,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Do not stop any other node until this one is stable.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 34 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 34)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 35 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 35)'
         for: 30m
         labels: {severity: warning}
         annotations:

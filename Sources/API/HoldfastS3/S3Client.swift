@@ -27,6 +27,9 @@ final class S3Client: Sendable {
     private let credentials: CredentialSource
     private let patience: Patience
     private let http: HTTPClient
+    private let authorities: String?
+    /// Trusts the certificates that `authorities` had when it was last read.
+    private let tls: Mutex<TLSConfiguration?>
 
     /// - Parameter authorities: a file of certificates to trust in place of the system's.
     init(_ bucket: Bucket, _ credentials: CredentialSource, authorities: String?, _ patience: Patience)
@@ -41,18 +44,23 @@ final class S3Client: Sendable {
         configuration.connectionPool.retryConnectionEstablishment = false
         let silence = TimeAmount(patience.silence)
         configuration.timeout = .init(connect: silence, read: silence, write: silence)
-        if let authorities {
-            guard let certificates = try? NIOSSLCertificate.fromPEMFile(authorities), !certificates.isEmpty else {
-                throw .usage(
-                    "AWS_CA_BUNDLE must be the path of a file with certificates in PEM, and \(authorities) is not")
-            }
-            configuration.tlsConfiguration = .makeClientConfiguration()
-            configuration.tlsConfiguration?.trustRoots = .certificates(certificates)
+        let trusting = authorities.flatMap(Self.trusting)
+        if let authorities, trusting == nil {
+            throw .usage("AWS_CA_BUNDLE must be the path of a file with certificates in PEM, and \(authorities) is not")
         }
+        self.authorities = authorities
+        tls = Mutex(trusting)
         http = HTTPClient(eventLoopGroupProvider: .singleton, configuration: configuration)
     }
 
     deinit { http.shutdown { _ in } }
+
+    private static func trusting(_ file: String) -> TLSConfiguration? {
+        guard let certificates = try? NIOSSLCertificate.fromPEMFile(file), !certificates.isEmpty else { return nil }
+        var configuration = TLSConfiguration.makeClientConfiguration()
+        configuration.trustRoots = .certificates(certificates)
+        return configuration
+    }
 
     /// Repeats `attempt` while the network or the server fails. An `OperationFailure` ends it at once.
     /// - Parameter action: for messages, such as `write s3://BUCKET/KEY`.
@@ -63,6 +71,10 @@ final class S3Client: Sendable {
         while true {
             do { return try await attempt() } catch {
                 if let failure = error as? OperationFailure { throw failure }
+                // The server may have a certificate of a new CA, which the file has by now.
+                if error is NIOSSLError, let renewed = authorities.flatMap(Self.trusting) {
+                    tls.withLock { $0 = renewed }
+                }
                 let refusal = error as? Refusal
                 let last = end ?? .now + patience.retries
                 end = last
@@ -107,6 +119,7 @@ final class S3Client: Sendable {
         request.method = method
         request.headers = HTTPHeaders(signature.signedHeaders(with: keys, at: Date()).map { ($0.key, $0.value) })
         request.body = upload?.body
+        request.tlsConfiguration = tls.withLock { $0 }
         let response = try await http.execute(request, deadline: .distantFuture)
         if (200..<300).contains(response.status.code) { return response.body }
 

@@ -74,6 +74,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case keysHigh = "keys-high"
     case walHeld = "wal-held"
     case maintenanceBehind = "maintenance-behind"
+    case certificateUnusable = "certificate-unusable"
     case certificateExpiring = "certificate-expiring"
     case clocksApart = "clocks-apart"
     case shardTimeAhead = "shard-time-ahead"
@@ -303,9 +304,17 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 is too slow, add nodes, or send fewer commands and erasures.
                 """
             )
+        case .certificateUnusable:
+            (
+                "a node's TLS files do not work, or the node has rejected their replacement",
+                """
+                The problem's message names the file and the reason. Correct the file, which the node then reloads \
+                without a restart. Do not restart the node before that, because it would lose its previous files.
+                """
+            )
         case .certificateExpiring:
             (
-                "the certificate of a node or its CA expires within 14 days",
+                "the certificate of a node, or a CA certificate in its chain, expires within 14 days",
                 "Replace the certificate's file with a renewed one. The node reloads the file without a restart."
             )
         case .clocksApart:

@@ -61,6 +61,8 @@ package final class Calls {
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to
     /// retain and release.
     package var carrier: (any CallCarrier)?
+    /// Why the carrier cannot send, if there is more to say than that no node can be reached.
+    var obstacle: RequestFailure?
 
     /// - Parameter flowWaitMax: as in `CallTable`.
     package init(loop: any EventLoop, clock: MonotonicClock, attemptTimeout: Span, flowWaitMax: UInt32 = .max) {
@@ -146,7 +148,7 @@ package final class Calls {
         switch output {
         case .send(let request, let shard, let correlation, _):
             if !(carrier?.send(request, to: shard, correlation: correlation) ?? false) {
-                table.unsent(correlation, now: clock.now)
+                table.unsent(correlation, because: obstacle, now: clock.now)
             }
         case .finish(let call, let response):
             let completion = exchange(&completions[call.slot], with: Completion())

@@ -24,13 +24,16 @@ public final class Cluster: ClusterAccess, Service {
     /// The tracer that was bootstrapped when the connection was made.
     private let tracer = bootstrappedTracer()
     private let closed = Latch()
+    /// Nil without TLS, and for a node's own client, as the node watches its files itself.
+    private let certificates: CertificateWatch?
 
     /// The thread of the connections. Tasks with this executor preference (`withTaskExecutorPreference`) call the
     /// cluster without switching threads, which saves much of a call's time. While such a task computes, nothing is
     /// sent or received.
     public let executor: any TaskExecutor
 
-    private init(loop: any EventLoop, core: NIOLoopBound<ClusterLoop>) {
+    private init(loop: any EventLoop, core: NIOLoopBound<ClusterLoop>, certificates: CertificateWatch?) {
+        self.certificates = certificates
         self.loop = loop
         self.core = core
         executor = LoopExecutor(loop)
@@ -42,7 +45,7 @@ public final class Cluster: ClusterAccess, Service {
     ///   - addresses: `host:port` of one or more nodes; one that answers is enough. An element may be a
     ///     comma-separated list, as for `--connect`.
     ///   - timeout: how long to try.
-    ///   - tls: required if the nodes use TLS.
+    ///   - tls: required if the nodes use TLS. If the files are replaced, the client reloads them within five seconds.
     /// - Throws: `.malformed` for an invalid address or unusable certificates; `.unavailable` if no node answers,
     ///   with the reason.
     public static func connect(
@@ -58,7 +61,7 @@ public final class Cluster: ClusterAccess, Service {
             throw Failure(.malformed, error.message)
         }
         guard !seeds.isEmpty else { throw Failure(.malformed, "no address is given; name a node as HOST:PORT") }
-        return try await connect(to: seeds, timeout: timeout, network, logger: logger)
+        return try await connect(to: seeds, timeout: timeout, network, watchesCertificates: true, logger: logger)
     }
 
     private static func list(_ text: String) -> [String] {
@@ -68,7 +71,8 @@ public final class Cluster: ClusterAccess, Service {
     }
 
     package static func connect(
-        to seeds: [NetworkAddress], timeout: Duration, _ network: TransportSettings, logger: Logger
+        to seeds: [NetworkAddress], timeout: Duration, _ network: TransportSettings, watchesCertificates: Bool = false,
+        logger: Logger
     ) async throws(Failure) -> Cluster {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
         let mapped = loop.makePromise(of: Void.self)
@@ -76,13 +80,16 @@ public final class Cluster: ClusterAccess, Service {
             let core = ClusterLoop(loop: loop, seeds: seeds, settings: network, logger: logger)
             core.start { mapped.succeed() }
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(timeout.span.nanoseconds)) {
-                mapped.fail(Failure(.unavailable, Self.explain(seeds, core.lastError)))
+                mapped.fail(core.calls.obstacle?.failure ?? Failure(.unavailable, Self.explain(seeds, core.lastError)))
             }
             return NIOLoopBound(core, eventLoop: loop)
         }
         var cluster: Cluster?
         do {
-            let started = Cluster(loop: loop, core: try await start.get())
+            let core = try await start.get()
+            let watched = watchesCertificates ? network.security : nil
+            let certificates = watched.map { CertificateWatch($0, on: loop, logger: logger) }
+            let started = Cluster(loop: loop, core: core, certificates: certificates)
             cluster = started
             try await mapped.futureResult.get()
             return started
@@ -170,6 +177,7 @@ public final class Cluster: ClusterAccess, Service {
     /// Closes every connection. Calls in flight end as *not committed* or *outcome unknown*, and later calls fail at
     /// once with the code `.closed`.
     public func close() async {
+        certificates?.stop()
         try? await loop.submit { [core] in core.value.close() }.get()
         closed.open()
     }

@@ -30,6 +30,8 @@ final class ClusterLoop: CallCarrier {
         var suspectedAt: Instant?
         var isSuspect: Bool { suspectedAt != nil }
         var backoff: Backoff
+        /// Why TLS has failed since the connection was last open.
+        var tlsError: TransportError?
 
         init(address: NetworkAddress, backoff: Backoff) {
             self.address = address
@@ -141,6 +143,7 @@ final class ClusterLoop: CallCarrier {
             link.version = welcome.version
             link.suspectedAt = nil
             link.backoff.reset()
+            note(tlsError: nil, on: link)
             if map == nil { refresh() }
             flushSoon()
         }
@@ -152,6 +155,8 @@ final class ClusterLoop: CallCarrier {
 
     private func closed(_ link: NodeLink, _ error: TransportError) {
         if case .closed = error.code {} else { lastError = error.message }
+        // A node that rejects this side's certificate may reset the connection before its alert is read.
+        if error.code != .lost { note(tlsError: error.code == .untrusted ? error : nil, on: link) }
         link.connection = nil
         link.isOpen = false
         link.frame.removeAll()
@@ -160,10 +165,24 @@ final class ClusterLoop: CallCarrier {
         calls.lost(lost)
         guard !isClosed else { return }
         let isWanted = seeds.contains(link.address) || addresses.values.contains(link.address.description)
-        guard isWanted else { return links[link.address.description] = nil }
+        guard isWanted else {
+            note(tlsError: nil, on: link)
+            return links[link.address.description] = nil
+        }
         let pause = link.backoff.next(using: &generator)
         loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in dial(link) }
         if !lost.isEmpty { refreshIfStale() }
+    }
+
+    /// Without this, callers would be advised to start a node that is running.
+    private func note(tlsError: TransportError?, on link: NodeLink) {
+        guard tlsError != nil || link.tlsError != nil else { return }
+        link.tlsError = tlsError
+        let reason = links.keys.sorted().compactMap { address in
+            links[address]?.tlsError.map { "the TLS connection to \(address) fails: \($0)" }
+        }.first
+        let renewal = settings.security?.rejection.map { "; the changed TLS files cannot be used: \($0)" } ?? ""
+        calls.obstacle = reason.map { RequestFailure(.notCommitted, .unavailable, $0 + renewal) }
     }
 
     // MARK: Requests

@@ -2,6 +2,8 @@ package import HoldfastTransport
 
 /// The PEM files with which a node or a client authenticates, from `holdfast certificates` or your own CA.
 ///
+/// A running node or client reloads the files within five seconds after they have changed.
+///
 /// ```swift
 /// configuration.tls = TLSFiles(ca: "certificates/ca.pem", certificate: "certificates/node1.pem", key: "certificates/node1.key")
 /// ```

@@ -26,8 +26,8 @@ extension Metric {
     private static let ofGateway: [Metric] = [
         Metric(
             "holdfast_tls_certificate_expiry_timestamp_seconds", .gauge,
-            "When the node's certificate expires, in Unix time."
-        ) { $0.http.security?.certificate.notValidAfter },
+            "When the node's certificate or a CA certificate in its chain first expires, in Unix time."
+        ) { $0.http.security?.notValidAfter },
         Metric("process_resident_memory_bytes", .gauge, "The resident memory of the node's process, in bytes.") { _ in
             residentBytes
         },

@@ -82,11 +82,21 @@ final class Monitor: Sendable {
     }
 
     private func machineProblems(_ node: Node) -> [Problem] {
-        Self.problems(
-            of: node.journal.health,
-            certificates: node.security.map {
-                [CertificateTerm($0.certificate, of: "certificate"), CertificateTerm($0.authority, of: "CA")]
-            } ?? [], on: node.id, at: MonotonicClock().wall)
+        let terms = node.security?.terms(certificate: "certificate", intermediate: "intermediate CA", ca: "CA") ?? []
+        return Self.problems(of: node.journal.health, certificates: terms, on: node.id, at: MonotonicClock().wall)
+            + (node.security.map { Self.problems(of: $0, on: node.id) } ?? [])
+    }
+
+    private static func problems(of security: TransportSecurity, on node: NodeID) -> [Problem] {
+        var found = security.defects.map { defect in
+            let message = "the TLS files of node \(node) do not work, so \(defect.message)"
+            return Problem(.certificateUnusable, nodes: [node], subject: defect.check.rawValue, message)
+        }
+        if let rejection = security.rejection {
+            let message = "node \(node) keeps its previous TLS files: \(rejection)"
+            found.append(Problem(.certificateUnusable, nodes: [node], subject: "reload", message))
+        }
+        return found
     }
 
     static func problems(of disk: JournalHealth, certificates: [CertificateTerm], on node: NodeID, at now: WallTime)

@@ -57,7 +57,8 @@ public final class Node: ClusterAccess, Service {
     init(
         id: NodeID, address: String, advertisedAddress: String, group: MultiThreadedEventLoopGroup,
         core: NIOLoopBound<NodeLoop>, journal: Journal, watchdog: Watchdog, ready: Latch, ended: Latch,
-        security: TransportSecurity?, configuration: NodeConfiguration, defaultShards: Int
+        security: TransportSecurity?, certificates: CertificateWatch?, configuration: NodeConfiguration,
+        defaultShards: Int
     ) {
         self.id = id
         self.address = address
@@ -72,8 +73,7 @@ public final class Node: ClusterAccess, Service {
         self.security = security
         self.configuration = configuration
         self.defaultShards = defaultShards
-        certificates = security.map { CertificateWatch($0, logger: configuration.logger) }
-        certificates?.start(on: loop)
+        self.certificates = certificates
         loop.execute { [self] in core.value.node = self }
         runUntilClosed { await $0.monitor.run($0) }
         runUntilClosed { await $0.watchArchive() }
@@ -180,10 +180,7 @@ public final class Node: ClusterAccess, Service {
 
     /// Reads the certificates again now, instead of within seconds of a change. If they are unusable, that is logged,
     /// and the old ones stay in use.
-    public func reloadCertificates() {
-        guard let certificates else { return }
-        BlockingThread.run("holdfast-certificates") { certificates.reload(isForced: true) }
-    }
+    public func reloadCertificates() { certificates?.reloadSoon(isForced: true) }
 
     // MARK: Stopping
 

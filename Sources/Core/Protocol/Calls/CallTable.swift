@@ -114,9 +114,10 @@ public struct CallTable: Sendable {
     }
 
     /// This attempt was not sent, as no node can be reached.
-    public mutating func unsent(_ correlation: UInt64, now: Instant) {
+    /// - Parameter reason: why not, if the caller knows more.
+    public mutating func unsent(_ correlation: UInt64, because reason: RequestFailure? = nil, now: Instant) {
         guard let position = detach(correlation) else { return }
-        proceed(position, slots[position].call.unsent(.noNode, now: now, jitter: &generator), now)
+        proceed(position, slots[position].call.unsent(reason ?? .noNode, now: now, jitter: &generator), now)
     }
 
     /// The pause before another attempt is over.

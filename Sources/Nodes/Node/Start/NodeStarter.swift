@@ -74,23 +74,41 @@ struct NodeStarter: Sendable {
         }
         network.lengthenTimeouts(by: configuration.engine.extraPatience)
         network.security = try await loadSecurity()
-        _ = try advertised(listen)
+        let host = try advertised(listen).host
+        if let security = network.security {
+            await BlockingThread.value("holdfast-certificates") { security.serve(at: host) }
+        }
+    }
+
+    func survey() throws(NodeError) -> StartSurvey {
+        let isDetected = listen.isWildcard && configuration.advertisedAddress == nil
+        return StartSurvey(
+            detectedAddress: isDetected ? try advertised(listen).description : nil,
+            certificateDefects: network.security?.defects.map(\.message) ?? [])
     }
 
     /// - Parameter group: has one event loop.
     func start(_ kinds: [any Entity.Type], on group: MultiThreadedEventLoopGroup) async throws -> Node {
         var (journal, recovery) = try await openJournal(completingOn: group.next())
+        // A node that waits for its seeds reports no problems yet, and may be waiting for working certificates.
+        for defect in network.security?.defects ?? [] {
+            configuration.logger.warning(
+                "the node's certificate does not work", metadata: ["error": "\(defect.message)"])
+        }
+        let certificates = network.security.map { CertificateWatch($0, on: group.next(), logger: configuration.logger) }
         do {
             try await loadDirectory(journal, &recovery)
-            return try await start(kinds, journal, recovery, group)
+            return try await start(kinds, journal, recovery, certificates, group)
         } catch {
+            certificates?.stop()
             _ = await BlockingThread.value("holdfast-close") { [journal] in journal.close() }
             throw error
         }
     }
 
     private func start(
-        _ kinds: [any Entity.Type], _ journal: Journal, _ recovery: Recovery, _ group: MultiThreadedEventLoopGroup
+        _ kinds: [any Entity.Type], _ journal: Journal, _ recovery: Recovery, _ certificates: CertificateWatch?,
+        _ group: MultiThreadedEventLoopGroup
     ) async throws -> Node {
         let loop = group.next()
         // The port comes first, as a node that cannot listen cannot join. Port 0 becomes a real one here, so that it
@@ -98,7 +116,7 @@ struct NodeStarter: Sendable {
         let reservation = try await reservePort(on: loop)
         defer { reservation.end() }
         let reserved = NetworkAddress(host: listen.host, port: reservation.port)
-        let advertised = try advertised(reserved)
+        let advertised = try advertised(reserved).description
         let joiner = Joiner(
             configuration: configuration, seeds: seeds, network: network, loop: loop, identity: recovery.identity,
             advertised: advertised)
@@ -129,7 +147,7 @@ struct NodeStarter: Sendable {
         return Node(
             id: membership.ids.node, address: reserved.description, advertisedAddress: advertised, group: group,
             core: core, journal: journal, watchdog: watchdog, ready: ready, ended: ended, security: network.security,
-            configuration: configuration, defaultShards: defaultShards)
+            certificates: certificates, configuration: configuration, defaultShards: defaultShards)
     }
 
     // MARK: Steps
@@ -150,7 +168,7 @@ struct NodeStarter: Sendable {
 
     /// The address at which others reach this node: the configured one, or where it listens. If it listens on all
     /// addresses, it needs one that others can use, as `0.0.0.0` would lead them to themselves.
-    private func advertised(_ listen: NetworkAddress) throws(NodeError) -> String {
+    private func advertised(_ listen: NetworkAddress) throws(NodeError) -> NetworkAddress {
         let certificate = network.security?.certificate
         var result = listen
         if let text = configuration.advertisedAddress {
@@ -173,7 +191,7 @@ struct NodeStarter: Sendable {
             result.host = host
         }
         try checkCertificate(names: result.host)
-        return result.description
+        return result
     }
 
     /// Other nodes reject a node whose certificate names another host.
@@ -346,4 +364,17 @@ extension Execution.Step {
         case .load: "the last process of this node ended while it loaded an entity's state"
         }
     }
+}
+
+/// What a start with a configuration would find.
+package struct StartSurvey: Sendable {
+    /// The address that a node which listens on all addresses would advertise, unless that is configured.
+    package var detectedAddress: String?
+    /// What would fail with the node's TLS files, with "it" for the node.
+    package var certificateDefects: [String]
+}
+
+extension NodeConfiguration {
+    /// - Throws: what a start with this configuration would throw before it uses the data directory or a port.
+    package func survey() async throws(NodeError) -> StartSurvey { try await NodeStarter(self).survey() }
 }

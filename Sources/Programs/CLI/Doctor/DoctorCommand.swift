@@ -255,9 +255,13 @@ struct ConfigurationChecks {
                     .configuration, "the variable \(unknown.variable) is not a setting, and is ignored",
                     "If \(unknown.nearest) was meant, rename it.")
             }
-            checks.tls = try await check(resolved.settings)
+            let (tls, survey) = try await check(resolved.settings)
+            checks.tls = tls
             checks.findings.append(
                 .ok(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
+            checks.findings += survey.certificateDefects.map {
+                .problem(.certificates, "the node's TLS files do not work, so \($0)", "Correct or replace the files.")
+            }
         } catch {
             let reason = CommandFailure.describing(error).message
             checks.findings.append(.problem(.configuration, "no node starts with these settings: \(reason)", nil))
@@ -266,17 +270,17 @@ struct ConfigurationChecks {
     }
 
     /// - Throws: the errors of a start before it uses the folder or a port.
-    private static func check(_ settings: NodeSettings) async throws -> TLSFiles? {
+    private static func check(_ settings: NodeSettings) async throws -> (tls: TLSFiles?, survey: StartSurvey) {
         var settings = settings
         // The command line of `node` may set it.
         settings.data = settings.data ?? "data"
         try settings.check()
         let configuration = try settings.configuration(logger: .silent)
-        try await configuration.check()
+        let survey = try await configuration.survey()
         if let gateway = settings.gatewayConfiguration(beside: configuration) {
             _ = try GatewayPort(unreserved: gateway)
         }
-        return configuration.tls
+        return (configuration.tls, survey)
     }
 }
 
@@ -301,7 +305,8 @@ struct CertificateChecks {
     var finding: Finding {
         let file = term.file
         let end = Self.day(term.end)
-        let advice = "Replace it (`holdfast certificates`, or your own CA); nodes reload it without a restart."
+        let advice =
+            "Replace it (`holdfast certificates`, or your own CA); nodes and clients reload it without a restart."
         return switch term.validity(at: now) {
         case .valid: .ok(.certificates, "\(file) is valid until \(end)")
         case .endsSoon:

@@ -37,7 +37,7 @@ struct Alert {
             Alert(
                 name: "HoldfastCertificateLastDays", severity: "critical", delay: "1m",
                 expression: "holdfast_tls_certificate_expiry_timestamp_seconds - time() < 2 * 86400",
-                summary: "a node's certificate expires within two days",
+                summary: "a certificate in a node's chain expires within two days",
                 advice: ProblemType.certificateExpiring.advice),
             Alert(
                 name: "HoldfastArchiveLongBehind", severity: "critical", delay: "5m", expression: archiveLongBehind,

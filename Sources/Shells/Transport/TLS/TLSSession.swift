@@ -102,7 +102,7 @@
 
         /// Why the other side's certificate is not accepted, as far as the certificate shows.
         private var distrustReason: String {
-            guard let peer else { return "it is not of the CA in \(caFile)" }
+            guard let peer else { return "it is not of the CA in \(caFile), or a certificate of its chain has expired" }
             let now = TransportSecurity.now
             if now > peer.notValidAfter {
                 return
@@ -111,10 +111,10 @@
             if now < peer.notValidBefore {
                 return "it is valid from \(Self.date(peer.notValidBefore)) on; is a clock wrong?"
             }
-            return "it is not of the CA in \(caFile), or not for this use"
+            return "it is not of the CA in \(caFile), not for this use, or a CA certificate of its chain has expired"
         }
 
-        private static func date(_ seconds: Int64) -> String {
+        static func date(_ seconds: Int64) -> String {
             CalendarTime(seconds: seconds, fraction: []).description
         }
     }

@@ -8,12 +8,18 @@
             + "in a package from `init`, use `swift build` instead of tools/swift")
 
     struct TLSMaterial: Sendable {
-        let roots: Set<CertificateSummary>
+        let roots: [CertificateSummary]
         var caRemovals: Int
         let summary: CertificateSummary
         let authority: CertificateSummary
+        let intermediate: CertificateSummary?
 
-        init(_ caFile: String, _ certificateFile: String, _ keyFile: String) throws(TransportError) { throw refusal }
+        init(_ caFile: String, _ certificateFile: String, _ keyFile: String, at now: Int64) throws(TransportError) {
+            throw refusal
+        }
+
+        func defects(ofNodeAt host: String) -> [TLSDefect] { [] }
+        mutating func dropExpiredAuthorities(at now: Int64) {}
     }
 
     struct TLSSession {
