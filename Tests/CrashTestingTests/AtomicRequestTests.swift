@@ -14,7 +14,7 @@ import Testing
 
     @Test func `it is withheld as a whole, also if a retry changes the order`() {
         var faults = AnswerFaults(seed: 1)
-        faults.mode = .withholding(onlyServer: false)
+        faults.mode = .withholding
         for _ in 0...AnswerFaults.passedMax { _ = faults.choose(for: atomic(["a", "b"]), at: 0) }
         faults.mode = .none
         let retry = atomic(["b", "a"])
@@ -35,7 +35,7 @@ import Testing
         let commit = HTTPMessage(
             startLine: "HTTP/1.1 200 OK", body: Array(#"{"results":[\#(items.joined(separator: ","))]}"#.utf8))
         let faults: [Int: AnswerFault] = [1: .unknownAfterCommit]
-        _ = proxy.noteReceipts(in: commit)
+        _ = proxy.note(commit, with: request.results(in: commit, under: faults), to: request)
         proxy.note(.init(results: request.results(in: commit, under: faults), faults: faults), of: request, since: .now)
         let report = UnansweredReport(proxy.record.unanswered, folders: [])
         #expect(report.commands.map(\.outcome) == [.committed, .committed])

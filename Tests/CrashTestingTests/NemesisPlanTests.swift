@@ -32,7 +32,7 @@ import Testing
             #expect(Set(step.victims).count == step.victims.count)
             #expect(step.victims.allSatisfy((0..<nodes).contains))
             switch step.fault {
-            case .killall, .delay, .answers, .errors, .withhold, .reads: #expect(step.victims.count == nodes)
+            case .killall, .delay, .answers, .doubt, .errors, .withhold, .reads: #expect(step.victims.count == nodes)
             case .workload: #expect(step.victims.isEmpty && !step.strikesOwner)
             case .full: #expect(step.victims.count == nodes || step.victims.count == 1)
             case .clock, .upgrade: #expect((1...nodes).contains(step.victims.count))
@@ -64,26 +64,17 @@ import Testing
         settings.faults = Fault.ofTests.reversed()
         settings.workload = WorkloadSettings(command: "true")
         settings.workload?.isTest = true
-        settings.workload?.requiresAllFaults = true
         var plan = NemesisPlan(settings)
-        let rounds = (0..<3).map { _ in Fault.ofTests.map { _ in plan.next() } }
-        #expect(rounds[0].map(\.fault) == Fault.ofTests)
+        #expect(plan.next().fault == .doubt)
+        let repeated = Fault.ofTests.filter { $0 != .doubt }
+        let rounds = (0..<3).map { _ in repeated.map { _ in plan.next() } }
+        #expect(rounds[0].map(\.fault) == repeated)
         for (number, round) in rounds.enumerated() {
-            #expect(Set(round.map(\.fault)) == Set(Fault.ofTests))
+            #expect(Set(round.map(\.fault)) == Set(repeated))
             #expect(round.suffix(3).map(\.fault) == [.withhold, .away, .reads])
             #expect(round.first { $0.fault == .away }?.victims == [number])
             #expect(round.allSatisfy { !$0.strikesOwner })
         }
-    }
-
-    @Test func `the default faults begin with withhold`() {
-        var settings = CrashTestSettings(seed: 1, folder: "")
-        settings.faults = Fault.ofTests
-        settings.workload = WorkloadSettings(command: "true")
-        settings.workload?.isTest = true
-        var plan = NemesisPlan(settings)
-        let round = Fault.ofTests.map { _ in plan.next().fault }
-        #expect(round == [.withhold, .errors, .workload, .lag, .killall, .kill, .away, .reads])
     }
 
     @Test func `every node gets a fault`() {

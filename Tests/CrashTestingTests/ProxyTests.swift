@@ -86,13 +86,26 @@ import Testing
         func attempt(_ key: String, at second: Int64) -> AnswerFault? {
             faults.choose(for: add(to: "a", key: key), at: second * 1_000_000_000)[0]
         }
-        faults.mode = .withholding(onlyServer: false)
+        faults.mode = .withholding
         #expect((0...3).contains { _ in attempt("a", at: 0) != nil })
         let first = ["a", "b", "c", "d"].map { attempt($0, at: 0) }
         #expect(first == [.unknownAfterCommit, .unknownBeforeCommit, .unavailable, nil])
         faults.mode = .none
         #expect(attempt("a", at: 34) == .unknownAfterCommit)
         #expect(attempt("new", at: 34) == nil && attempt("a", at: 35) == nil)
+    }
+
+    @Test func `doubt ends before clients give up, and leaves all responses of withhold to come`() throws {
+        var faults = AnswerFaults(seed: 1)
+        faults.mode = .doubting(onlyServer: false)
+        let chosen = withhold("a", in: &faults)
+        let (request, fault) = try #require(chosen)
+        faults.mode = .none
+        let retries = [19, 20].map { faults.choose(for: request, at: $0 * 1_000_000_000)[0] }
+        #expect(fault == .unknownAfterCommit && retries == [.unknownAfterCommit, nil])
+        faults.heal()
+        faults.mode = .withholding
+        #expect(withhold("a", in: &faults)?.1 == .unknownAfterCommit)
     }
 
     /// Sends new commands until one is chosen.
@@ -109,7 +122,7 @@ import Testing
         for expected in AnswerFaults.withholdings {
             for id in ["rate", "quota", "usage:acme"] {
                 faults.heal()
-                faults.mode = .withholding(onlyServer: false)
+                faults.mode = .withholding
                 #expect(withhold(id, in: &faults)?.1 == expected)
             }
         }
@@ -117,7 +130,7 @@ import Testing
 
     @Test func `refusals do not use up the turn of the withheld commit`() throws {
         var faults = AnswerFaults(seed: 1)
-        faults.mode = .withholding(onlyServer: false)
+        faults.mode = .withholding
         for _ in 0..<5 {
             let chosen = withhold("a", in: &faults)
             let (request, fault) = try #require(chosen)
@@ -151,7 +164,7 @@ import Testing
         for _ in 0..<3 {
             #expect(faults.partlyWithheld == ["add on counter `quiet`"])
             faults.heal()
-            faults.mode = .withholding(onlyServer: false)
+            faults.mode = .withholding
             for number in 0..<9 { _ = faults.choose(for: add(to: "busy", key: "k\(number)"), at: 0) }
             _ = faults.choose(for: add(to: "quiet", key: "k"), at: 0)
         }
@@ -182,7 +195,7 @@ import Testing
     @Test func `a fault that stops a caller can take any of a call's first four commands`() {
         var faults = AnswerFaults(seed: 1)
         let stalls = [true, false].map { AnswerFaults.Mode.stalling(afterCommit: $0) }
-        for mode in stalls + [.withholding(onlyServer: false)] {
+        for mode in stalls + [.withholding] {
             let taken = (0..<40).compactMap { _ in
                 faults.heal()
                 faults.mode = mode
@@ -196,7 +209,7 @@ import Testing
         }
     }
 
-    @Test(arguments: [AnswerFaults.Mode.stalling(afterCommit: true), .withholding(onlyServer: true)])
+    @Test(arguments: [AnswerFaults.Mode.stalling(afterCommit: true), .doubting(onlyServer: true)])
     func `the test's own commands are not stalled in place of its server's`(mode: AnswerFaults.Mode) {
         var faults = AnswerFaults(seed: 1)
         faults.mode = mode
@@ -207,7 +220,7 @@ import Testing
         var faults = AnswerFaults(seed: 1)
         for number in 0..<3 { _ = faults.choose(for: add(to: "order:\(number)", key: "k"), at: 0) }
         #expect(faults.partlyWithheld == ["add on counter `order:…`"])
-        faults.mode = .withholding(onlyServer: false)
+        faults.mode = .withholding
         let given = (3..<9).flatMap { faults.choose(for: add(to: "order:\($0)", key: "k"), at: 0).values }
         #expect(Set(given) == Set(AnswerFaults.withholdings) && faults.partlyWithheld.isEmpty)
     }

@@ -34,6 +34,7 @@ import Testing
               request_number = 1 WHERE log_index = 2
             """)
         #expect(try WorkloadProof(folders: [folder], receipts: Receipts()).commands == count)
+        #expect(try JournalScan(folder: folder).lastCommandPosition(withEffect: true) == Int64(count))
     }
 
     @Test(arguments: [(1, 3, 0), (1, 2, 1), (2, 3, 1)])
@@ -72,7 +73,7 @@ import Testing
         #expect(proof.entriesCompared == (findings == 0 ? 2 : 0))
     }
 
-    @Test(arguments: [Fault.errors, .withhold, .workload])
+    @Test(arguments: [Fault.doubt, .errors, .withhold, .workload])
     func `a fault is met only once commands have got each of its answers`(fault: Fault) {
         let promised = Coverage().lacking(fault)
         func missed(given: [AnswerFault], struck: Set<Fault>) -> [String]? {
@@ -95,10 +96,29 @@ import Testing
         #expect(fails(struck: [.errors, .kill]) == false)
     }
 
-    @Test func `a single caller that ends after its withheld commit has met a fault`() {
-        let coverage = Coverage(given: [.withhold: [.unknownAfterCommit]], hasWithheldCommit: true)
-        let missed = coverage.missed(of: [.withhold, .kill], struck: [.withhold], areRequired: false) { _ in nil }
-        #expect(missed?.areRequired == false && missed?.faults == ["kill", "withhold (504 without a commit, 503)"])
+    @Test func `the service left compares the rate of responses during the faults with that between them`() throws {
+        var report = CrashTestReport(seed: 1, nodes: 3)
+        let second: Int64 = 1_000_000_000
+        // The service takes two seconds to start, and nothing is sent after the last fault.
+        for (position, rate) in [0, 0, 100, 50, 50, 100, 0, 100].enumerated() {
+            for number in 0..<Int64(rate) {
+                let end = Int64(position) * second + number * second / Int64(rate)
+                report.timeline.add(Timeline.Call(from: end, to: end, isAnswered: true))
+            }
+        }
+        report.timeline.end(at: 20 * second)
+        report.seconds = 8
+        report.conclude()
+        #expect(report.serviceLeft == nil)
+        report.records = [
+            FaultRecord(fault: .kill, victims: [0], at: 3 * second, endedAt: 5 * second),
+            FaultRecord(fault: .killall, victims: [], at: 6 * second, endedAt: 7 * second),
+        ]
+        report.conclude()
+        let left = try #require(report.serviceLeft)
+        #expect(left.responsesPerSecondBetweenFaults == 100 && left.percent == 33)
+        #expect(left.percentByFault == ["kill": 50, "killall": 0] && report.passed)
+        #expect(report.lines.contains { $0.hasPrefix("service left:    33%") })
     }
 
     @Test func `a long run has no more intervals, and silence at its end is a gap`() {

@@ -38,7 +38,7 @@ def bugs_found(shell: Shell, seed: int) -> list[str]:
         f"holdfast crash-test --serve 'python3 shops.py {port}' --test 'python3 customers.py test {port} {shops}'"
         f" --check 'python3 customers.py check' --seed {seed} 2>progress.log"
     )
-    assert report["failed"] == ["check"] and len(report["faults"]) == 8, report
+    assert report["failed"] == ["check"] and len(report["faults"]) == 9, report
     complaints = json.loads(report["workload"]["check"]["output"][-1])
     print(f"seed {seed}: {complaints}")
     assert not complaints.keys() & CORRECT, report

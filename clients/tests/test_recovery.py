@@ -43,6 +43,35 @@ def until_after(fault: str) -> str:
     return f'until grep -q "Z {fault}" progress.log && {ADD}; do {ADD}; sleep 0.1; done'
 
 
+def after_fixture(request: str) -> str:
+    """A test that writes once, before any fault can begin, and then repeats a request until the node is back."""
+    return f'{ADD} -m 600; until grep -q "Z kill" progress.log && {request}; do {request}; sleep 0.1; done'
+
+
+READ = f"{POST} {LAST_URL}/v1/entities/counter/a"
+REFUSED = ADD.replace("-sf", "-s").replace("one.json", "refused.json") + " | grep refused"
+MALFORMED = ADD.replace("-sf", "-s").replace("one.json", "malformed.json") + " | grep malformed"
+NATIVE_UNTIL_KILL = until_after("kill").replace(ADD, "holdfast counter increment a")
+AFTER_SERVER = f"until [ -e sent ]; do sleep 0.1; done; {until_after('kill')}"
+UNTIL_NEXT = 'n=$(holdfast counter get a); while [ "$(holdfast counter get a)" = "$n" ]; do sleep 0.1; done'
+# With a timeout, it gives up during the first fault, and repeats the call under a new key.
+SHORT_TEST = """
+import os, sys
+from holdfast import Client, OutcomeUnknown
+
+timeout, progress = sys.argv[1:]
+counter = Client(os.environ["HOLDFAST_URLS"], timeout=None if timeout == "default" else int(timeout)).counter("a")
+count = 0
+while "Z " not in open(progress).read():
+    count += 1
+    try:
+        reply = counter.add({"by": 1}, key=f"call-{count}").reply
+    except OutcomeUnknown:
+        reply = counter.add({"by": 1}).reply
+    assert reply == count
+"""
+
+
 @pytest.mark.xdist_group("services")
 def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -> None:
     corrected, count = re.subn(r" +return client\.counter.*\n", CORRECTION, SERVICE)
@@ -89,6 +118,50 @@ def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list
     assert report["failed"] == failed, report
     assert words in (shell.folder / "run/page.html").read_text()
     assert eventually(lambda: not shell.leftovers())
+
+
+@pytest.mark.parametrize(
+    ("options", "failed", "words"),
+    [
+        # The test's own commands say nothing about its server, over HTTP or not.
+        (f"--serve 'sleep 600' --test '{until_after('kill')}'", ["server"], "it sent no request"),
+        (f"--serve 'sleep 600' --test '{NATIVE_UNTIL_KILL}'", ["server"], "it sent no request"),
+        (f"--serve '{ADD} -m 600; touch sent; sleep 600' --test '{AFTER_SERVER}'", ["coverage"], "of the server took"),
+        (f"--serve '{ENDLESS}' --test '{until_after('kill')}; {UNTIL_NEXT}'", [], "passed: test, server and journals<"),
+        (f"--test '{after_fixture(READ)}'", [], "not tested, as no command took effect: kill"),
+        (f"--test '{after_fixture(REFUSED)}'", [], "not tested, as no command took effect: kill"),
+        (f"--test '{after_fixture(MALFORMED)}'", ["coverage"], "kill: no command took effect"),
+    ],
+)
+def test_a_fault_counts_only_with_a_command_that_took_effect(
+    shell: Shell, options: str, failed: list[str], words: str
+) -> None:
+    (shell.folder / "refused.json").write_text('{"by": 1, "max": 0}')
+    (shell.folder / "malformed.json").write_text("{")
+    report = shell.run(f"{ONE_NODE} --faults kill {options} --report page.html 2>progress.log")
+    assert report["failed"] == failed, report
+    assert words in (shell.folder / "page.html").read_text()
+
+
+def test_a_run_without_any_request_says_so_with_the_output_of_its_commands(shell: Shell) -> None:
+    test = 'echo waiting; until grep -q "server.log: broken" progress.log; do sleep 0.2; done; exit 1'
+    report = shell.run(f"{ONE_NODE} --seconds 60 --serve 'echo broken; sleep 600' --test '{test}' 2>progress.log")
+    assert "test.log: waiting" in (shell.folder / "progress.log").read_text()
+    assert report["failed"] == ["test"] and not report["workload"]["server"]["passed"], report
+    assert "has reached the cluster" in report["likelyCause"]["observation"]
+
+
+@pytest.mark.xdist_group("services")
+def test_a_short_test_passes_with_the_default_retries_but_not_without_its_key(shell: Shell) -> None:
+    (shell.folder / "short.py").write_text(SHORT_TEST)
+
+    def run(timeout: str) -> Any:
+        return shell.run(f"{ONE_NODE} --test 'python3 short.py {timeout} {timeout}.log' 2>{timeout}.log")
+
+    with ThreadPoolExecutor(2) as threads:
+        right, wrong = threads.map(run, ["default", "10"])
+    assert right["passed"] and len(right["faults"]) == 1, right
+    assert wrong["failed"] == ["test"] and "AssertionError" in wrong["workload"]["run"]["output"], wrong
 
 
 def test_a_call_of_several_commands_waits_for_only_one_restart(shell: Shell) -> None:
@@ -172,7 +245,7 @@ def test_a_server_is_killed_although_it_resets_its_limits_as_su_does(shell: Shel
 
 def test_the_relay_really_cuts_a_node_off(shell: Shell) -> None:
     test = f"until {ADD}; do :; done; while curl -sf {FIRST_URL}/readyz; do {ADD}; sleep 0.2; done"
-    report = shell.run(f"holdfast crash-test --setting shards=1 --faults lag --test '{test}; {ADD}; true'")
+    report = shell.run(f"holdfast crash-test --setting shards=1 --faults lag --test '{test}; until {ADD}; do :; done'")
     assert report["passed"], report
 
 
@@ -248,13 +321,16 @@ def test_the_nodes_of_a_fixture_end_with_their_tests(shell: Shell) -> None:
     assert eventually(lambda: not shell.leftovers())
 
 
-@pytest.mark.parametrize("option", ["--run", "--serve 'sleep 600' --test"])
-def test_control_c_keeps_logs_and_report_and_leaves_nothing_running(shell: Shell, option: str) -> None:
+@pytest.mark.parametrize(
+    ("option", "number"),
+    [("--run", signal.SIGINT), ("--serve 'sleep 600' --test", signal.SIGINT), ("--test", signal.SIGHUP)],
+)
+def test_a_signal_keeps_logs_and_report_and_leaves_nothing_running(shell: Shell, option: str, number: int) -> None:
     process = shell.start(f"{ONE_NODE} --report page.html {option} 'setsid sleep 600 & touch started; sleep 600'")
     assert eventually((shell.folder / "started").exists)
-    process.send_signal(signal.SIGINT)
+    process.send_signal(number)
     report = json.loads(process.communicate(timeout=UNTIL_IT_ENDS)[0])
-    assert (process.returncode, report["passed"], report["failed"]) == (130, False, []), report
+    assert (process.returncode, report["passed"], report["failed"]) == (128 + number, False, []), report
     assert eventually(lambda: not shell.leftovers())
     assert Path(report["folder"], "node1.log").exists()
     assert "the run was interrupted" in (shell.folder / "page.html").read_text()

@@ -26,8 +26,8 @@ struct CrashTestCommand: AsyncParsableCommand {
             itself and with exit code 0. The --serve command runs your server during the test, and the --check \
             command verifies the results afterwards. All three commands get the nodes' addresses in HOLDFAST_URLS \
             (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is 1 if one of these commands fails, \
-            if the journals fail their checks, if the cluster received no command, if no fault was injected, or if \
-            a fault that you named never occurred. It is 69 if the crash test itself fails.
+            if the journals fail their checks, if the cluster received no command, if the server sent no request, if \
+            no fault was injected, or if a fault that you named never occurred. It is 69 if the crash test itself fails.
 
             Use --run for a load generator that does not exit by itself. It is stopped after the faults, and its \
             exit code is then ignored.
@@ -56,6 +56,7 @@ struct CrashTestCommand: AsyncParsableCommand {
               workload   kill -9 of the command of --serve or --run, which starts again
 
             Only with --test:
+              doubt      some commands commit, and get 504 through all retries, for 20 s
               errors     503, 504 and broken connections, with and without a commit
               withhold   some commands get an error through all retries, for 35 s
               lag        a node that callers still reach falls behind for 5 s
@@ -81,8 +82,8 @@ struct CrashTestCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             The faults to inject, separated by commas. The default is `kill,killall`, to which --run adds \
-            `pause,answers`. With --test, the default is `errors,lag,killall,kill,withhold,away,reads`, to which \
-            --serve adds `workload`.
+            `pause,answers`. With --test, the default is `doubt,errors,lag,killall,kill,withhold,away,reads`, to \
+            which --serve adds `workload`.
             """,
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
@@ -322,7 +323,7 @@ struct CrashTestCommand: AsyncParsableCommand {
         try await withSignalHandler {
             _ = await run.result
         } handler: {
-            await Interruption.handle { code in
+            await Interruption.handle(includingHangUp: true) { code in
                 exitCode.withLock { $0 = code }
                 run.cancel()
             }

@@ -73,12 +73,18 @@ struct JournalScan {
     }
 
     /// The row of the newest command with a request id, which those of timers lack; 0 if there is none.
-    func lastCommandPosition() throws(ChildError) -> Int64 {
+    /// - Parameter withEffect: only a caller's command that has recorded events, and no message from
+    ///   another entity or record of Holdfast's own kinds.
+    func lastCommandPosition(withEffect: Bool = false) throws(ChildError) -> Int64 {
+        let effect = """
+            AND length(events) > 2 AND session_opened IS NOT \(SessionRequest.channelEpoch)
+            AND replica NOT IN (SELECT replica FROM groups WHERE replica IS NOT NULL AND kind GLOB 'holdfast-*')
+            """
         var position: Int64 = 0
         try file.run(
             """
             SELECT position FROM journal WHERE entity <> '' AND replica IN (SELECT replica FROM groups WHERE kind <> '')
-              AND (request_key IS NOT NULL OR session_client IS NOT NULL)
+              AND (request_key IS NOT NULL OR session_client IS NOT NULL) \(withEffect ? effect : "")
             ORDER BY position DESC LIMIT 1
             """
         ) { position = $0.integer(0) }

@@ -9,11 +9,12 @@ final class SQLiteFile {
 
     init(folder: String, isWritable: Bool = false) throws(ChildError) {
         path = folder + "/journal.db"
-        let flags = isWritable ? SQLITE_OPEN_READWRITE : SQLITE_OPEN_READONLY
-        guard sqlite3_open_v2(path, &connection, flags, nil) == SQLITE_OK else { throw failure("open") }
+        // Apple's SQLite refuses a read-only connection to a journal without a WAL, so readers use `query_only`.
+        guard sqlite3_open_v2(path, &connection, SQLITE_OPEN_READWRITE, nil) == SQLITE_OK else { throw failure("open") }
         sqlite3_busy_timeout(connection, 5_000)
         // It must not create files if the node has ended before it closes.
         _ = holdfast_sqlite3_db_config_flag(connection, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
+        if !isWritable { try run("PRAGMA query_only = ON") }
     }
 
     deinit { sqlite3_close_v2(connection) }

@@ -1,3 +1,4 @@
+import CHoldfastPlatform
 import Foundation
 import Synchronization
 import UnixSignals
@@ -27,8 +28,12 @@ package enum Interruption {
     }
 
     /// Runs `body` at the first signal, with the exit code to use. The second signal ends the process at once.
-    package static func handle(_ body: @escaping @Sendable (_ exitCode: Int32) async -> Void) async {
-        let signals = await UnixSignalsSequence(trapping: .sigint, .sigterm)
+    /// - Parameter includingHangUp: also handle SIGHUP, unless it is ignored, as with `nohup`.
+    package static func handle(
+        includingHangUp: Bool = false, _ body: @escaping @Sendable (_ exitCode: Int32) async -> Void
+    ) async {
+        let hangUp: [UnixSignal] = includingHangUp && !holdfast_is_signal_ignored(SIGHUP) ? [.sighup] : []
+        let signals = await UnixSignalsSequence(trapping: [.sigint, .sigterm] + hangUp)
         await withDiscardingTaskGroup { group in
             var counter = SignalCounter()
             for await signal in signals {

@@ -9,7 +9,7 @@ extension Nemesis {
     func followTest(_ workload: ShellWorkload) async throws {
         var plan = NemesisPlan(settings)
         try await workload.start()
-        await workload.waitUntilActive(within: settings.duration)
+        await workload.waitForFirstRequest(within: settings.duration, test.progress)
         while await !workload.isOver {
             let step = plan.next()
             guard skipNote(step.fault) == nil, step.fault != .reads || hasRepeatedReads else {
@@ -34,8 +34,12 @@ extension Nemesis {
         let areRequired = workload.settings.requiresAllFaults
         let hasReads = fleet.proxy?.changeFaults { $0.hasReads } ?? false
         coverage.hasRepeatedReads = hasRepeatedReads
+        let outcomes = await workload.faultOutcomes()
+        coverage.fruitless = Set(outcomes.filter { $0.value == .nothing }.keys)
+        coverage.hasServer = workload.settings.server != nil
         report.missed = coverage.missed(
-            of: settings.faults.filter { $0 != .reads || hasReads || areRequired }, struck: await workload.faultsMet(),
+            of: settings.faults.filter { $0 != .reads || hasReads || areRequired },
+            struck: Set(outcomes.keys).subtracting(coverage.fruitless),
             areRequired: areRequired, skipNote: skipNote)
         if settings.faults.contains(.reads), hasRepeatedReads {
             report.readsSpared = fleet.proxy?.changeFaults { $0.rareReadCount } ?? 0
@@ -127,13 +131,9 @@ extension Nemesis {
     }
 
     /// Returns once the commands are chosen; see `waitForLongFault`.
-    func withholdAnswers(_ step: PlannedFault) async throws {
+    func withholdAnswers(_ step: PlannedFault, _ mode: AnswerFaults.Mode) async throws {
         guard let proxy = fleet.proxy else { return }
-        // A test often begins by setting up data for its server, with a client that does not outlast this fault.
-        let isFirst = coverage.tried.isEmpty && settings.workload?.requiresAllFaults == false
-        let mode = AnswerFaults.Mode.withholding(onlyServer: isFirst && settings.workload?.server != nil)
         record.hasHappened = try await inject(mode, for: .milliseconds(step.down))
-        if record.hasHappened, proxy.changeFaults({ $0.isWithholdingCommit }) { coverage.hasWithheldCommit = true }
         record.endedAt = proxy.changeFaults { faults in
             faults.mode = .none
             return faults.withheldUntil ?? 0
@@ -200,7 +200,7 @@ extension Nemesis {
         record.endedAt = test.now + step.down * 1_000_000
     }
 
-    /// Waits until `withhold`, `away` or `reads` has had its time.
+    /// Waits until a long fault, such as `withhold`, has had its time.
     private func waitForLongFault(_ workload: ShellWorkload) async throws {
         guard record.fault.isLong else { return }
         var rest: Duration { .nanoseconds(record.endedAt - test.now) }

@@ -10,7 +10,8 @@ struct MissedFaults: Encodable, Sendable {
     var names: String { faults.joined(separator: ", ") }
 }
 
-/// A test has met a fault if it has sent something since, and commands have got each answer that the fault promises.
+/// A test has met a fault if it has had a command applied, a read or a refusal since, and commands have got each
+/// response that the fault promises. With a server, only the server's requests count.
 struct Coverage {
     /// What commands have got during each fault.
     var given: [Fault: Set<AnswerFault>] = [:]
@@ -19,13 +20,14 @@ struct Coverage {
     /// Without HTTP, `workload` is only its kills.
     var usesHTTP = true
     var hasRepeatedReads = true
-    /// Whether a committed command got no response through all its retries. A single caller meets no more of
-    /// `withhold` in a round, so this is enough not to fail for having met no fault.
-    var hasWithheldCommit = false
+    var hasServer = false
+    /// The faults since which something was sent, but only requests that have failed, or none by the server.
+    var fruitless: Set<Fault> = []
 
     func lacking(_ fault: Fault) -> [AnswerFault] {
         let promised: [AnswerFault] =
             switch fault {
+            case .doubt: [.unknownAfterCommit]
             case .errors: AnswerFault.allCases
             case .withhold: AnswerFaults.withholdings
             case .workload where usesHTTP: [.brokenAfterCommit, .brokenBeforeCommit]
@@ -35,7 +37,7 @@ struct Coverage {
     }
 
     /// - Parameters:
-    ///   - struck: the faults during or after which the test has sent something.
+    ///   - struck: the faults since which a command was applied, or there was a read or a refusal.
     ///   - skipNote: why a fault is not possible.
     func missed(of faults: [Fault], struck: Set<Fault>, areRequired: Bool, skipNote: (Fault) -> String?)
         -> MissedFaults?
@@ -55,13 +57,16 @@ struct Coverage {
                 let count = AnswerFaults.repeatedReadsMin
                 reasons.append(
                     "\(name): read one entity every few seconds. The first \(count) reads of each are spared")
+            } else if fruitless.contains(fault) {
+                reasons.append("\(name): no command\(hasServer ? " of the server" : "") took effect during or after it")
             } else if fault == .withhold, hasStruck {
                 let seconds = NemesisPlan.secondsOfRound(of: faults) * Int64(lacking.count)
                 reasons.append(
                     "\(name): send one command of one entity from more callers at once, or run about \(seconds) s longer"
                 )
             } else if tried.contains(fault), hasStruck || fault.needsHTTPCommands {
-                let commands = fault == .workload ? "of the server's commands" : "commands"
+                let commands =
+                    fault == .workload || (fault == .doubt && hasServer) ? "of the server's commands" : "commands"
                 reasons.append("\(name): too few \(commands) came over HTTP. Send several a second, to HOLDFAST_URLS")
             } else {
                 late.append(fault)
@@ -73,7 +78,7 @@ struct Coverage {
             reasons.append("\(list): the test must send for about \(seconds) s longer")
         }
         guard !names.isEmpty else { return nil }
-        let isNoneMet = names.count == Set(faults).count && !hasWithheldCommit
+        let isNoneMet = names.count == Set(faults).count
         return MissedFaults(
             faults: names, reason: reasons.joined(separator: "; "), areRequired: areRequired || isNoneMet)
     }

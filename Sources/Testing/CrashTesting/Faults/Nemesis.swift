@@ -78,7 +78,7 @@ final class Nemesis {
             try await workload.start()
             // A service that is slow to start must not use up the time for faults.
             let limit = max(settings.duration, workload.settings.grace, settings.limit(promised: .zero))
-            if await workload.waitUntilActive(within: limit) { begin = test.now }
+            if await workload.waitForFirstRequest(within: limit, test.progress) { begin = test.now }
         }
         let minimum = settings.minimum ?? CrashTestMinimum(faults: 0, commands: 0)
         for stepsDone in 0... {
@@ -112,12 +112,15 @@ final class Nemesis {
         record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
         for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
         var activity = await test.workload?.activity()
+        let evidence = await test.workload?.evidence()
         // A fault that is interrupted belongs into the report too.
         do { try await cause(step) } catch  where Task.isCancelled {}
         guard record.hasHappened else { return }
         // Only the restarted server can show that it has survived.
         if step.fault == .workload, settings.isTest { activity = await test.workload?.activity() }
-        if let activity, record.isWhole { await test.workload?.note(step.fault, after: activity) }
+        if let activity, let evidence, record.isWhole {
+            await test.workload?.note(step.fault, after: activity, evidence)
+        }
         record.endedAt = max(record.endedAt, test.now)
         record.restartedAt = min(record.restartedAt, test.now)
         report.records.append(record)
@@ -146,7 +149,9 @@ final class Nemesis {
         case .answers: try await dropAnswers(step)
         case .workload: try await killWorkload(step)
         case .errors: try await answerWithErrors(step)
-        case .withhold: try await withholdAnswers(step)
+        // A test often begins by setting up data for its server, with a client that does not retry.
+        case .doubt: try await withholdAnswers(step, .doubting(onlyServer: settings.workload?.server != nil))
+        case .withhold: try await withholdAnswers(step, .withholding)
         case .lag: try await letFallBehind(step)
         case .away: await keepAway(step)
         case .reads: try await failReads()

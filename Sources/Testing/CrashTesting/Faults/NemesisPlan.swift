@@ -55,17 +55,19 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     case away
     /// Repeated HTTP reads of entities get 503 through all their retries, for as long as `withhold`.
     case reads
+    /// Some HTTP commands commit, and get 504 through all their retries, but not for as long as clients try by default.
+    case doubt
 
     /// The defaults of `--test`. A correct service survives each.
-    package static let ofTests: [Fault] = [.errors, .workload, .lag, .killall, .kill, .withhold, .away, .reads]
+    package static let ofTests: [Fault] = [.doubt, .errors, .workload, .lag, .killall, .kill, .withhold, .away, .reads]
 
     /// Whether only `--test` has it.
-    package var needsTest: Bool { [.errors, .withhold, .lag, .away, .reads].contains(self) }
+    package var needsTest: Bool { [.doubt, .errors, .withhold, .lag, .away, .reads].contains(self) }
 
-    var needsHTTPCommands: Bool { [.answers, .errors, .withhold].contains(self) }
+    var needsHTTPCommands: Bool { [.answers, .doubt, .errors, .withhold].contains(self) }
 
-    /// Whether it can keep a caller waiting for half a minute or more.
-    var isLong: Bool { [.withhold, .away, .reads].contains(self) }
+    /// Whether it can keep a caller waiting for 20 seconds or more.
+    var isLong: Bool { [.doubt, .withhold, .away, .reads].contains(self) }
 
     /// Whether the nodes reach each other through a relay for it.
     package var needsRelay: Bool { self == .cut || self == .delay || self == .lag }
@@ -121,7 +123,7 @@ struct NemesisPlan {
             case .terminate, .point, .flip, .old, .twice, .reader, .locker, .gone, .trap, .loop, .lag, .away: 1
             case .clock, .upgrade: Int.random(in: 1...settings.nodes, using: &generator)
             case .full: Int.random(in: 0..<3, using: &generator) == 0 ? settings.nodes : 1
-            case .killall, .delay, .answers, .errors, .withhold, .reads: settings.nodes
+            case .killall, .delay, .answers, .doubt, .errors, .withhold, .reads: settings.nodes
             case .workload: 0
             }
         let victims = Array(Array(0..<settings.nodes).shuffled(using: &generator).prefix(count))
@@ -142,7 +144,7 @@ struct NemesisPlan {
 
     /// A test's faults in their usual order: those that find most, the others, and those that stop callers for long.
     static func firstRound(of faults: [Fault]) -> [Fault] {
-        let first: [Fault] = [.errors, .answers, .workload, .lag, .killall]
+        let first: [Fault] = [.doubt, .errors, .answers, .workload, .lag, .killall]
         let others = Fault.allCases.filter { !first.contains($0) && !$0.isLong }
         return (first + others + [.withhold, .away, .reads]).filter(faults.contains)
     }
@@ -152,6 +154,7 @@ struct NemesisPlan {
         let seconds: Int64 =
             switch fault {
             case .withhold, .reads: AnswerFaults.withholdTime.components.seconds
+            case .doubt: AnswerFaults.doubtTime.components.seconds
             case .workload: 8 + 2 * pauseSeconds
             default: (down(fault).upperBound + 999) / 1_000
             }
@@ -174,7 +177,7 @@ struct NemesisPlan {
         case .workload: 0...500
         case .errors: 4_000...4_000
         // The time in which its commands are chosen.
-        case .withhold: 2_000...2_000
+        case .doubt, .withhold: 2_000...2_000
         // Callers need some of it to find the new owners.
         case .lag: 5_000...5_000
         // The proxy decides when it ends.
@@ -202,12 +205,11 @@ struct NemesisPlan {
         if remaining.isEmpty {
             round += 1
             remaining = Self.firstRound(of: settings.faults)
-            let short = remaining.count { !$0.isLong }
-            if round > 0 { remaining[..<short].shuffle(using: &generator) }
-            // Even a short test must meet a commit that never gets a response. One that has to meet every fault
-            // needs less time with the long ones last.
-            if round == 0, settings.workload?.requiresAllFaults == false, remaining.contains(.withhold) {
-                remaining = [.withhold] + remaining.filter { $0 != .withhold }
+            if round > 0 {
+                // `doubt` is for tests that end before `withhold`, which includes its case.
+                if remaining.contains(.withhold) { remaining.removeAll { $0 == .doubt } }
+                let short = remaining.count { !$0.isLong }
+                remaining[..<short].shuffle(using: &generator)
             }
         }
         return remaining.removeFirst()

@@ -19,6 +19,8 @@ actor Fleet {
     nonisolated let httpPorts: [Int]
     /// Further ports for a test's server, so that the proxy can tell its requests from the test's.
     nonisolated let serverPorts: [Int]
+    /// The same for the nodes' `addresses`.
+    nonisolated let serverAddresses: [String]
     /// Listens on those ports, if the run has a workload or drops answers.
     nonisolated let proxy: HTTPProxy?
     /// Connects the nodes, if the run has network faults.
@@ -74,10 +76,13 @@ actor Fleet {
         self.httpPorts = proxyPorts ?? httpPorts
         let serverPorts = settings.workload?.server == nil ? [] : try FreePorts.pick(settings.nodes)
         self.serverPorts = serverPorts
+        let nativePorts = serverPorts.isEmpty ? [] : try FreePorts.pick(settings.nodes)
+        serverAddresses = nativePorts.map { "127.0.0.1:\($0)" }
         proxy = try proxyPorts.map {
             try HTTPProxy(
-                targets: httpPorts, ports: $0, serverPorts: serverPorts, queries: settings.workload?.queries ?? [:],
-                seed: settings.seed)
+                targets: httpPorts, ports: $0, serverPorts: serverPorts,
+                nativePorts: zip(known, nativePorts).map { (target: $0, port: $1) },
+                queries: settings.workload?.queries ?? [:], seed: settings.seed)
         }
         launches = ports.enumerated().map { position, port in
             let name = nodeName(position)

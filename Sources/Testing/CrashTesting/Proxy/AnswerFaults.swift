@@ -32,29 +32,33 @@ struct AnswerFaults: Sendable {
         /// The fault `errors`.
         case errors
         /// Chooses the commands of the fault `withhold`, which stay withheld in later modes.
-        case withholding(onlyServer: Bool)
+        case withholding
+        /// The same for the fault `doubt`.
+        case doubting(onlyServer: Bool)
         /// The server's commands get no answer, and their connections break when the stall is over.
         case stalling(afterCommit: Bool)
 
         /// Whether it begins a fault that takes only one command of each caller.
         var stopsCallers: Bool {
             switch self {
-            case .withholding, .stalling: true
+            case .withholding, .doubting, .stalling: true
             case .none, .dropping, .errors: false
             }
         }
 
         var isOnlyForServer: Bool {
             switch self {
-            case .withholding(let onlyServer): onlyServer
+            case .doubting(let onlyServer): onlyServer
             case .stalling: true
-            case .none, .dropping, .errors: false
+            case .none, .dropping, .errors, .withholding: false
             }
         }
     }
 
     /// Longer than the 30 seconds for which clients retry by default.
     static let withholdTime = Duration.seconds(35)
+    /// Shorter than those 30 seconds, so that a short test can leave its retries to the client.
+    static let doubtTime = Duration.seconds(20)
     /// Most retries pass, so that callers get on to their next commands.
     private static let errors: [AnswerFault?] = [
         .unknownAfterCommit, nil, .unavailable, nil, .unknownBeforeCommit, nil, .brokenBeforeCommit, nil,
@@ -126,7 +130,8 @@ struct AnswerFaults: Sendable {
     private var failedReads: Set<Substring> = []
     /// Varies the first error, as many entities get only one command.
     private var errorsStarted = 0
-    private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64)] = [:]
+    /// `isCounted` is false for `doubt`, which is too short to count as a response of `withhold`.
+    private var withheld: [ProxiedCommand: (fault: AnswerFault, until: Int64, isCounted: Bool)] = [:]
     /// For the whole run.
     private var subjects: [Subject: Sent] = [:]
     /// The answers of `withhold` to each family of entities, for the whole run.
@@ -216,13 +221,15 @@ struct AnswerFaults: Sendable {
             let turn = turns[subject] ?? Self.errorStarts[errorsStarted % Self.errorStarts.count]
             if turns.updateValue(turn + 1, forKey: subject) == nil { errorsStarted += 1 }
             return Self.errors[turn % Self.errors.count].map { [position: $0] } ?? [:]
-        case .withholding:
+        case .withholding, .doubting:
             let turn = turns[subject] ?? 0
             guard turn < Self.withholdings.count, turn > 0 || turns.count < Self.entitiesMax else { return [:] }
             turns[subject] = turn + 1
-            let fault = rarestWithholding(of: subject)
-            count(fault, of: subject, by: 1)
-            if command.key != nil { withheld[command] = (fault, now + Self.withholdTime.nanoseconds) }
+            let isCounted = mode == .withholding
+            let fault = isCounted ? rarestWithholding(of: subject) : .unknownAfterCommit
+            if isCounted { count(fault, of: subject, by: 1) }
+            let time = isCounted ? Self.withholdTime : Self.doubtTime
+            if command.key != nil { withheld[command] = (fault, now + time.nanoseconds, isCounted) }
             return [position: fault]
         }
     }
@@ -233,10 +240,10 @@ struct AnswerFaults: Sendable {
     /// meet the other responses.
     mutating func noteRefusal(of request: ProxiedRequest, at position: Int) {
         guard let command = request.commands[position], let subject = Subject(request),
-            withheld.removeValue(forKey: command) != nil, !isWithholdingCommit
+            let refused = withheld.removeValue(forKey: command), !isWithholdingCommit
         else { return }
         turns[subject]? -= 1
-        count(.unknownAfterCommit, of: subject, by: -1)
+        if refused.isCounted { count(.unknownAfterCommit, of: subject, by: -1) }
     }
 
     var isWithholdingCommit: Bool { withheld.values.contains { $0.fault.followsCommit } }

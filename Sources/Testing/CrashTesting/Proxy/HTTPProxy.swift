@@ -4,12 +4,16 @@ import Synchronization
 
 /// Stands in front of each node's HTTP port. It records requests and receipts, and can fail commands.
 ///
-/// Other bytes pass unchanged. While a node is down, its port refuses connections.
+/// Other bytes pass unchanged. While a node is down, its port refuses connections. A test's server also reaches the
+/// cluster ports through the proxy, which only notes that it has connected.
 final class HTTPProxy: Sendable {
     struct Record: Sendable {
         var calls = 0
         /// Those of a test's server.
         var serverCalls = 0
+        var hasNativeServer = false
+        /// Those of the server if the run has one, and else all.
+        var responses = Evidence.Responses()
         var timeline = Timeline()
         /// Also those of dropped answers.
         var receipts = Receipts()
@@ -53,27 +57,32 @@ final class HTTPProxy: Sendable {
 
     /// The names of each kind's queries.
     let queries: [String: [String]]
+    private let hasServer: Bool
     private let state: Mutex<State>
     private let hasEnded = Atomic(false)
 
     /// Starts at once.
-    /// - Parameter targets: the nodes' HTTP ports.
-    init(targets: [Int], ports: [Int], serverPorts: [Int], queries: [String: [String]], seed: UInt64) throws(ChildError)
-    {
+    /// - Parameters:
+    ///   - targets: the nodes' HTTP ports.
+    ///   - nativePorts: the ports on which the server reaches each cluster port.
+    init(
+        targets: [Int], ports: [Int], serverPorts: [Int], nativePorts: [(target: Int, port: Int)] = [],
+        queries: [String: [String]], seed: UInt64
+    ) throws(ChildError) {
         self.queries = queries
+        hasServer = !serverPorts.isEmpty
         state = Mutex(State(faults: AnswerFaults(seed: seed)))
         signal(SIGPIPE, SIG_IGN)
-        for (target, port) in Array(zip(targets, ports)) + zip(targets, serverPorts) {
-            let listener = try Sockets.listen(port, backlog: Self.backlog)
-            Thread.detachNewThread {
-                self.accept(on: port, listener, for: target, isOfServer: serverPorts.contains(port))
-            }
-        }
+        for (target, port) in zip(targets, ports) { try listen(on: port, for: target, of: .test) }
+        for (target, port) in zip(targets, serverPorts) { try listen(on: port, for: target, of: .server) }
+        for (target, port) in nativePorts { try listen(on: port, for: target, of: .nativeServer) }
     }
 
     var record: Record { state.withLock { $0.record } }
     var callCount: Int { state.withLock { $0.record.calls } }
     var serverCallCount: Int { state.withLock { $0.record.serverCalls } }
+    var hasNativeServer: Bool { state.withLock { $0.record.hasNativeServer } }
+    var responses: Evidence.Responses { state.withLock { $0.record.responses } }
     var answersDropped: Int { state.withLock { $0.record.answersDropped } }
     var injected: [AnswerFault: Int] { state.withLock { $0.record.injected } }
     var isOver: Bool { hasEnded.load(ordering: .relaxed) }
@@ -99,10 +108,22 @@ final class HTTPProxy: Sendable {
         }
     }
 
-    /// - Returns: whether the fault `answers` drops this one.
-    func noteReceipts(in answer: HTTPMessage) -> Bool {
+    /// Notes what the node has responded, whether or not the caller gets it.
+    /// - Returns: whether the fault `answers` drops this response.
+    func note(_ answer: HTTPMessage, with results: [Int: ProxiedRequest.Result], to request: ProxiedRequest) -> Bool {
         let receipts = Receipts.find(in: answer.body)
         return state.withLock { state in
+            if request.isOfServer == hasServer, !request.message.isProbe {
+                // A replay is the first news of a commit if the node was killed before it could respond.
+                let isNews = !receipts.allSatisfy(state.record.receipts.contains)
+                let commits = results.filter { request.commands[$0.key] != nil && $0.value.isCommitted }.values
+                let statuses = results.isEmpty ? [answer.status] : results.values.map(\.status)
+                if commits.contains(where: { isNews || !$0.isReplayed }) {
+                    state.record.responses.commits += 1
+                } else if statuses.contains(where: { $0 < 300 || $0 == 422 || Rejections.routine.contains($0) }) {
+                    state.record.responses.withoutEffect += 1
+                }
+            }
             for receipt in receipts { state.record.receipts.insert(receipt) }
             guard !receipts.isEmpty, state.faults.mode == .dropping else { return false }
             state.record.answersDropped += 1
@@ -139,7 +160,14 @@ final class HTTPProxy: Sendable {
     /// How often a thread looks for the end, and for a node that is back.
     private static let tickMilliseconds: Int32 = 10
 
-    private func accept(on port: Int, _ first: Int32, for target: Int, isOfServer: Bool) {
+    private enum Party { case test, server, nativeServer }
+
+    private func listen(on port: Int, for target: Int, of party: Party) throws(ChildError) {
+        let listener = try Sockets.listen(port, backlog: Self.backlog)
+        Thread.detachNewThread { self.accept(on: port, listener, for: target, of: party) }
+    }
+
+    private func accept(on port: Int, _ first: Int32, for target: Int, of party: Party) {
         var listener: Int32? = first
         while !isOver {
             guard let open = listener else {
@@ -157,8 +185,10 @@ final class HTTPProxy: Sendable {
                 continue
             }
             if let node = connect(target) {
+                if party == .nativeServer { state.withLock { $0.record.hasNativeServer = true } }
                 Thread.detachNewThread {
-                    ProxyConnection(self, caller: caller, node: node, isOfServer: isOfServer).run()
+                    ProxyConnection(self, caller: caller, node: node, isOfServer: party != .test)
+                        .run(isHTTP: party != .nativeServer)
                 }
             } else {
                 Sockets.reset(caller)

@@ -27,8 +27,9 @@ final class ProxyConnection {
         self.node = node
     }
 
-    func run() {
+    func run(isHTTP: Bool) {
         do throws(HTTPReader.Stop) {
+            guard isHTTP else { throw .unreadable }
             while try passRequest() {}
         } catch {
             if error == .unreadable { passAllUnread() }
@@ -57,7 +58,7 @@ final class ProxyConnection {
             guard let status = results[position]?.status, (400..<500).contains(status) else { continue }
             proxy.changeFaults { $0.noteRefusal(of: request, at: position) }
         }
-        if proxy.noteReceipts(in: answer) { faults = [0: .brokenAfterCommit] }
+        if proxy.note(answer, with: results, to: request) { faults = [0: .brokenAfterCommit] }
         if let fault = faults.values.first, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: results, faults: faults))
             return fail(request, with: fault)
@@ -106,6 +107,7 @@ final class ProxyConnection {
         if request.method == "HEAD" || answer.status == 204 || answer.status == 304 { return answer }
         // An event stream has no end to wait for.
         guard answer["content-length"] != nil else {
+            if let request = open?.request { _ = proxy.note(answer, with: [:], to: request) }
             record(HTTPProxy.Ending(results: [:], status: answer.status))
             throw .unreadable
         }

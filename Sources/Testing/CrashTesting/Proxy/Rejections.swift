@@ -11,8 +11,7 @@ struct Rejections: Sendable {
 
         var summary: String { "\(count) × \(status) \(code)" }
 
-        /// Correct services also get these: for a missing entity, a trimmed position, or a changed revision.
-        var isRoutine: Bool { [404, 410, 412].contains(status) }
+        var isRoutine: Bool { Rejections.routine.contains(status) }
     }
 
     struct Example: Encodable, Sendable {
@@ -23,6 +22,9 @@ struct Rejections: Sendable {
 
         var text: String { "\(RunClock.timeOfDay(in: sentAt)) \(request)" + (key.map { ", key \($0)" } ?? "") }
     }
+
+    /// Correct services also get these: for a missing entity, a trimmed position, or a changed revision.
+    static let routine = [404, 410, 412]
 
     /// Bounded by the number of a node's error codes.
     private var byCode: [String: Group] = [:]

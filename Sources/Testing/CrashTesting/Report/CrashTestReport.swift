@@ -24,6 +24,7 @@ package struct CrashTestReport: Encodable, Sendable {
     var answersDropped: Int?
     /// The longest time from an answer to the next one, or to the workload's end.
     var longestGapMilliseconds: Int64?
+    private(set) var serviceLeft: ServiceLeft?
     /// Nil for the built-in callers.
     var workload: WorkloadReport?
     /// With a workload, what has failed: `test` or `workload`, `server`, `journals`, `check`, `tool` or `coverage`.
@@ -77,7 +78,7 @@ package struct CrashTestReport: Encodable, Sendable {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
         case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, readsSpared
-        case toolFailure, likelyCause
+        case toolFailure, likelyCause, serviceLeft
         case isInterrupted, transfersAcknowledged, transfersRefused
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
         case entitiesJudged, replicasCompared, entriesCompared, flips, notes, findings, pointsReached, findingsCount,
@@ -87,6 +88,7 @@ package struct CrashTestReport: Encodable, Sendable {
     /// Judges the run, once all findings are in.
     mutating func conclude() {
         longestGapMilliseconds = timeline.longestGap.map { ($0.upperBound - $0.lowerBound) / 1_000_000 }
+        serviceLeft = ServiceLeft(of: timeline, during: records, until: Int64(seconds * 1e9))
         if workload != nil { failed = workloadFailures.map(\.part) }
         passed = findingsCount == 0 && workloadFailures.isEmpty && !isInterrupted && workload?.run.passed != false
         likelyCause = LikelyCause(of: self)
@@ -128,6 +130,7 @@ package struct CrashTestReport: Encodable, Sendable {
             let place = timeline.isLongestGapAtEnd ? "from the last response to the end" : "between two responses"
             rows.append(ReportRow("longest gap", "\(gap) ms \(place)"))
         }
+        if let serviceLeft { rows.append(ReportRow("service left", serviceLeft.lines)) }
         rows += workload.map(trafficRows(of:)) ?? counterRows
         if flips.made > 0 {
             let found = "\(flips.refused) refused at start, \(flips.verified) found by verification"

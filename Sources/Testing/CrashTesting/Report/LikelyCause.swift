@@ -11,9 +11,21 @@ struct LikelyCause: Encodable, Sendable {
         if let finding = report.findings.first {
             observation = "Holdfast itself has failed: \(finding)."
             advice = "Please report this, with the journals and logs of the run."
-        } else if let server = workload.server, server.isJudged, !server.passed {
+        } else if let server = workload.server, server.isJudged, !server.passed, !workload.isServerSilent {
             observation = "The server did not last: \(server.ending)."
             advice = "Its output is in server.log."
+        } else if !workload.hasSentAnything {
+            let commands = workload.server == nil ? "\(workload.name)" : "server or the test"
+            observation =
+                "No HTTP request and no command has reached the cluster, so the \(commands) may not have started."
+            advice =
+                "Read the output below. Your commands run in /bin/sh, and must take the cluster's addresses from "
+                + "HOLDFAST_URLS or HOLDFAST_CONNECT."
+        } else if workload.isServerSilent {
+            observation = "The server has sent no request to the test's cluster."
+            advice =
+                "It must take the cluster's addresses from HOLDFAST_URLS or HOLDFAST_CONNECT, and the test must call "
+                + "it. Check that no file, such as .env, overrides those variables. Its output is in server.log."
         } else if let rejected = workload.rejected.first(where: { !$0.isRoutine }) {
             observation = "Requests were rejected with \(rejected.summary). The first was \(rejected.example.text)."
             advice =

@@ -149,7 +149,7 @@ package struct ReportPage {
         .label { fill: #fff; font-size: 11px; pointer-events: none; }
         .lane { fill: var(--faint); } .gap { fill: #e6a70033; }
         .fault { fill: #66707c; rx: 3px; } .kill, .killall, .workload { fill: #b5382f; }
-        .pause, .cut, .lag, .away { fill: #a8650b; } .answers, .errors, .withhold, .reads { fill: #7a52b3; }
+        .pause, .cut, .lag, .away { fill: #a8650b; } .answers, .doubt, .errors, .withhold, .reads { fill: #7a52b3; }
         .answered { fill: #2f76c4; } .lost { fill: #d9483b; } .slowest { fill: #e08a1e; }
 
         """

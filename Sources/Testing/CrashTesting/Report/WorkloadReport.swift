@@ -14,8 +14,13 @@ struct WorkloadReport: Encodable, Sendable {
     var receipts: Int
     var receiptsTrimmed = 0
     var areJournalsChecked = false
-    /// Whether it has sent something during or after a fault.
+    /// Whether it has had a command applied, a read or a refusal during or after a fault.
     var hasMetFault = true
+    /// The faults during and after which no command took effect, or with a server none of the server's.
+    var faultsWithoutEffect: [String] = []
+    /// Whether an HTTP request or a command has reached the cluster.
+    var hasSentAnything = true
+    var isServerSilent = false
     var commands = 0
     /// How many attempts of commands the proxy has failed, by `AnswerFault`.
     var failedOnPurpose: [String: Int] = [:]
@@ -40,8 +45,9 @@ extension CrashTestReport {
         }
         add("check", workload.check)
         if let toolFailure { failures.append(("tool", toolFailure)) }
-        // A test that has failed is short for that reason.
-        let isWhole = workload.areJournalsChecked && (workload.run.passed || !workload.isTest)
+        // A test that has failed is short for that reason, and a silent server explains every missed fault.
+        let isWhole =
+            workload.areJournalsChecked && (workload.run.passed || !workload.isTest) && !workload.isServerSilent
         if isWhole, let gap = gapInCoverage(of: workload) { failures.append(("coverage", gap)) }
         return failures
     }
@@ -53,7 +59,7 @@ extension CrashTestReport {
         if let missed, missed.areRequired { return missed.reason }
         if faults.isEmpty { return "no fault happened. Let the workload run longer, or raise --pace or --seconds" }
         return workload.hasMetFault
-            ? nil : "the workload sent nothing once the faults had begun. Let it send for longer"
+            ? nil : "no request of the workload succeeded once the faults had begun. Let it send for longer"
     }
 
     func verdict(of workload: WorkloadReport) -> String {
@@ -81,6 +87,11 @@ extension CrashTestReport {
             texts.append("not judged: the workload, which was cut off. Use --test to judge it")
         }
         if let missed { texts.append("not tested: \(missed.names)") }
+        if let workload, !workload.faultsWithoutEffect.isEmpty {
+            let commands = workload.server == nil ? "command" : "command of the server"
+            let names = workload.faultsWithoutEffect.joined(separator: ", ")
+            texts.append("not tested, as no \(commands) took effect: \(names)")
+        }
         if let first = partlyWithheld.first {
             let more = partlyWithheld.count > 1 ? " and \(partlyWithheld.count - 1) more" : ""
             texts.append("not fully tested: withhold for \(first)\(more)")
@@ -101,8 +112,9 @@ extension CrashTestReport {
         let requests = "\(operations) answered, \(workload.requestsFailed) failed, not counting refused connections"
         var rows = [ReportRow("HTTP requests", requests)]
         if !workload.failedOnPurpose.isEmpty { rows.append(ReportRow("injected", text(workload.failedOnPurpose))) }
-        if passed, faults[Fault.withhold.rawValue] != nil || faults[Fault.reads.rawValue] != nil {
-            let seconds = AnswerFaults.withholdTime.components.seconds
+        let hasWithheld = faults[Fault.withhold.rawValue] != nil || faults[Fault.reads.rawValue] != nil
+        if passed, hasWithheld || faults[Fault.doubt.rawValue] != nil {
+            let seconds = (hasWithheld ? AnswerFaults.withholdTime : AnswerFaults.doubtTime).components.seconds
             let limits = [
                 "requests failed for at most \(seconds) s, so a client with a longer timeout has never given up.",
                 "A test that repeats a call sooner may have repaired an error.",

@@ -6,7 +6,8 @@ package struct ShellLoad: CrashLoad {
     /// Waiting for expiries would reset the counters that the check reads.
     package let waitsForWork = false
     private var result: CommandResult?
-    private var hasMetFault = false
+    private var hasSentAnything = false
+    private var outcomes: [Fault: Evidence.Outcome] = [:]
     private var record = HTTPProxy.Record()
 
     package init() {}
@@ -29,7 +30,8 @@ package struct ShellLoad: CrashLoad {
         }
         record = test.fleet.proxy?.record ?? record
         record.timeline.end(at: test.clock.time(of: await workload.endedAt ?? .now))
-        hasMetFault = await !workload.faultsMet().isEmpty
+        hasSentAnything = await workload.hasSentAnything()
+        outcomes = await workload.faultOutcomes()
     }
 
     package func readAll(in test: CrashTest) async {}
@@ -41,7 +43,12 @@ package struct ShellLoad: CrashLoad {
         report.operationsPerSecond = report.seconds > 0 ? Double(report.operations) / report.seconds : 0
         var part = WorkloadReport(
             command: workload.settings.command, isTest: workload.settings.isTest, run: result,
-            requestsFailed: record.calls - report.operations, receipts: record.receipts.count, hasMetFault: hasMetFault)
+            requestsFailed: record.calls - report.operations, receipts: record.receipts.count,
+            hasMetFault: outcomes.values.contains { $0 != .nothing })
+        part.hasSentAnything = hasSentAnything
+        // The missed faults of a test are listed already.
+        let untested: [Evidence.Outcome] = part.isTest ? [.onlyReadsOrRefusals] : [.onlyReadsOrRefusals, .nothing]
+        part.faultsWithoutEffect = outcomes.filter { untested.contains($0.value) }.keys.map(\.rawValue).sorted()
         for (fault, count) in record.injected { part.failedOnPurpose[fault.rawValue] = count }
         if !test.isAbandoned, let journals = await proof(of: folders, in: test) {
             test.fail(journals.findings)
@@ -60,7 +67,8 @@ package struct ShellLoad: CrashLoad {
                 part.check = await workload.check(command)
             }
         }
-        part.server = await workload.stopServer()
+        part.server = await workload.stopServer(hasTestPassed: result.passed && !test.isAbandoned)
+        part.isServerSilent = await workload.isServerSilent
         // The server may have repeated some since the test's end.
         let latest = test.fleet.proxy?.record ?? record
         part.unanswered = UnansweredReport(latest.unanswered, folders: folders)

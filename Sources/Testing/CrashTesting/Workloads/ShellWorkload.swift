@@ -39,9 +39,12 @@ actor ShellWorkload {
     /// When the command ended, or was told to.
     private(set) var endedAt: ContinuousClock.Instant?
     private(set) var isTestCutOff = false
+    /// Whether the server has run until the end without contacting the cluster.
+    private(set) var isServerSilent = false
     private var activityAtStart = Activity()
+    private var activityAtFirstStart: Activity?
     /// Just before each fault's first time.
-    private var activityAtFault: [Fault: Activity] = [:]
+    private var atFault: [Fault: (activity: Activity, evidence: Evidence)] = [:]
 
     init(_ settings: WorkloadSettings, in run: CrashTestSettings, fleet: Fleet) {
         self.settings = settings
@@ -66,8 +69,9 @@ actor ShellWorkload {
     /// Starts what does not run: all at first, and later what a fault has killed.
     func start() async throws(ChildError) {
         activityAtStart = await activity()
+        activityAtFirstStart = activityAtFirstStart ?? activityAtStart
         if server == nil, let command = settings.server {
-            server = try begin(command, log: "server.log", ports: fleet.serverPorts)
+            server = try begin(command, log: "server.log", isServer: true)
         }
         guard job == nil else { return }
         job = try begin(settings.command, log: log)
@@ -104,13 +108,51 @@ actor ShellWorkload {
         }
     }
 
-    func note(_ fault: Fault, after activity: Activity) { activityAtFault[fault] = activityAtFault[fault] ?? activity }
+    /// The same after the first start. A command that fails to start need not exit, so this says what it waits for.
+    @discardableResult
+    func waitForFirstRequest(within limit: Duration, _ progress: @Sendable (String) -> Void) async -> Bool {
+        let start = ContinuousClock.now
+        var rest: Duration { start + limit - .now }
+        while await !waitUntilActive(within: min(Self.noticeInterval, rest)) {
+            guard rest > .zero, !Task.isCancelled else { return false }
+            progress(
+                "no HTTP request and no command has reached the cluster in \((.now - start).components.seconds) s. "
+                    + "The faults begin with the first one that is sent to HOLDFAST_URLS or HOLDFAST_CONNECT")
+            for name in (settings.server == nil ? [] : ["server.log"]) + [log] {
+                let lines = Self.lastLines(of: "\(run.folder)/\(name)").suffix(3)
+                for line in lines.isEmpty ? ["(no output)"] : lines { progress("  \(name): \(line)") }
+            }
+        }
+        return true
+    }
 
-    /// The faults during or after which it has sent something.
-    func faultsMet() async -> Set<Fault> {
-        var met: Set<Fault> = []
-        for (fault, before) in activityAtFault where await isActive(since: before) { met.insert(fault) }
-        return met
+    private static let noticeInterval = Duration.seconds(5)
+
+    func hasSentAnything() async -> Bool { await isActive(since: activityAtFirstStart ?? activityAtStart) }
+
+    func evidence() async -> Evidence {
+        var evidence = Evidence(countsAllCommands: settings.server == nil || fleet.proxy?.hasNativeServer == true)
+        for folder in await fleet.folders {
+            guard let scan = try? JournalScan(folder: folder) else { continue }
+            evidence.positions.commands += (try? scan.lastCommandPosition()) ?? 0
+            evidence.positions.effects += (try? scan.lastCommandPosition(withEffect: true)) ?? 0
+        }
+        evidence.responses = fleet.proxy?.responses ?? evidence.responses
+        return evidence
+    }
+
+    func note(_ fault: Fault, after activity: Activity, _ evidence: Evidence) {
+        atFault[fault] = atFault[fault] ?? (activity, evidence)
+    }
+
+    /// The faults during or after which anything was sent, each with what came of that.
+    func faultOutcomes() async -> [Fault: Evidence.Outcome] {
+        let now = await evidence()
+        var outcomes: [Fault: Evidence.Outcome] = [:]
+        for (fault, before) in atFault where await isActive(since: before.activity) {
+            outcomes[fault] = now.outcome(since: before.evidence)
+        }
+        return outcomes
     }
 
     // MARK: Verdicts
@@ -172,22 +214,28 @@ actor ShellWorkload {
     }
 
     /// Nil if there is no server.
-    func stopServer() async -> CommandResult? {
+    /// - Parameter hasTestPassed: if not, the server may have had no reason to contact the cluster.
+    func stopServer(hasTestPassed: Bool) async -> CommandResult? {
         guard settings.server != nil else { return nil }
         guard let server else { return result(nil, "it was not running", log: "server.log") }
         let exit = server.exit
         _ = await stop(server)
-        guard let exit else { return result(true, "it ran until the end", log: "server.log") }
+        guard let exit else {
+            isServerSilent = fleet.proxy?.serverCallCount == 0 && fleet.proxy?.hasNativeServer == false
+            guard isServerSilent else { return result(true, "it ran until the end", log: "server.log") }
+            return result(hasTestPassed ? false : nil, "it sent no request to the test's cluster", log: "server.log")
+        }
         let advice = exit == .code(0) ? ". It must stay in the foreground" : ""
         return result(false, "it ended by itself with \(exit)\(advice)", log: "server.log")
     }
 
     // MARK: Processes
 
-    private func begin(_ command: String, log: String, ports: [Int]? = nil) throws(ChildError) -> ShellJob {
+    private func begin(_ command: String, log: String, isServer: Bool = false) throws(ChildError) -> ShellJob {
+        let ports = isServer ? fleet.serverPorts : fleet.httpPorts
         let environment = [
-            "HOLDFAST_URLS": (ports ?? fleet.httpPorts).map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
-            "HOLDFAST_CONNECT": fleet.addresses.joined(separator: ","),
+            "HOLDFAST_URLS": ports.map { "http://127.0.0.1:\($0)" }.joined(separator: ","),
+            "HOLDFAST_CONNECT": (isServer ? fleet.serverAddresses : fleet.addresses).joined(separator: ","),
             // The user's certificates are for another cluster. An empty variable counts as not set.
             "HOLDFAST_TLS_CA": "", "HOLDFAST_TLS_CERTIFICATE": "", "HOLDFAST_TLS_KEY": "",
         ]
