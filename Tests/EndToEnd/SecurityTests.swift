@@ -180,7 +180,10 @@ extension EndToEnd {
                 try await refuses(keys.arguments("node9"), saying: "node9.pem cannot be read")
                 try await refuses(
                     Array(good[..<5]) + ["\(keys.folder)/node2.key"], saying: "does not belong to the certificate")
+                // As on a file system that ignores case, where the file exists already.
+                try? FileManager.default.linkItem(atPath: keys.folder + "/ca.pem", toPath: keys.folder + "/CA.pem")
                 for (arguments, word) in [
+                    (["client", "CA", "--replace"], "is the CA's certificate"),
                     (["ca"], "is there already"),
                     (["node", "node4", "--host", "a:7400"], "a port or brackets are no part"),
                     (["node", "a/b", "--host", "a"], "cannot be the name"), (["client", "x", "--days", "0"], "--days"),

@@ -138,6 +138,11 @@ struct CertificateFolder {
         guard FileManager.default.fileExists(atPath: file(Self.authority, "pem")) else {
             throw noAuthority(file(Self.authority, "pem"))
         }
+        guard !FileManager.default.contentsEqual(atPath: file(name, "pem"), andPath: file(Self.authority, "pem")) else {
+            throw .usage(
+                "\(file(name, "pem")) is the CA's certificate, as on a file system that ignores case; choose another name"
+            )
+        }
         // With a lock, as two commands could otherwise mix their keys and certificates.
         return try FileLock.holding(path) { () throws(CommandFailure) in
             try checkAbsent(name, isReplaced)

@@ -16,6 +16,8 @@ final class Connection {
     private(set) var isOpen = true
     /// The file methods that `FreeSpace` replaced.
     private let methods: UnsafeMutableRawPointer?
+    /// The library's default for `SQLITE_FCNTL_PERSIST_WAL`.
+    private var persistsByDefault: Int32 = -1
 
     /// Turns off SQLite's memory statistics before the first connection: their global mutex makes threads wait for each
     /// other at every allocation.
@@ -43,17 +45,41 @@ final class Connection {
         handle = opened
         let isWriter = access == .readWrite || access == .create
         methods = isWriter ? Self.file(of: opened).flatMap(FreeSpace.wipe(whenWriting:)) : nil
-        // Apple's SQLite keeps an empty WAL by default.
+        // Apple's SQLite keeps an empty WAL by default, which must not stay beside a file that is then renamed.
+        sqlite3_file_control(opened, "main", SQLITE_FCNTL_PERSIST_WAL, &persistsByDefault)
         var leavesWAL: Int32 = 0
         sqlite3_file_control(opened, "main", SQLITE_FCNTL_PERSIST_WAL, &leavesWAL)
         // Closing must neither write nor fail: WAL checkpoints are made explicitly, by the writing connection alone.
         setKeepsWAL(true)
+        if access == .readOnly { provideSideFiles(vfs: vfs) }
+    }
+
+    /// Apple's SQLite does not create a missing WAL or WAL index for a read-only connection, whose statements then
+    /// fail. A writable connection creates the same empty files as other builds of SQLite do, and changes no data.
+    /// If that fails too, the caller's first statement reports it.
+    private func provideSideFiles(vfs: String?) {
+        let files = LocalFileSystem()
+        let read = "PRAGMA schema_version"
+        guard files.size(path) != nil, files.size(path + "-wal") == nil || files.size(path + "-shm") ?? 0 == 0,
+            sqlite3_exec(handle, read, nil, nil, nil) & 0xff == SQLITE_CANTOPEN,
+            let writer = try? Connection(path: path, access: .readWrite, vfs: vfs)
+        else { return }
+        sqlite3_exec(writer.handle, read, nil, nil, nil)
+        writer.close()
+    }
+
+    /// Lets a clean close leave an empty WAL if that is the library's default, as its `sqlite3 -readonly` needs one.
+    func leaveWALAsByDefault() {
+        guard isOpen else { return }
+        var persists = persistsByDefault
+        sqlite3_file_control(handle, "main", SQLITE_FCNTL_PERSIST_WAL, &persists)
     }
 
     /// How to open a journal for reading. One that was closed cleanly has no WAL, and may be in another user's folder
     /// or on a read-only disk. A running node always has a WAL.
     static func readingAccess(_ path: String, _ files: any FileSystem) -> Access {
-        files.size(path + "-wal") == nil && !files.isWritable(LocalFileSystem.parent(of: path)) ? .immutable : .readOnly
+        guard files.size(path + "-wal") == nil else { return .readOnly }
+        return files.isWritable(LocalFileSystem.parent(of: path)) && files.isWritable(path) ? .readOnly : .immutable
     }
 
     private static func immutableURI(_ path: String) -> String {

@@ -269,6 +269,7 @@ final class Writer: @unchecked Sendable {
     /// Returns why some of the data may not be on the disk; nil if all of it is.
     func close() -> JournalError? {
         copying.stop()
+        file.connection.leaveWALAsByDefault()
         do throws(JournalError) {
             try file.close()
             return nil

@@ -2,6 +2,7 @@ import ArgumentParser
 import Foundation
 import HoldfastDirectory
 package import HoldfastEntities
+import HoldfastJournal
 package import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -85,6 +86,8 @@ struct DemoCommand: AsyncParsableCommand {
         await nodes.stop()
         output.heading("What a journal holds")
         let path = "\(folder)/\(owner.name)/journal.db"
+        // Reading the journal creates its WAL if that is missing, without which Apple's `sqlite3 -readonly` fails.
+        try JournalReader(file: path).close()
         output.step("  sqlite3 -readonly \(path) 'SELECT * FROM events'", StepReport(step: "journal", path: path))
     }
 

@@ -31,6 +31,8 @@ extension JournalFile {
         let connection = try Connection(path: moved, access: .readWrite)
         defer { connection.close() }
         try wipeFreeSpace(connection)
+        // Apple's SQLite treats the renaming of an open database as an error.
+        connection.close()
         try files.rename(moved, to: path)
     }
 

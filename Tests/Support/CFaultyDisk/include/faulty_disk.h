@@ -74,3 +74,10 @@ bool faulty_disk_rewrite(faulty_disk *disk, const char *path, uint64_t size);
 void faulty_disk_put(faulty_disk *disk, const char *path, const uint8_t *bytes, size_t count);
 /// Replaces this disk's files by another one's current contents. Neither may have an open connection.
 void faulty_disk_copy(faulty_disk *disk, faulty_disk *from);
+
+/// Registers a VFS with two reported behaviours of the SQLite that Apple ships, and returns its name. Call it once.
+///
+/// - A read-only connection cannot open a database in WAL mode unless the files `-wal` and `-shm` exist
+///   (https://github.com/groue/GRDB.swift/issues/1258).
+/// - Both files stay when the last connection closes, unless that connection turns off `SQLITE_FCNTL_PERSIST_WAL`.
+const char *apple_sqlite_register(int is_default);
