@@ -66,6 +66,26 @@ import Testing
         }
     }
 
+    @Test(arguments: [
+        (#"{"kinds": ["counter", "ledger"], "tagged-kinds": ["ledger"], "seeds": "a:1, b:2"}"#, "json"),
+        ("kinds: [counter, ledger]\ntagged-kinds: [ledger]\nseeds: a:1,b:2", "yaml"),
+    ])
+    func `a file accepts a list in place of commas, and commas in place of a list`(text: String, form: String)
+        async throws
+    {
+        let settings = try await resolve(text, form: form).settings
+        #expect(settings.kinds == "counter,ledger" && settings.taggedKinds == "ledger")
+        #expect(settings.seeds == ["a:1", "b:2"])
+    }
+
+    @Test func `a node that listens on all addresses shows the one that it detects`() async throws {
+        let wildcard = #"{"data": "d", "insecure": true, "listen": "0.0.0.0:7411""#
+        let detected = try #require(try await resolve(wildcard + "}").detectedAddress())
+        #expect(detected.hasSuffix(":7411") && !detected.hasPrefix("0.0.0.0"))
+        #expect(try await resolve(wildcard + #", "advertise": "db1:7411"}"#).detectedAddress() == nil)
+        #expect(try await resolve(#"{"data": "d", "listen": "127.0.0.1:7411"}"#).detectedAddress() == nil)
+    }
+
     @Test func `a malformed or repeated retention of a kind is rejected`() async {
         for text in ["", "counter", "counter=", "=5", "counter=-1", "counter=1.5", "counter=1e13", "counter=1=2"] {
             await refuses("as in counter=10000") {
@@ -147,7 +167,8 @@ import Testing
     @Test(arguments: [
         "", "[]", "{", #"{"data": 7}"#, #"{"data": {"a": "b"}}"#, #"{"data": null}"#, #"{"log-level": "loud"}"#,
         #"{"data": "a", "data": "b"}"#,
-        #"{"shards": "three"}"#, #"{"shards": 1.5}"#, #"{"seeds": "a:1"}"#, #"{"seeds": [1]}"#, #"{"insecure": "yes"}"#,
+        #"{"shards": "three"}"#, #"{"shards": 1.5}"#, #"{"seeds": 1}"#, #"{"seeds": [1]}"#, #"{"insecure": "yes"}"#,
+        #"{"kinds": [1]}"#, #"{"data": ["a"]}"#,
     ])
     func `invalid JSON settings are refused, naming the file`(_ json: String) async {
         await refuses("the configuration file") { _ = try await settings(json) }

@@ -55,7 +55,8 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
             and variables override the file. The file is JSON or YAML, and you name it with `--config`. `node \
             --print-config` shows each value and where it came from. If a setting is a list, such as `seeds`, \
             repeat its singular option (`--seed`) for each item. In an environment variable, commas separate the \
-            items.
+            items. In the file, you can write any setting that has several items, including `kinds`, either as a list \
+            or as one string with commas.
             """,
             list(
                 Setting.all.map {
@@ -198,7 +199,7 @@ extension Setting {
     /// What it can be: `1–4096 entries`.
     fileprivate var values: String {
         switch type {
-        case .text: valueName
+        case .text, .names: valueName
         case .flag: "true, false"
         case .list: "\(valueName), …"
         case .number(let range): "\(range.lowerBound)–\(range.upperBound)" + (valueName == "n" ? "" : " \(valueName)")

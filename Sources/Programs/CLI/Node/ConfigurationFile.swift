@@ -68,10 +68,9 @@ struct ConfigurationFile {
         case .text, .word: return value.string
         case .flag: return value.bool
         case .number: return WholeNumber.parse(value.description, as: Int.self)
-        case .list:
-            guard let array = value.array else { return nil }
-            let texts = array.compactMap(\.string)
-            return texts.count == array.count ? texts : nil
+        case .list, .names:
+            guard let array = value.array else { return value.string.flatMap(type.value(of:)) }
+            return items(array.map(\.string), as: type)
         }
     }
 
@@ -92,11 +91,18 @@ struct ConfigurationFile {
         case .text, .word: return node.null == nil ? node.scalar?.string : nil
         case .flag: return node.bool
         case .number: return node.scalar.flatMap { WholeNumber.parse($0.string, as: Int.self) }
-        case .list:
-            guard let sequence = node.sequence else { return nil }
-            let texts = sequence.compactMap { $0.scalar?.string }
-            return texts.count == sequence.count ? texts : nil
+        case .list, .names:
+            if let sequence = node.sequence { return items(sequence.map { $0.scalar?.string }, as: type) }
+            return node.null == nil ? node.scalar.flatMap { type.value(of: $0.string) } : nil
         }
+    }
+
+    /// Nil if an item is not a string.
+    private static func items(_ items: [String?], as type: Setting.ValueType) -> (any Sendable)? {
+        let texts = items.compactMap(\.self)
+        guard texts.count == items.count else { return nil }
+        if type == .names { return texts.joined(separator: ",") }
+        return texts
     }
 
     private func checked(_ entries: [Entry]) throws(CommandFailure) -> [String: any Sendable] {

@@ -37,7 +37,7 @@ struct NodeCommand: AsyncParsableCommand {
         let resolved = try options.resolve()
         let settings = resolved.settings
         if options.printConfig {
-            resolved.print(output)
+            await resolved.print(output)
             return try settings.check()
         }
         try settings.check()

@@ -50,7 +50,7 @@ struct SettingOptions: ParsableArguments, CustomReflectable {
                 let items = try container.decode(Option<[String]>.self, forKey: key).wrappedValue
                 if !items.isEmpty { values[setting.key] = items }
             case .number: values[setting.key] = try container.decode(Option<Int?>.self, forKey: key).wrappedValue
-            case .text, .word:
+            case .text, .names, .word:
                 values[setting.key] = try container.decode(Option<String?>.self, forKey: key).wrappedValue
             }
         }
@@ -68,7 +68,7 @@ extension Setting {
         case .flag: return Flag(wrappedValue: false, name: name, help: help)
         case .list: return Option<[String]>(wrappedValue: [], name: name, help: help)
         case .number: return Option<Int?>(name: name, help: help, transform: WholeNumber.option)
-        case .text: return Option<String?>(name: name, help: help, completion: completion)
+        case .text, .names: return Option<String?>(name: name, help: help, completion: completion)
         case .word(let words):
             return Option<String?>(name: name, help: help, completion: .list(words)) { text in
                 if words.contains(text) { return text }

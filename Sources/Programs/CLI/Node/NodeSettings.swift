@@ -263,21 +263,31 @@ struct ResolvedSettings {
     }
 
     /// For `--print-config`.
-    func print(_ output: OutputOptions) {
+    func print(_ output: OutputOptions) async {
+        let detected = await detectedAddress()
         let lines = Setting.all.map {
             Line(
                 setting: $0.key, value: $0.text(settings).map(Self.shown) ?? $0.defaultText,
-                source: sources[$0.key] ?? "default")
+                source: sources[$0.key] ?? "default", detected: $0.key == "advertise" ? detected : nil)
         }
         var table = TextTable(("SETTING", .left), ("VALUE", .left), ("SOURCE", .left))
-        for line in lines { table.add(line.setting, line.value ?? "-", line.source) }
+        for line in lines {
+            table.add(line.setting, line.detected ?? line.value ?? "-", line.detected == nil ? line.source : "detected")
+        }
         output.show(lines, table: table)
+    }
+
+    /// The address that a node which listens on all addresses would advertise; nil if no such node can start.
+    func detectedAddress() async -> String? {
+        guard settings.listen != nil, settings.advertise == nil, (try? settings.check()) != nil else { return nil }
+        return try? await settings.configuration(logger: .silent).survey().detectedAddress
     }
 
     private struct Line: Encodable {
         var setting: String
         var value: String?
         var source: String
+        var detected: String?
     }
 
     /// Hides secrets. Settings should contain file names, but someone may have put in a secret by mistake.

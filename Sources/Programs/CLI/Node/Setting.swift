@@ -25,6 +25,8 @@ package struct Setting: Sendable {
 
     enum ValueType: Hashable, Sendable {
         case text, flag, list
+        /// One option with commas between its items, where `list` repeats its option.
+        case names
         case number(ClosedRange<Int>)
         case word([String])
     }
@@ -143,13 +145,13 @@ extension Setting {
             sets: \.node.engine.copyBytesPerSecondMax,
             "The maximum number of bytes per second that the node sends to new replicas of its shards."),
         Setting(
-            "kinds", \.kinds, .text, "names",
+            "kinds", \.kinds, .names, "names",
             """
             The entity kinds to run, separated by commas, as in counter,ledger. By default, the standard binary \
             runs only counters, and an application runs all of its kinds.
             """),
         Setting(
-            "tagged-kinds", \.taggedKinds, .text, "names",
+            "tagged-kinds", \.taggedKinds, .names, "names",
             """
             The kinds to create with tags enabled, separated by commas. A tag is a part of an ID, such as @acme in \
             credit:@acme. Entities with the same tag are stored in the same shard, so one atomic request can \
@@ -323,14 +325,14 @@ extension Setting.ValueType: CustomStringConvertible {
         case .text, .word: "text"
         case .flag: "true or false"
         case .number: "a whole number"
-        case .list: "a list of texts"
+        case .list, .names: "a list of strings, or one string with commas between the items"
         }
     }
 
     /// Parses a variable; nil if it has another type.
     func value(of text: String) -> (any Sendable)? {
         switch self {
-        case .text, .word: text
+        case .text, .names, .word: text
         case .flag:
             switch text.lowercased() {
             case "true", "yes", "1": true
