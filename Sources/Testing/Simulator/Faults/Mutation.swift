@@ -59,22 +59,22 @@ public struct Mutation: Sendable {
             "commit-old-term", .commitOldTermByCount, 8,
             "an earlier term's entry commits only through one of the leader's own"),
         Mutation(
-            "read-without-round", .readWithoutRound, 4_285, "a read waits until a quorum confirms the leader",
+            "read-without-round", .readWithoutRound, 4_805, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 4_285, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 4_805, "only answers to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 32,
             "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 891, "one vote a term", faults: [.crash, .delay]),
-        Mutation("vote-for-shorter-log", .voteForShorterLog, 3, "no vote for a log that is less up to date"),
+        Mutation("vote-for-shorter-log", .voteForShorterLog, 32, "no vote for a log that is less up to date"),
         Mutation(
             "keep-divergent-tail", .keepDivergentTail, 74, "entries that conflict with the leader's log are truncated"),
         Mutation(
             "accept-any-previous", .acceptAnyPrevious, 77, "entries are accepted only if the previous one matches"),
         Mutation("change-two-members", .changeTwoMembers, 304, "one member at a time"),
-        Mutation("count-learners", .countLearners, 1, "a learner's copy does not count"),
+        Mutation("count-learners", .countLearners, 2, "a learner's copy does not count"),
         Mutation(
             "count-removed-leader", .countRemovedLeader, 22, "a leader that removes itself does not count its own copy",
             faults: [.leaderLeaves]),
@@ -85,12 +85,12 @@ public struct Mutation: Sendable {
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
         Mutation(
-            "keep-leading-in-new-term", .keepLeadingInNewTerm, 9, "a leader that sees a newer term steps down"),
+            "keep-leading-in-new-term", .keepLeadingInNewTerm, 3, "a leader that sees a newer term steps down"),
     ]
 
     private static let exactlyOnce: [Mutation] = [
         Mutation(
-            "forget-sessions", .forgetSessionsAtCheckpoint, 272, "a checkpoint has the sessions and their replies",
+            "forget-sessions", .forgetSessionsAtCheckpoint, 32, "a checkpoint has the sessions and their replies",
             faults: [.crashAll]),
         Mutation("forget-keys", .forgetKeysAtCheckpoint, 3, "a checkpoint has the request keys and their replies"),
         Mutation(
@@ -98,7 +98,7 @@ public struct Mutation: Sendable {
         Mutation("tell-uncommitted", .showUncommitted, 3, "nothing uncommitted is shown to anyone"),
         Mutation("decide-retry-again", .decideRetryAgain, 4, "a retry waits for its original"),
         Mutation("accept-other-payload", .acceptOtherPayload, 2, "a request id with another payload is refused"),
-        Mutation("keep-lost-proposals", .keepLostProposals, 231, "what was proposed in a lost term is dropped"),
+        Mutation("keep-lost-proposals", .keepLostProposals, 84, "what was proposed in a lost term is dropped"),
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
         Mutation("accept-any-epoch", .acceptAnyEpoch, 27, "a session's epoch comes from its shard"),
         Mutation(
@@ -112,7 +112,7 @@ public struct Mutation: Sendable {
         Mutation(
             "answer-by-index", .answerByIndexAlone, 281, "a caller is answered from its own entry, by index and term"),
         Mutation(
-            "reuse-forward-numbers", .reuseForwardNumbers, 2_934,
+            "reuse-forward-numbers", .reuseForwardNumbers, 1_314,
             "the number of a forwarded request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
         Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
@@ -149,7 +149,7 @@ public struct Mutation: Sendable {
             "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation(
-            "trim-during-catch-up", .trimDuringCatchUp, 6,
+            "trim-during-catch-up", .trimDuringCatchUp, 13,
             "a leader keeps the log after a checkpoint that it sends until the follower has caught up"),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
         Mutation("lose-term", .losePersistedTerm, 1, "the term is on disk"),
@@ -189,17 +189,17 @@ public struct Mutation: Sendable {
 
     private static let executions: [Mutation] = [
         Mutation(
-            "ignore-suspects", .ignoreSuspects, 30,
+            "ignore-suspects", .ignoreSuspects, 3,
             "a request that may have crashed a process is first tried in a fork",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 69, "a fork that was killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 154, "a fork that was killed proves nothing",
             faults: [.poison]),
     ]
 
     private static let work: [Mutation] = [
         Mutation(
-            "forget-work", .forgetWork, 22, "a checkpoint has the open messages, timers and effects",
+            "forget-work", .forgetWork, 9, "a checkpoint has the open messages, timers and effects",
             faults: [.crashAll], load: .purses),
         Mutation(
             "forget-channels", .forgetChannels, 330, "a checkpoint has the numbers of messages from other shards",
@@ -221,7 +221,7 @@ public struct Mutation: Sendable {
             "let-message-overtake", .letMessageOvertake, 3, "messages of one entity to another arrive in order",
             load: .purses),
         Mutation(
-            "conclude-out-of-order", .concludeOutOfOrder, 94, "follow-ups come in the order of their messages",
+            "conclude-out-of-order", .concludeOutOfOrder, 342, "follow-ups come in the order of their messages",
             load: .purses),
         Mutation(
             "use-foreign-state", .useForeignState, 5, "a state that other code has made is not used", load: .purses),
