@@ -56,7 +56,7 @@ private struct Model {
         time += 1
         while let first = running.first, first.end <= time {
             running.removeFirst()
-            queue.finish(first.ticket, now: now)
+            queue.finish(first.ticket, wasServed: first.caller.leaves > time, now: now)
             if first.caller.leaves > time { succeeded += first.caller.size }
         }
         if time.isMultiple(of: 50) {
@@ -86,12 +86,31 @@ private struct Model {
         #expect(model.refused == refused)
     }
 
+    @Test func `a node that needs most of a second for one batch still finishes batches in time`() {
+        var model = Model(capacity: 150)
+        model.run(seconds: 2, load: 0.5)
+        model.run(seconds: 20, load: 3)
+        #expect(model.run(seconds: 5, load: 3) > 0.7)
+    }
+
     @Test(arguments: [4, 100, 1_000])
     func `a burst that can be finished within the timeout succeeds, even on a node that was idle`(size: Int) {
         var model = Model(capacity: 1_200)
         for _ in 0..<8_000 / size { model.send(size: size, timeout: 10_000) }
         model.run(seconds: 10)
         #expect(model.succeeded == 8_000)
+    }
+
+    @Test(arguments: [true, false])
+    func `only requests that were served raise the amount that may run`(wasServed: Bool) {
+        var queue = WorkQueue<String>(timeout: .seconds(10), now: .zero)
+        for _ in 0..<10 {
+            if let ticket = queue.startAtOnce(size: 200, now: .zero) {
+                queue.finish(ticket, wasServed: wasServed, now: .zero)
+            }
+        }
+        let started = (0..<2).compactMap { _ in queue.startAtOnce(size: 200, now: .zero) }
+        #expect(started.count == (wasServed ? 2 : 1))
     }
 
     @Test func `a slow disk or network does not limit the rate`() {

@@ -125,7 +125,9 @@ final class Responder: Sendable {
     /// its wait may last as long as a receiver is away.
     /// - Returns: when the wait ends; now, if there are too many waiters.
     func beginWait(of request: OpenRequest, seconds: UInt64, commands: Int = 1) -> ContinuousClock.Instant {
-        if let ticket = request.routing.withLock({ $0.ticket.take() }) { admission.finish(ticket) }
+        if let ticket = request.routing.withLock({ $0.ticket.take() }) {
+            admission.finish(ticket, wasServed: request.wasServed)
+        }
         // A batch keeps all its results in memory.
         let weight = 1 + commands / 100
         guard waiters.acquire(weight) else { return .now }
@@ -141,7 +143,7 @@ final class Responder: Sendable {
     func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
         let routing = request.routing.withLock { $0 }
         shards.release(routing.slot)
-        if let ticket = routing.ticket { admission.finish(ticket) }
+        if let ticket = routing.ticket { admission.finish(ticket, wasServed: request.wasServed) }
         if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
         durations.record(routing.label, answer.status, .now - request.begun)
         return complete(answer, request.id, request.head.fields)

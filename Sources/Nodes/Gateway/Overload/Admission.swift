@@ -76,7 +76,9 @@ final class Admission: Sendable {
         return ticket
     }
 
-    func finish(_ ticket: Ticket) { update { $0.queue.finish(ticket, now: clock.now) } }
+    func finish(_ ticket: Ticket, wasServed: Bool = true) {
+        update { $0.queue.finish(ticket, wasServed: wasServed, now: clock.now) }
+    }
 
     /// Runs while requests wait.
     private func review() async {

@@ -20,7 +20,8 @@ struct WorkQueue<Waiter> {
     static var delayTarget: Span { .milliseconds(250) }
     /// Longer than the pause that `Retry-After` asks for, so that the returning callers do not count as a new burst.
     static var overloadMemory: Span { .seconds(2) }
-    /// So much may run or wait however low the rate is, as the rate is unknown at first and falls to zero in a failover.
+    /// So much may run however low the rate is, as the rate is unknown at first and falls to zero in a failover. That
+    /// does not hold during an overload, when a very slow node would need longer for it than its callers wait.
     static var sizeMin: Int { 128 }
 
     private struct Waiting {
@@ -70,14 +71,14 @@ struct WorkQueue<Waiter> {
     func isFull(now: Instant) -> Bool {
         guard let oldest = waiting.first else { return false }
         guard isOverloaded(now: now) else { return now - oldest.since > waitMax / 2 }
-        return waitingSize >= max(Int(throughput), Self.sizeMin)
+        return waitingSize >= Int(throughput)
     }
 
     // MARK: Requests
 
     /// Starts a request if none waits and there is room.
     mutating func startAtOnce(size: Int, now: Instant) -> Ticket? {
-        waiting.isEmpty && hasRoom ? start(size, now) : nil
+        waiting.isEmpty && hasRoom(now: now) ? start(size, now) : nil
     }
 
     mutating func add(_ waiter: Waiter, size: Int, now: Instant) {
@@ -87,22 +88,25 @@ struct WorkQueue<Waiter> {
 
     /// Starts the oldest waiting request, if there is room.
     mutating func next(now: Instant) -> (waiter: Waiter, ticket: Ticket)? {
-        guard hasRoom, let first = waiting.popFirst() else { return nil }
+        guard hasRoom(now: now), let first = waiting.popFirst() else { return nil }
         waitingSize -= first.size
         return (first.waiter, start(first.size, now))
     }
 
-    mutating func finish(_ ticket: Ticket, now: Instant) {
+    /// - Parameter wasServed: false if the request was refused or its caller has left. Such requests end quickly, and
+    ///   would pass for a high rate.
+    mutating func finish(_ ticket: Ticket, wasServed: Bool = true, now: Instant) {
         guard let request = running.removeValue(forKey: ticket) else { return }
         if !request.isStalled { runningSize -= request.size }
-        if request.wasAlone { idleLatency = min(now - request.since, Self.delayTarget * 2) }
-        period.finished += request.size
+        if request.wasAlone, wasServed { idleLatency = min(now - request.since, Self.delayTarget * 2) }
+        if wasServed { period.finished += request.size }
         let periods = Self.periods(in: now - period.start)
-        if periods < 1 {
-            throughput = max(throughput, Double(period.finished))
-        } else {
+        if periods >= 1 {
             throughput = (throughput + Double(period.finished) / periods) / 2
             period = (now, 0)
+        } else if now - request.since < Self.delayTarget + idleLatency {
+            // Slower requests may finish together in one flush, which says nothing about the rate.
+            throughput = max(throughput, Double(period.finished))
         }
     }
 
@@ -111,8 +115,10 @@ struct WorkQueue<Waiter> {
     /// - Returns: the removed requests, which have to be refused.
     mutating func review(now: Instant, isGone: (Waiter) -> Bool) -> [Waiter] {
         // A request that takes twice as long as expected waits for a shard that has no leader, not for CPU time.
-        for (ticket, request) in running
-        where !request.isStalled && Self.periods(in: now - request.since) > 2 * expectedPeriods(of: request) {
+        // During an overload it may well be the latter, and starting more would make that worse.
+        let least = isOverloaded(now: now) ? Self.periods(in: Self.overloadMemory) : 0
+        for (ticket, request) in running where !request.isStalled {
+            guard Self.periods(in: now - request.since) > max(2 * expectedPeriods(of: request), least) else { continue }
             running[ticket]?.isStalled = true
             runningSize -= request.size
         }
@@ -132,8 +138,9 @@ struct WorkQueue<Waiter> {
     private static func periods(in span: Span) -> Double { Double(span.nanoseconds) / Double(delayTarget.nanoseconds) }
 
     /// The last request that starts may exceed the limit, so that one of any size can.
-    private var hasRoom: Bool {
-        runningSize < max(Int(throughput * (1 + Self.periods(in: idleLatency))), Self.sizeMin)
+    private func hasRoom(now: Instant) -> Bool {
+        let least = isOverloaded(now: now) ? 1 : Self.sizeMin
+        return runningSize < max(Int(throughput * (1 + Self.periods(in: idleLatency))), least)
     }
 
     private func expectedPeriods(of request: Running) -> Double {

@@ -42,6 +42,7 @@ final class OpenRequest: RemoteCaller {
     let routing = Mutex(Routing())
     private let admission: Admission
     private let hasLeft = Atomic(false)
+    private let wasRefused = Atomic(false)
     private let queuedMilliseconds = Atomic(0)
 
     init(
@@ -81,7 +82,13 @@ final class OpenRequest: RemoteCaller {
 
     func noteDisconnection() { hasLeft.store(true, ordering: .relaxed) }
 
-    func waitsOutOverload() -> Bool { admission.mayRetry(since: begun, isGone: isGone) }
+    /// Whether the cluster has kept up with this request so far.
+    var wasServed: Bool { !isGone && !wasRefused.load(ordering: .relaxed) }
+
+    func waitsOutOverload() -> Bool {
+        wasRefused.store(true, ordering: .relaxed)
+        return admission.mayRetry(since: begun, isGone: isGone)
+    }
 
     /// The time for each call to the node, which is shorter if the request has waited for its turn.
     var timeout: Duration { admission.timeout - .milliseconds(queuedMilliseconds.load(ordering: .relaxed)) }
