@@ -121,6 +121,19 @@ import Testing
         #expect(try trials(for: command("late", .afterLoss, by: 3), in: cluster) == 0)
     }
 
+    @Test(arguments: [false, true], [0, 1])
+    func `a request that was forwarded to a lost process is tried, although its retry goes through another node`(
+        isCommand: Bool, forwarder: Int
+    ) throws {
+        let cluster = try settledCluster()
+        let lost = try leader(of: cluster).node
+        let request = isCommand ? command("k") : query()
+        cluster.ask(request, at: cluster.engines.filter { $0.node != lost }[forwarder].node)
+        cluster.kill(lost.rawValue)
+        try cluster.pass(.seconds(2))
+        #expect(try trials(for: request, in: cluster) == 1)
+    }
+
     @Test func `the loss of a node causes no trial of a built-in kind`() throws {
         var runtime = KindRuntime(Counter.self)
         runtime.isBuiltIn = true

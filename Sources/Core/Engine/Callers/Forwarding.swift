@@ -230,7 +230,7 @@ extension Engine {
             else { continue }
             tally.rerouted += 1
             // The flag lasts for only one attempt, which may find no leader.
-            if attempt == .afterLoss { crashGuard.lost(item.request, now: now) }
+            if attempt == .afterLoss { suspect(item.request) }
             var origin = item.origin
             origin.reroutes += 1
             if item.isCommand { origin.isDoubtful = !settings.broken.contains(.trustAfterReroute) }
@@ -254,8 +254,7 @@ extension Engine {
     func loseForwarded(to peer: NodeID) {
         for id in forwarded.ids(where: { $0.to == peer }) {
             guard let item = forwarded.take(id) else { continue }
-            // It may have crashed the peer's process.
-            crashGuard.lost(item.request, now: now)
+            suspect(item.request)
             respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .noOwner))
         }
     }

@@ -12,7 +12,7 @@ internal import HoldfastShards
 ///
 /// A fork stops the event loop, just when the cluster is short of a node. So a loss alone makes nothing suspect. There
 /// must be evidence against the execution itself:
-/// - It is one of the `suspects`, because a restarted process has named it, or because this node had forwarded it to
+/// - It is one of the `suspects`, because a restarted process has named it, or because some node had forwarded it to
 ///   the lost process.
 /// - It is flagged as a retry after a loss, and `believesFlags` agrees that there was one.
 ///
@@ -335,9 +335,12 @@ final class CrashGuard {
     func lost(_ peer: NodeID, now: Instant) { if !leaving.contains(peer) { lostPeerAt = now } }
 
     /// The process to which this node had forwarded the request is gone or silent, perhaps because of it.
-    func lost(_ request: Request, now: Instant) {
-        guard let execution = Execution(request), !builtInKinds.contains(execution.kind) else { return }
+    ///
+    /// - Returns: what to tell the other nodes, because the caller may send its retry to any of them.
+    func lost(_ request: Request, now: Instant) -> CrashNotice? {
+        guard let execution = Execution(request), !builtInKinds.contains(execution.kind) else { return nil }
         suspects.insert(execution, request.id, now: now)
+        return .suspect(execution)
     }
 
     /// Another process has responded to the request, so equal requests need not be flagged for it any more.
@@ -370,7 +373,7 @@ final class CrashGuard {
 enum CrashNotice: Hashable {
     /// This process is new, and its predecessor was executing this when it ended.
     case started(last: Execution?)
-    /// A forked copy of this process crashed in it.
+    /// A forked copy of this process crashed in it, or this node had forwarded it to a process that is lost.
     case suspect(Execution)
     /// This process is about to end.
     case leaving

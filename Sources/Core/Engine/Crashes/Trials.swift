@@ -180,6 +180,11 @@ extension Engine {
             || request.isFlagged && crashGuard.believesFlags(on: execution.kind, now: now)
     }
 
+    /// The process to which this node had forwarded the request is lost, perhaps because of it.
+    func suspect(_ forwarded: Request) {
+        if let crashNotice = crashGuard.lost(forwarded, now: now) { broadcast(.crashNotice(crashNotice)) }
+    }
+
     // MARK: Trials
 
     /// Its entity stays in memory until the trial, which proves nothing without the state.
