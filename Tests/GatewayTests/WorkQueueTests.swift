@@ -86,6 +86,20 @@ private struct Model {
         #expect(model.refused == refused)
     }
 
+    /// A fast node whose requests become slower than they were when it was idle, and a very slow one.
+    @Test(arguments: [(900, Int64(300), Int64(30_000)), (60, 5, 2_000)])
+    func `an overload with small requests ends with its cause`(capacity: Int, latency: Int64, timeout: Int64) {
+        var model = Model(capacity: capacity)
+        model.run(seconds: 2, load: 0.3, size: 3, timeout: timeout)
+        model.latency = latency
+        model.run(seconds: 14, load: 3, size: 3, timeout: timeout)
+        #expect(model.run(seconds: 8, load: 3, size: 3, timeout: timeout) > 0.7)
+        model.run(seconds: 2, load: 0.3, size: 3, timeout: timeout)
+        let refused = model.refused
+        #expect(model.run(seconds: 5, load: 0.3, size: 3, timeout: timeout) > 0.2)
+        #expect(model.refused == refused)
+    }
+
     @Test func `a node that needs most of a second for one batch still finishes batches in time`() {
         var model = Model(capacity: 150)
         model.run(seconds: 2, load: 0.5)

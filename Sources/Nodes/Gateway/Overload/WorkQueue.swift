@@ -24,6 +24,9 @@ struct WorkQueue<Waiter> {
     /// does not hold during an overload, when a very slow node would need longer for it than its callers wait.
     static var sizeMin: Int { 128 }
 
+    /// A longer duration is a stall, and not a reason to run more.
+    private static var latencyMax: Span { .seconds(1) }
+
     private struct Waiting {
         var waiter: Waiter
         var size: Int
@@ -33,8 +36,8 @@ struct WorkQueue<Waiter> {
     private struct Running {
         var size: Int
         var since: Instant
-        /// Whether nothing else was running when it started.
-        var wasAlone: Bool
+        /// Whether so little else was running when it started that its duration is not due to the load.
+        var measuresLatency: Bool
         /// A stalled request does not count in `runningSize`.
         var isStalled = false
     }
@@ -51,8 +54,12 @@ struct WorkQueue<Waiter> {
     /// The size that is finished in `delayTarget`, as a moving average.
     private var throughput = 0.0
     private var period: (start: Instant, finished: Int)
-    /// The duration of a request on an idle node. With a slow disk or network, more must run to reach the same rate.
+    /// The duration of a request that does not wait for others. With a slow disk or network, more must run to reach the
+    /// same rate. If this is too short, the rate falls and less runs, until it is measured again.
     private var idleLatency = Span.zero
+    private var lastFinish = Instant.zero
+    /// The newest request that has been served.
+    private var newestServed: Ticket = 0
 
     init(timeout: Span, now: Instant) {
         waitMax = timeout / 10 * 9
@@ -98,8 +105,12 @@ struct WorkQueue<Waiter> {
     mutating func finish(_ ticket: Ticket, wasServed: Bool = true, now: Instant) {
         guard let request = running.removeValue(forKey: ticket) else { return }
         if !request.isStalled { runningSize -= request.size }
-        if request.wasAlone, wasServed { idleLatency = min(now - request.since, Self.delayTarget * 2) }
-        if wasServed { period.finished += request.size }
+        lastFinish = now
+        if wasServed {
+            if request.measuresLatency { idleLatency = min(now - request.since, Self.latencyMax) }
+            period.finished += request.size
+            newestServed = max(newestServed, ticket)
+        }
         let periods = Self.periods(in: now - period.start)
         if periods >= 1 {
             throughput = (throughput + Double(period.finished) / periods) / 2
@@ -114,11 +125,13 @@ struct WorkQueue<Waiter> {
     /// times a second while requests wait.
     /// - Returns: the removed requests, which have to be refused.
     mutating func review(now: Instant, isGone: (Waiter) -> Bool) -> [Waiter] {
-        // A request that takes twice as long as expected waits for a shard that has no leader, not for CPU time.
-        // During an overload it may well be the latter, and starting more would make that worse.
+        // A request waits for a shard that has no leader if it takes twice as long as expected, and either a later one
+        // has overtaken it or none finishes. Otherwise it waits for CPU time, and starting more would make that worse.
+        // During an overload that is more likely.
         let least = isOverloaded(now: now) ? Self.periods(in: Self.overloadMemory) : 0
         for (ticket, request) in running where !request.isStalled {
-            guard Self.periods(in: now - request.since) > max(2 * expectedPeriods(of: request), least) else { continue }
+            let since = ticket < newestServed ? request.since : max(request.since, lastFinish)
+            guard Self.periods(in: now - since) > max(2 * expectedPeriods(of: request), least) else { continue }
             running[ticket]?.isStalled = true
             runningSize -= request.size
         }
@@ -149,7 +162,7 @@ struct WorkQueue<Waiter> {
 
     private mutating func start(_ size: Int, _ now: Instant) -> Ticket {
         nextTicket += 1
-        running[nextTicket] = Running(size: size, since: now, wasAlone: running.isEmpty)
+        running[nextTicket] = Running(size: size, since: now, measuresLatency: runningSize < Self.sizeMin)
         runningSize += size
         return nextTicket
     }
