@@ -210,8 +210,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'messages or effects have failed three times or more'
-          runbook: 'Run `holdfast outbox list --kind KIND` for the sending kind to see the errors. Then repair the receiving entity or the effect handler. Holdfast keeps retrying automatically.'
+          summary: 'messages, timers or effects have failed three times or more'
+          runbook: 'Run `holdfast outbox list --kind KIND` for the sending kind to see the errors. Then repair the receiving entity or the effect handler. If a command cannot be read, finish the rollout, or deploy a version that reads it. Holdfast keeps retrying automatically.'
       - alert: HoldfastWorkParked
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="work-parked"})'
         for: 2m

@@ -138,8 +138,7 @@ extension Engine {
         switch response {
         case .committed(let committed): if isDelivery { conclude(item, json: committed.reply, in: replica) }
         case .answered(let answered): if isDelivery { conclude(item, json: answered.value, in: replica) }
-        case .refused(let refused):
-            if isDelivery { conclude(item, json: refused.json, refusal: refused.message, in: replica) }
+        case .refused(let refused): if isDelivery { conclude(item, refused, in: replica) }
         case .document: break
         case .failed(let failure) where isDelivery:
             // A recovery or restore lost the entry that completed it. Nobody knows the answer any more.
@@ -162,8 +161,32 @@ extension Engine {
         case .invalid where failure.failure.code == .quarantined:
             replica.shard!.giveBack(
                 item.id, because: failure.failure.message, at: now, first: .seconds(1), longest: .seconds(60))
+        // Retrying the follow-up of an effect would repeat the effect itself, so that is parked.
+        case .invalid where Self.unreadableCodes.contains(failure.failure.code) && item.type != .effect:
+            guard item.type == .timer else { return retry(item, after: failure, in: replica) }
+            replica.shard!.noteUnreadable(timer: item.id)
+            // Only a leader with other code can read it, and each new leader tries at once. There may be a million.
+            replica.shard!.giveBack(
+                item.id, because: failure.failure.message, at: now, first: .seconds(1), longest: .seconds(3_600))
         case .invalid: park(item, because: failure.failure.message, in: replica)
         }
+    }
+
+    /// The failures of a command that no `decide` has seen, and that another version of the code may read.
+    private static let unreadableCodes: [Failure.Code] = [.malformed, .unknownCommand, .unknownMember]
+
+    /// A receiver of release 0.7 or earlier records a refusal for a message that it cannot read, and gives the same
+    /// answer to every retry. Unless a follow-up tells the sender, the message is parked, and an operator's retry sends it
+    /// under a new number. That is not automatic, because later messages may have overtaken it.
+    private func conclude(_ item: WorkItem, _ refused: Refused, in replica: Replica) {
+        guard case .tell(let message) = item.order, message.refused == nil, runtimes[message.kind]?.isBuiltIn != true,
+            refused.json.elementsEqual("null".utf8), refused.message.hasPrefix("\(message.command) cannot be read: ")
+        else { return conclude(item, json: refused.json, refusal: refused.message, in: replica) }
+        guard replica.shard!.wasRetried(item.id) else {
+            let advice = "Its receiver ran Holdfast 0.7 or earlier. Retry it once the receiver can read it"
+            return park(item, because: "\(refused.message). \(advice)", in: replica)
+        }
+        decide(FollowUp(EncodedMessage(name: StableName.resend, payload: Array("{}".utf8))), for: item, in: replica)
     }
 
     private func retry(_ item: WorkItem, after failure: RequestFailure, in replica: Replica) {

@@ -146,10 +146,7 @@ extension Command {
         let needsOwn = self is any OwnCommand.Type
         guard !isOwn, needsOwn || (!isMessage && self is any InternalCommand.Type) else { return nil }
         let senders = needsOwn ? "the entity itself, by a timer or as a follow-up" : "entities"
-        // A shard retries a message that is an unknown command, as a newer version may know it.
-        return Failure(
-            isMessage ? .malformed : .unknownCommand,
-            "\(Target.kind) takes \"\(name)\" only from \(senders); nothing happened")
+        return Failure(.unknownCommand, "\(Target.kind) takes \"\(name)\" only from \(senders); nothing happened")
     }
 }
 
@@ -203,6 +200,24 @@ extension Entity {
         return nil
     }
 
+    /// Why the command of a message, timer or follow-up would not reach its `decide`; nil if it would.
+    /// - Parameter isOwn: whether the entity sends it to itself.
+    package static func problem(reading payload: [UInt8], named name: String, isOwn: Bool) -> String? {
+        func read<C: Command<Self>>(_: C.Type) -> String? {
+            if let denial = C.denial(named: name, isOwn: isOwn, isMessage: true) { return denial.message }
+            do throws(JSONError) {
+                _ = try JSONCoder<C>().decode(payload, isWhole: !C.ignoresUnknownMembers)
+                return nil
+            } catch {
+                return "\(error)"
+            }
+        }
+        guard let listed = commands.listed.first(where: { $0.name == name }) else {
+            return "the kind has no such command"
+        }
+        return read(listed.type)
+    }
+
     /// How two initial states differ, as a message for the kind's author; nil if they are equal.
     package static var flawOfInitialState: String? {
         let coder = JSONCoder<Self>()
@@ -226,6 +241,8 @@ public enum StableName {
 
     /// A command that only asks for the answer that is stored under its key. No kind can have this name.
     package static var keyLookup: String { "?key" }
+    /// A shard's command to itself that replaces a message by a copy with a new number. No kind can have this name.
+    package static var resend: String { "?resend" }
 
     /// Whether a name follows the rule.
     public static func isValid(_ name: String) -> Bool {

@@ -93,6 +93,7 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let acknowledgeEarly = BrokenRules(69)
     package static let letMessageOvertake = BrokenRules(70)
     package static let concludeOutOfOrder = BrokenRules(68)
+    package static let refuseUnreadable = BrokenRules(73)
 
     // Erasures.
     package static let eraseDespiteProposals = BrokenRules(71)

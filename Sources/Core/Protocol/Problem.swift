@@ -364,10 +364,11 @@ package enum ProblemType: String, CaseIterable, Sendable {
             )
         case .workFailing:
             (
-                "messages or effects have failed three times or more",
+                "messages, timers or effects have failed three times or more",
                 """
                 Run `holdfast outbox list --kind KIND` for the sending kind to see the errors. Then repair the \
-                receiving entity or the effect handler. Holdfast keeps retrying automatically.
+                receiving entity or the effect handler. If a command cannot be read, finish the rollout, or deploy a \
+                version that reads it. Holdfast keeps retrying automatically.
                 """
             )
         case .workParked:

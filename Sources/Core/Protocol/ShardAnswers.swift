@@ -121,8 +121,8 @@ public struct ShardWork: Codable, Hashable, Sendable {
     /// Whether it is an effect of this handler.
     public func isEffect(of handler: String) -> Bool { type == "effect" && name == handler }
 
-    /// Whether the outbox lists it: a timer only if it waits for an operator.
-    public var isInOutbox: Bool { type != "timer" || parked != nil }
+    /// Whether the outbox lists it: a timer only if it is failing, or waits for an operator.
+    public var isInOutbox: Bool { type != "timer" || parked != nil || problem != nil }
 
     /// The most items in one answer.
     public static let pageMax = 1_024

@@ -123,6 +123,8 @@ extension ShardMachine {
             decided = .unchanged(.mismatch(expected: expected, revision: revision), [])
         } else if trial == .fatal {
             decided = .unchanged(.fatal, [])
+        } else if let id = command.work, command.name == StableName.resend {
+            decided = resending(id)
         } else {
             decided = value.decide(
                 command: command.name, payload: command.payload, in: context, bytesMax: settings.stateBytesMax)

@@ -352,8 +352,11 @@ final class TypedKind<E: Entity>: Sendable {
                 return try refuse(command, with: error, in: context)
             }
             if let problem = decision.problem {
+                // For a shard's own work, `.malformed` would mean that `decide` has not seen the command.
+                let isWork = context.isOwn || context.request?.isFromShard == true
                 throw Failure(
-                    problem.code, "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
+                    isWork && problem.code == .malformed ? .unstorable : problem.code,
+                    "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
             }
             let reply = try write(decision.reply, replies, as: "the reply of \(name)")
             let count = decision.events.count

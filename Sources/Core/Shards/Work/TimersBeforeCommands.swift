@@ -46,6 +46,8 @@ extension ShardMachine {
     private mutating func nextRun(of key: TimerKey) -> Moment? {
         guard !isChanging(key) else { return newestTimer(key)?.due }
         guard let item = work.timer(key), item.parked == nil, settling[item.id] == nil else { return nil }
+        // Otherwise the entity would refuse all commands, even one that replaces the timer.
+        if schedule?.unreadableTimers.contains(item.id) == true { return nil }
         let due = completing.contains(item.id) ? work.rearmed(item, at: clock.time)?.due : item.due
         return due.map { Moment(milliseconds: $0) }
     }

@@ -74,7 +74,11 @@ extension ShardMachine {
 
     /// A page of items, by number.
     package func workItems(_ filter: WorkFilter?, after last: UInt64, isParkedOnly: Bool, limit: Int) -> [WorkItem] {
-        last < .max ? work.items(filter, from: last + 1, isParkedOnly: isParkedOnly, limit: limit) : []
+        guard last < .max else { return [] }
+        let items = work.items(filter, from: last + 1, isParkedOnly: isParkedOnly, limit: limit)
+        guard case .outbox? = filter, !isParkedOnly, let schedule else { return items }
+        let timers = schedule.failingTimers(from: last + 1, limit: limit).compactMap { work[$0] }
+        return Array((items + timers).sorted { $0.id < $1.id }.prefix(limit))
     }
 
     /// The first item that passes the filter.
@@ -95,6 +99,12 @@ extension ShardMachine {
         schedule!.giveBack(
             item, because: reason, at: now, pause: min(longest, first * (1 << Int64(min(attempts.count, 20)))))
     }
+
+    /// This program cannot read the timer's command. The entity's commands no longer wait for the timer.
+    package mutating func noteUnreadable(timer id: UInt64) { schedule?.unreadableTimers.insert(id) }
+
+    /// Whether an operator has retried the item while this node has led the shard.
+    package mutating func wasRetried(_ id: UInt64) -> Bool { schedule?.retried.contains(id) ?? false }
 
     /// Notes the result of an item without a follow-up, or that it waits for an operator. `noteRecord` records it.
     package mutating func note(_ action: Action) {
@@ -173,15 +183,24 @@ extension ShardMachine {
         }
     }
 
-    /// If a message cannot be decided, its sender still needs an answer; nil if the caller gets the failure itself.
+    /// The refusal that answers a message whose decision cannot be stored; nil if the caller gets the failure itself.
+    ///
+    /// A message that this code cannot read gets no answer, so its sender keeps it for a version that can. Built-in kinds
+    /// are the exception: they check values while they decode them, and their commands never change.
     @inline(__always)
     func refusal(on command: CommandRequest, _ failure: Failure) -> CommandResult? {
         guard case .session(let request) = command.request, request.isFromShard else { return nil }
         switch failure.code {
-        case .malformed, .unstorable, .tooLarge: return .null(refusalMessage: failure.message)
+        case .unstorable, .tooLarge: return .null(refusalMessage: failure.message)
+        case .malformed where runtime.isBuiltIn || settings.broken.contains(.refuseUnreadable):
+            return .null(refusalMessage: failure.message)
         default: return nil
         }
     }
+
+    /// The decision of `StableName.resend`. Its entry also completes the original message.
+    @inline(never)
+    mutating func resending(_ id: UInt64) -> Decided { .unchanged(.null(), work[id].map { [$0.order] } ?? []) }
 
     /// Adds what the record contains beside the events.
     mutating func complete(
@@ -352,7 +371,10 @@ extension ShardMachine {
             case .erase(let erasure): applyErasure(erasure, at: applied.next)
             case .erasedKeys(let keys): tombstones.add(keys)
             case .rememberKeys(let milliseconds): applyKeyWindow(milliseconds: milliseconds)
-            case .drop(let id), .retry(let id): settling[id] = nil
+            case .drop(let id): settling[id] = nil
+            case .retry(let id):
+                settling[id] = nil
+                if work[id] != nil { schedule?.retried.insert(id) }
             // An earlier entry may have dropped the item, so that it does not end here.
             case .done(let numbers):
                 if !completing.isEmpty { completing.subtract(numbers) }

@@ -42,6 +42,10 @@ struct WorkSchedule: Sendable {
     var answers: [UInt64: WorkAnswer] = [:]
     /// The flows of the messages and effects that have ended, until the engine takes them; 0 for an unknown flow.
     var changedFlows: [UInt64] = []
+    /// Timers whose commands this program cannot read.
+    var unreadableTimers: Set<UInt64> = []
+    /// Open items that an operator has retried.
+    var retried: Set<UInt64> = []
 
     /// The most items of one queue that are handed out at a time.
     static let busyMax = 1_024
@@ -136,6 +140,8 @@ struct WorkSchedule: Sendable {
         queues[queue].takeBack(item.id)
         if !attempts.isEmpty, attempts.removeValue(forKey: item.id) != nil { queues[queue].failures[item.id] = nil }
         answers[item.id] = nil
+        if !unreadableTimers.isEmpty { unreadableTimers.remove(item.id) }
+        if !retried.isEmpty { retried.remove(item.id) }
         guard item.due == nil else { return }
         changedFlows.append(item.order.flow ?? 0)
         guard let (previous, next) = links.removeValue(forKey: item.id) else { return }
@@ -164,6 +170,11 @@ struct WorkSchedule: Sendable {
     /// As `Backlog.failure`.
     func failure(in queue: WorkQueue) -> String? {
         isPaused(queue) ? nil : queues.first { $0.queue == queue }?.failures.first?.value
+    }
+
+    /// The timers that are reported to operators, by number.
+    func failingTimers(from first: UInt64, limit: Int) -> [UInt64] {
+        queues[0].failures.elements(from: first).prefix(limit).map(\.key)
     }
 
     private func isPaused(_ queue: WorkQueue) -> Bool {

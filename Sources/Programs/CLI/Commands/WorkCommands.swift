@@ -14,7 +14,7 @@ struct OutboxCommand: AsyncParsableCommand {
 struct OutboxList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List undelivered messages and effects.",
+        abstract: "List undelivered messages and effects, and failing timers.",
         discussion: """
             Prints one line for each item, with tabs between the columns. The columns are the item's ID, the \
             sending entity, the message or effect, the number of failed attempts, the reason for parking it, and \
