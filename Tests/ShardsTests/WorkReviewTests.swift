@@ -1,5 +1,6 @@
 import HoldfastEntities
 import HoldfastJSON
+import HoldfastPrimitives
 import TestSupport
 import Testing
 
@@ -25,6 +26,30 @@ import Testing
         ] {
             #expect(try review(order).unreadable.count == count, "\(order)")
         }
+    }
+
+    /// The findings after a kind `shop` has sent these fields, each with a version of its code, and at the end serves
+    /// in `serving`.
+    private func unreadable(after sent: [(field: String, version: UInt32)], serving: UInt32) -> [String] {
+        var review = WorkReview(for: [KindRuntime(Counter.self)], effects: [:])
+        let actions = sent.map {
+            (#"[{"tell":{"kind":"counter","id":"b","command":"increment","payload":{"\#($0.field)":1}}}]"#, $0.version)
+        }
+        for (json, version) in actions + [("", serving)] {
+            let details = EntryRecord.Details(
+                age: .zero, version: version, salt: .zero, metadata: [], actions: Array(json.utf8))
+            let payload = EntryRecord(at: .zero, details: details).encoded()
+            review.follow(
+                Entry(term: Term(1), index: LogIndex(1), type: .record, payload: payload, checksum: 0), of: "shop")
+        }
+        return review.unreadableIfSentAgain.map { "\($0.sender) \($0.finding.name)" }
+    }
+
+    @Test func `a command that is no longer pending counts while its sender may send it again`() {
+        #expect(unreadable(after: [("by", 1), ("amount", 1)], serving: 1) == ["shop increment"])
+        #expect(unreadable(after: [("amount", 1), ("by", 1)], serving: 1) == [])
+        #expect(unreadable(after: [("amount", 2), ("by", 1)], serving: 2) == ["shop increment"])
+        #expect(unreadable(after: [("amount", 1)], serving: 2) == [])
     }
 
     @Test func `an effect must be readable if the program has its handler`() throws {

@@ -6,6 +6,8 @@ internal import HoldfastSchemas
 /// The file of `checkSchema`.
 struct StoredForms {
     private var versions: [UInt32: Form] = [:]
+    /// Nil if a release before 0.8 recorded the file.
+    var commands: RecordedCommands?
 
     /// The form of what a version of a kind stores.
     struct Form {
@@ -82,6 +84,7 @@ struct StoredForms {
             }
             versions[version] = form
         }
+        commands = try json["commands"].map { try RecordedCommands($0, path: path) }
     }
 
     subscript(version: UInt32) -> Form? {
@@ -100,8 +103,9 @@ struct StoredForms {
 
     func write(to path: String) throws {
         let members = all.map { ("\($0.key)", $0.value.json) }
-        let json: JSONValue = ["versions": .object(JSONObject(members))]
-        try Data(json.serializedForPeople() + [UInt8(ascii: "\n")]).write(
+        var fields: JSONObject = ["versions": .object(JSONObject(members))]
+        if let commands { fields["commands"] = commands.json }
+        try Data(JSONValue.object(fields).serializedForPeople() + [UInt8(ascii: "\n")]).write(
             to: URL(fileURLWithPath: path), options: .atomic)
     }
 }

@@ -1,7 +1,9 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
+package import HoldfastPrimitives
 
-/// Finds the pending timers, messages, follow-ups and effects that a program cannot read, and would therefore park.
+/// Finds the timers, messages, follow-ups and effects that a program cannot read: those that are pending, and those that
+/// the serving code may still send.
 package struct WorkReview {
     package struct Finding: Encodable, Sendable {
         /// The kind that would receive the command, or that requested the effect.
@@ -19,6 +21,9 @@ package struct WorkReview {
     package private(set) var unhandledEffects: Set<String> = []
     private let kinds: [KindRuntime]
     private let effects: [String: @Sendable ([UInt8]) throws -> Void]
+    /// By the sending kind, the receiving kind and the command's name.
+    private var latest: [[String]: Sending] = [:]
+    private var servingVersions: [String: UInt32] = [:]
 
     /// Commands to other kinds are skipped, because another program may run those.
     /// - Parameter effects: reads an effect's payload, by the effect's name.
@@ -29,28 +34,51 @@ package struct WorkReview {
 
     /// - Parameter kind: the kind of the entity that created the item.
     package mutating func check(_ item: WorkItem, of kind: String) {
-        var followUps: [FollowUp?] = []
-        switch item.order {
-        case .timer(let timer): check(timer.command, timer.payload, to: item.entity, of: kind)
-        case .tell(let message):
-            check(message.command, message.payload, to: message.id, of: message.kind)
-            followUps = [message.replied, message.refused]
-        case .perform(let effect):
+        if case .perform(let effect) = item.order {
             if effects[effect.effect] == nil { unhandledEffects.insert(effect.effect) }
             do { try effects[effect.effect]?(effect.payload.bytes) } catch {
                 note(Finding(kind: kind, name: effect.effect, entity: item.entity, reason: "\(error)"))
             }
-            followUps = [effect.done, effect.failed]
-        default: break
         }
-        for case let next? in followUps { check(next.command, next.payload, to: item.entity, of: kind) }
+        for command in SentCommand.all(in: item.order, of: item.entity, kind: kind) {
+            if let finding = finding(in: command) { note(finding) }
+        }
     }
 
-    private mutating func check(_ command: String, _ payload: JSONText, to entity: String, of kind: String) {
-        guard let type = kinds.first(where: { $0.name == kind })?.entity,
-            let reason = Self.problem(reading: payload.bytes, named: command, by: type)
+    /// Learns from an entry what the kind's code sends.
+    package mutating func follow(_ entry: Entry, of kind: String) {
+        guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), let details = record.details
         else { return }
-        note(Finding(kind: kind, name: command, entity: entity, reason: reason))
+        servingVersions[kind] = max(servingVersions[kind] ?? 0, details.version)
+        guard !details.actions.isEmpty else { return }
+        let entity = String(decoding: record.entity, as: UTF8.self)
+        for command in record.actions.flatMap({ SentCommand.all(in: $0, of: entity, kind: kind) }) {
+            let sent = Sending(command: command, version: details.version, time: record.recordedAt)
+            let route = [kind, command.kind, command.name]
+            if latest[route].map({ ($0.version, $0.time) <= (sent.version, sent.time) }) ?? true {
+                latest[route] = sent
+            }
+        }
+    }
+
+    /// The commands that the serving code may send again, and that the program cannot read.
+    ///
+    /// Only the latest one of each name counts, and only if the sender's serving version has sent it. Earlier ones may
+    /// come from code that no longer runs. Built-in receivers are skipped, as they refuse what they cannot read.
+    package var unreadableIfSentAgain: [(sender: String, finding: Finding)] {
+        latest.sorted { $0.key.lexicographicallyPrecedes($1.key) }.compactMap { route, sent in
+            guard sent.version == servingVersions[route[0]],
+                !kinds.contains(where: { $0.name == sent.command.kind && $0.isBuiltIn })
+            else { return nil }
+            return finding(in: sent.command).map { (route[0], $0) }
+        }
+    }
+
+    private func finding(in command: SentCommand) -> Finding? {
+        guard let type = kinds.first(where: { $0.name == command.kind })?.entity,
+            let reason = type.problem(reading: command.payload.bytes, named: command.name, isOwn: command.isOwn)
+        else { return nil }
+        return Finding(kind: command.kind, name: command.name, entity: command.entity, reason: reason)
     }
 
     private mutating func note(_ finding: Finding) {
@@ -61,18 +89,36 @@ package struct WorkReview {
         }
     }
 
-    private static func problem<E: Entity>(reading payload: [UInt8], named name: String, by _: E.Type) -> String? {
-        func read<C: Command<E>>(_: C.Type) -> String? {
-            do throws(JSONError) {
-                _ = try JSONCoder<C>().decode(payload, isWhole: !C.ignoresUnknownMembers)
-                return nil
-            } catch {
-                return "\(error)"
-            }
+    private struct Sending {
+        var command: SentCommand
+        /// The version of the sender's code.
+        var version: UInt32
+        var time: WallTime
+    }
+}
+
+/// The command of a message, timer or follow-up.
+private struct SentCommand {
+    /// The receiver.
+    var kind: String
+    var entity: String
+    var name: String
+    var payload: JSONText
+    /// Whether the entity sends it to itself.
+    var isOwn = true
+
+    static func all(in order: Action, of entity: String, kind: String) -> [SentCommand] {
+        func own(_ followUps: FollowUp?...) -> [SentCommand] {
+            followUps.compactMap { $0.map { Self(kind: kind, entity: entity, name: $0.command, payload: $0.payload) } }
         }
-        guard let listed = E.commands.listed.first(where: { $0.name == name }) else {
-            return "the kind has no such command"
+        switch order {
+        case .timer(let timer): return [Self(kind: kind, entity: entity, name: timer.command, payload: timer.payload)]
+        case .tell(let message):
+            let command = Self(
+                kind: message.kind, entity: message.id, name: message.command, payload: message.payload, isOwn: false)
+            return [command] + own(message.replied, message.refused)
+        case .perform(let effect): return own(effect.done, effect.failed)
+        default: return []
         }
-        return read(listed.type)
     }
 }

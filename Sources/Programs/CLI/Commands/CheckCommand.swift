@@ -16,7 +16,8 @@ struct CheckCommand: AsyncParsableCommand {
             temporary backup). It compares the fields of states and events with the recorded schema, reads every \
             event, and rebuilds every stored state. The check fails if stored data has a field that the new code \
             would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration). \
-            It also fails if a pending timer, message, follow-up or effect can no longer be read. Kinds \
+            It also fails if a pending timer, message, follow-up or effect can no longer be read, or the \
+            latest command of each name that the serving code has sent as a message, timer or follow-up. Kinds \
             that this binary does not include are not checked, and a warning names them.
 
             Exits with 0 if all data is readable and every rebuilt state equals the stored one. If you have \
@@ -42,17 +43,19 @@ struct CheckCommand: AsyncParsableCommand {
         let found = try output.verify(reader, label: "checking")
         let damage = found.damage
         let work = damage.isEmpty ? try reviewWork(in: reader) : WorkReview(for: [], effects: [:])
-        let isHarmful = found.reviews.contains { $0.isHarmful } || !work.unreadable.isEmpty
+        let sent = work.unreadableIfSentAgain.map(SentFinding.init)
+        let isHarmful = found.reviews.contains { $0.isHarmful } || !work.unreadable.isEmpty || !sent.isEmpty
         let stored = damage.isEmpty ? try reader.shards().compactMap { ShardID($0.shard)?.kind } : []
         let unchecked = Set(stored).subtracting(found.reviews.map(\.kind)).filter { !StableName.isReserved($0) }
             .sorted()
         let absent = Program.current.kinds.map { $0.kind }.filter { !found.reviews.map(\.kind).contains($0) }
         let report = CheckReport(
             sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
-            unchecked: unchecked, unreadableWork: work.unreadable, unhandledEffects: work.unhandledEffects.sorted(),
-            problems: damage)
+            unchecked: unchecked, unreadableWork: work.unreadable, unreadableCommands: sent,
+            unhandledEffects: work.unhandledEffects.sorted(), problems: damage)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
-        output.show(report, lines: found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + notes + damage)
+        let findings = found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + sent.map(\.line)
+        output.show(report, lines: findings + notes + damage)
         for kind in unchecked where !output.json {
             StandardError.line(
                 "warning: the stored kind “\(Printable.text(kind))” was not checked, because this binary does not "
@@ -71,7 +74,7 @@ struct CheckCommand: AsyncParsableCommand {
             .findings, "not-ready", "this program is not compatible with this data: do not roll it out.")
     }
 
-    /// Follows each log from its checkpoint, because later entries add and complete work.
+    /// The entries after a checkpoint add and complete work. Those before it still show what the code sends.
     private func reviewWork(in reader: JournalReader) throws -> WorkReview {
         var review = WorkReview(
             for: try reader.applicable(Verification.kinds), effects: Program.current.effects.readers)
@@ -79,8 +82,12 @@ struct CheckCommand: AsyncParsableCommand {
             for replica in try reader.shards() {
                 guard let kind = ShardID(replica.shard)?.kind else { continue }
                 var work = try SentMessages(after: reader.residentCheckpoint(of: replica.group)?.state)
-                try reader.forEachBatch(of: replica, from: replica.checkpointIndex.next) { entries in
-                    for entry in entries { work.follow(entry) }
+                let first = min(replica.firstIndex, replica.checkpointIndex.next)
+                try reader.forEachBatch(of: replica, from: max(first, LogIndex(1))) { entries in
+                    for entry in entries {
+                        review.follow(entry, of: kind)
+                        if entry.index > replica.checkpointIndex { work.follow(entry) }
+                    }
                 }
                 for item in work.pending { review.check(item, of: kind) }
             }
@@ -93,8 +100,30 @@ extension WorkReview.Finding {
     fileprivate var line: String {
         Printable.text(
             "\(kind): the command or effect “\(name)” (\(count) pending) cannot be "
-                + "read and would be parked, for example for \(entity): \(reason). Keep the old type until none is pending"
+                + "read and would be stuck, for example for \(entity): \(reason). Keep the old type until none is pending"
         )
+    }
+}
+
+/// A command that the serving code may send again, and that this program cannot read.
+private struct SentFinding: Encodable {
+    var sender: String
+    /// The receiving kind.
+    var kind: String
+    var name: String
+    var reason: String
+
+    init(sender: String, finding: WorkReview.Finding) {
+        self.sender = sender
+        kind = finding.kind
+        name = finding.name
+        reason = finding.reason
+    }
+
+    var line: String {
+        Printable.text(
+            "\(kind): the command “\(name)” cannot be read as the serving code of “\(sender)” sends it: \(reason). "
+                + "Keep reading the old fields until a new version of “\(sender)” no longer sends them")
     }
 }
 
@@ -106,6 +135,7 @@ private struct CheckReport: Encodable {
     /// The stored kinds that the program does not have.
     var unchecked: [String]
     var unreadableWork: [WorkReview.Finding]
+    var unreadableCommands: [SentFinding]
     var unhandledEffects: [String]
     var problems: [String]
 }
