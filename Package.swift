@@ -123,8 +123,8 @@ let package = Package(
             "Nodes/Client",
             [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", "HoldfastProtocol",
-                "CHoldfastPlatform", "HoldfastTransport", "HoldfastTestSwitches", .dequeModule, .nioCore, .nioPosix,
-                .logging, .serviceLifecycle, .tracing,
+                "HoldfastSchemas", "CHoldfastPlatform", "HoldfastTransport", "HoldfastTestSwitches", .dequeModule,
+                .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing,
             ]),
         .target(name: "CHoldfastFork", path: "Sources/Nodes/Fork"),
         .module(
@@ -339,7 +339,7 @@ let package = Package(
         // The two versions of the tutorial's ticket shop.
         .application("ShopBefore", in: "Shop/Before", ["HoldfastMacros", "HoldfastReadModels"]),
         .application("Shop", in: "Shop/After", ["HoldfastMacros", "HoldfastReadModels"]),
-        .suite("SimulatorTests", ["HoldfastPrimitives", "HoldfastSimulator"]),
+        .suite("SimulatorTests", ["HoldfastEngine", "HoldfastPrimitives", "HoldfastProtocol", "HoldfastSimulator"]),
         .suite(
             "CrashTestingTests",
             core("CHoldfastSQLite", "HoldfastCrashTesting", "HoldfastMigrations", "HoldfastProcesses")),

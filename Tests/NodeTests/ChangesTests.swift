@@ -56,6 +56,36 @@ import Testing
         for _ in 1..<30_000 { _ = try await changes.next() }
     }
 
+    @Test(arguments: [Failure.Code.timedOut, .unavailable, .noMajority, .ownerLost, .overloaded])
+    func `a feed waits out failures that name no time to retry`(code: Failure.Code) async throws {
+        let logs = MadeUpLogs(events: [1], inEntriesOf: 1)
+        // The first fails the request for the kind's shards, and the last a request for events.
+        logs.outages.withLock { $0 = [code, nil, code] }
+        #expect(try await logs.counters.changes().contains { $0.revision == 1 })
+        #expect(logs.outages.withLock { $0 } == [])
+    }
+
+    @Test func `a misspelt event name is reported before anything is read`() async throws {
+        struct Door: Entity {
+            static let kind = "door"
+            enum Event: Codable { case opened(by: String), closed }
+            func apply(_: Event) {}
+        }
+        let logs = MadeUpLogs(events: [1], inEntriesOf: 1)
+        let doors = try await logs.entities(Door.self, shards: 1)
+        let failures = [
+            await #expect(throws: Failure.self) { try await doors.changes(types: ["opend"]).contains { _ in true } },
+            await #expect(throws: Failure.self) {
+                try await doors.changes(as: "bell", types: ["opend"]).contains { _ in true }
+            },
+            await #expect(throws: Failure.self) {
+                try await ConsumerService(doors.changes(as: "bell", types: ["opend"])) { _ in }.run()
+            },
+        ]
+        #expect(failures.allSatisfy { $0?.message.contains("did you mean “opened”") == true })
+        #expect(try await logs.counters.changes(types: ["incremented", "other"]).contains { _ in true })
+    }
+
     @Test func `a page that lacks a failed shard is not marked as the last`() async throws {
         let questions = try await MadeUpLogs(events: [2, 2], inEntriesOf: 1, failing: 1).questions(about: Counter.kind)
         let page = try await questions.feed(.oldest, limit: 100, isFresh: true)
@@ -70,6 +100,8 @@ import Testing
 private final class MadeUpLogs: ClusterAccess {
     private let logs: [[Entry]]
     private let asked = Mutex(0)
+    /// How the next requests fail; nil lets one succeed.
+    let outages = Mutex<[Failure.Code?]>([])
     /// A shard without an owner.
     private let failing: UInt32?
 
@@ -100,6 +132,9 @@ private final class MadeUpLogs: ClusterAccess {
     }
 
     func perform(_ request: Request, timeout: Duration) async -> Response {
+        if let code = outages.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) {
+            return .failed(RequestFailure(.notCommitted, code, "an outage"))
+        }
         guard case .shard(let question) = request, case .events(let selection) = question.topic else {
             let kind = KindRecord(name: Counter.kind, shards: logs.count, replication: 1, firstGroup: GroupID(1))
             let map = ClusterMap(

@@ -318,3 +318,13 @@ package struct ErrorCode: Sendable {
             "The shard uses a version of the kind's code that this node does not have. Upgrade this node."),
     ]
 }
+
+extension Failure {
+    /// Whether waiting may help. Feeds and consumers wait and try again after these failures, and end after all others.
+    ///
+    /// They are those that HTTP reports with 503 or 504, so the Python and TypeScript clients agree without a list of
+    /// codes. The exceptions end this reader although the cluster works: it has lost its client, or its name.
+    package var isTemporary: Bool {
+        code != .closed && code != .consumerTaken && [nil, 503, 504].contains(ErrorCode(code)?.status)
+    }
+}

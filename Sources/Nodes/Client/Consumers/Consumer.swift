@@ -1,4 +1,5 @@
 public import HoldfastEntities
+internal import HoldfastProtocol
 internal import Synchronization
 
 /// The changes of a kind for a named reader, whose position the cluster stores.
@@ -12,7 +13,7 @@ internal import Synchronization
 /// ```
 /// The next reader with this name continues after the last acknowledged change: it misses nothing, and gets
 /// unacknowledged changes again. A new reader takes over the name, and the previous one's next acknowledgement throws
-/// `.consumerTaken`.
+/// `.consumerTaken`. So if several processes run the same code, as the nodes of a cluster do, use ``ConsumerService``.
 ///
 /// With `shared: true` several readers divide the work: each gets the changes of some of the kind's shards, and so all
 /// changes of an entity. A change may take any time. If a reader's process ends or loses its connection for 30 seconds,
@@ -82,6 +83,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private var table: ConsumerTable { entities.channel.consumers(timeout: entities.timeout) }
 
     private func open() async throws -> Changes<E>.AsyncIterator {
+        try wanted.checkSpelling()
         let lease = try await retrying { try await table.open(name, feed: E.kind, from: start) }
         claim.value = lease
         return Changes(entities: entities, start: lease.position.map(FeedStart.after) ?? .oldest, wanted: wanted)
@@ -89,20 +91,41 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     }
 
     private func join() async throws -> AssignedChanges<E> {
-        let membership = try await retrying { try await table.join(name, feed: E.kind, from: start) }
+        let membership = try await makeMembership()
         claim.value = membership
-        return AssignedChanges(membership, try await retrying { try await entities.questions() }, wanted)
+        return try await changes(of: membership)
+    }
+
+    /// The place of a new reader among those of the name. It joins them when it first reads.
+    func makeMembership() async throws -> ConsumerMembership {
+        try wanted.checkSpelling()
+        return try await retrying { try await table.join(name, feed: E.kind, from: start, isExclusive: !isShared) }
+    }
+
+    func changes(of membership: ConsumerMembership) async throws -> AssignedChanges<E> {
+        AssignedChanges(membership, try await retrying { try await entities.questions() }, wanted)
+    }
+
+    /// Returns when no reader of `open` has the name, or when that has acknowledged nothing for `silence`. Such a
+    /// reader renews no lease, so its acknowledgements are the only sign that it is alive.
+    func waitForPlainReader(silence: Duration) async throws {
+        try wanted.checkSpelling()
+        var last: (revision: UInt64, since: ContinuousClock.Instant)?
+        while let revision = try await retrying({ try await table.revisionWithPlainReader(name) }) {
+            let since = last.flatMap { $0.revision == revision ? $0.since : nil } ?? .now
+            if since + silence <= .now { return }
+            last = (revision, since)
+            try await Task.sleep(for: silence / 30)
+        }
     }
 }
 
 /// Retries until `body` succeeds or fails permanently.
-private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
     var pause = Duration.milliseconds(50)
     while true {
         do { return try await body() } catch let error as Failure {
-            guard error.retryAfterMilliseconds != nil || [.unavailable, .timedOut].contains(error.code) else {
-                throw error
-            }
+            guard error.isTemporary else { throw error }
         }
         try await Task.sleep(for: pause)
         pause = min(pause * 2, .seconds(1))
@@ -120,7 +143,7 @@ private final class ClaimBox: Sendable {
 }
 
 /// Reads the shards that are currently assigned to this reader.
-private struct AssignedChanges<E: Entity> {
+struct AssignedChanges<E: Entity> {
     private let membership: ConsumerMembership
     /// Ends with the iterator, so that a reader that has stopped loses its shards.
     private let presence: ConsumerPresence
@@ -168,7 +191,7 @@ private struct AssignedChanges<E: Entity> {
                     position = read.events.isEmpty ? read.position : read.start
                     if !batch.isEmpty || read.hasMore { continue }
                 }
-            } catch let error as FeedError where error.failure.retryAfterMilliseconds != nil {
+            } catch let error as FeedError where error.failure.isTemporary {
             }
             try await Task.sleep(for: pause)
             pause = min(pause * 2, questions.longestPause)

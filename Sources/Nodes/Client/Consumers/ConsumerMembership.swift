@@ -52,7 +52,11 @@ package final class ConsumerMembership: ConsumerClaim {
     /// Acknowledges everything before the position, in the shards that this reader still has.
     /// - Throws: `.consumerTaken` if the lease has run out and other readers have taken over shards. They get the
     ///   unacknowledged changes again.
-    package func acknowledge(_ position: FeedPosition) async throws(Failure) { try await ask(acknowledging: position) }
+    package func acknowledge(_ position: FeedPosition) async throws(Failure) {
+        guard let lease = part.withLock(\.exclusiveLease) else { return try await ask(acknowledging: position) }
+        // The lease may have run out, which does no harm: everything before the position has been processed.
+        try await table.acknowledge(position, name, lease: lease)
+    }
 
     /// Renews the lease while the reader processes a change.
     func renewLease() async throws(Failure) {
@@ -80,6 +84,9 @@ struct ReaderShare: Sendable {
     let origin: FeedPosition
     /// Where a new consumer begins.
     let start: FeedPosition?
+    /// Whether it reads all shards or none. The record then assigns the feed as a single shard, which goes to the
+    /// reader that joined first. So standbys need no command that nodes of release 0.7 lack.
+    private let isExclusive: Bool
     private(set) var shards: Set<Int> = []
     /// When to ask again, before more changes are returned.
     private(set) var next: ContinuousClock.Instant
@@ -91,6 +98,7 @@ struct ReaderShare: Sendable {
     private var hasLostShards = false
 
     var hasJoined: Bool { lease != nil }
+    var exclusiveLease: UInt64? { isExclusive ? lease : nil }
 
     struct Attempt {
         fileprivate var number: Int
@@ -105,8 +113,9 @@ struct ReaderShare: Sendable {
 
     init(
         feed: String, reader: String, member: String, origin: FeedPosition, start: FeedPosition?,
-        every interval: Duration, now: ContinuousClock.Instant = .now
+        every interval: Duration, isExclusive: Bool = false, now: ContinuousClock.Instant = .now
     ) {
+        self.isExclusive = isExclusive
         self.interval = interval
         self.feed = feed
         self.reader = reader
@@ -124,8 +133,9 @@ struct ReaderShare: Sendable {
     ) {
         newest += 1
         let command = ConsumerRecord.Share(
-            feed: feed, reader: reader, member: member, lease: lease, shardCount: origin.cursors.count,
-            shards: shards.sorted(),
+            feed: feed, reader: reader, member: member, lease: lease,
+            shardCount: isExclusive ? 1 : origin.cursors.count,
+            shards: isExclusive && !shards.isEmpty ? [0] : shards.sorted(),
             position: position.map { "\($0)" }, start: start.map { "\($0)" })
         return (Attempt(number: newest, sent: now), command)
     }
@@ -150,7 +160,7 @@ struct ReaderShare: Sendable {
         guard attempt.number == newest else { return nil }
         lease = assignment.lease
         let before = shards
-        let own = Set(assignment.shards)
+        let own = shards(in: assignment)
         shards = own
         // The next request releases the shards that it must give up.
         let hasShrunk = !before.isSubset(of: own)
@@ -168,14 +178,19 @@ struct ReaderShare: Sendable {
     mutating func noteRenewal(
         _ assignment: ConsumerRecord.Assignment, for attempt: Attempt, at now: ContinuousClock.Instant
     ) -> Bool {
-        if now - lastRenewed >= ConsumerRecord.Share.length, !shards.isSubset(of: assignment.shards) {
+        let own = shards(in: assignment)
+        if now - lastRenewed >= ConsumerRecord.Share.length, !shards.isSubset(of: own) {
             hasLostShards = true
         }
         lastRenewed = max(lastRenewed, attempt.sent)
         if attempt.number == newest {
-            next = assignment.isSettled && Set(assignment.shards) == shards ? attempt.sent + interval : attempt.sent
+            next = assignment.isSettled && own == shards ? attempt.sent + interval : attempt.sent
         }
         return !hasLostShards
+    }
+
+    private func shards(in assignment: ConsumerRecord.Assignment) -> Set<Int> {
+        isExclusive && !assignment.shards.isEmpty ? Set(origin.cursors.indices) : Set(assignment.shards)
     }
 }
 

@@ -43,15 +43,30 @@ package struct ConsumerTable: Sendable {
 
     /// Joins the readers that share a name. Has no shards yet.
     /// - Parameter interval: how often the reader renews its lease.
+    /// - Parameter isExclusive: see `ReaderShare.isExclusive`.
     package func join(
-        _ name: String, feed: String, from start: FeedStart, every interval: Duration = .seconds(5)
+        _ name: String, feed: String, from start: FeedStart, every interval: Duration = .seconds(5),
+        isExclusive: Bool = false
     ) async throws(Failure) -> ConsumerMembership {
         try Self.check(name, feed)
         let origin = try await questions(feed).oldest
         let part = ReaderShare(
             feed: feed, reader: Self.ownProcess(), member: "\(UniqueID.random())", origin: origin,
-            start: try await position(at: start, in: feed), every: interval)
+            start: try await position(at: start, in: feed), every: interval, isExclusive: isExclusive)
         return ConsumerMembership(table: self, name: name, part: part)
+    }
+
+    /// The revision of the consumer's record if a reader has taken the name with `open`; nil otherwise.
+    func revisionWithPlainReader(_ name: String) async throws(Failure) -> UInt64? {
+        try Self.check(name)
+        do throws(Failure) {
+            let (record, revision) = try await records[name].state()
+            return record.reader == nil ? nil : revision
+        } catch {
+            // No consumer was ever used.
+            guard error.code == .unknownKind else { throw error }
+            return nil
+        }
     }
 
     func share(_ command: ConsumerRecord.Share, of name: String) async throws(Failure) -> ConsumerRecord.Assignment {
@@ -60,7 +75,7 @@ package struct ConsumerTable: Sendable {
     }
 
     func leave(_ name: String, _ member: String) async throws(Failure) {
-        _ = try await send(ConsumerRecord.Leave(member: member), to: name)
+        _ = try await send(ConsumerRecord.Leave(member: member), to: name, isCancellable: true)
     }
 
     func acknowledge(_ position: FeedPosition, _ name: String, lease: UInt64) async throws(Failure) {

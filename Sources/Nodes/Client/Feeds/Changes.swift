@@ -2,6 +2,7 @@ public import HoldfastEntities
 package import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastSchemas
 
 /// An event of an entity, with its position in the feed.
 public struct Change<E: Entity>: Sendable {
@@ -77,10 +78,10 @@ package final class BatchPositions: Sendable {
 /// The changes of a kind's entities: first the existing ones, then new ones as they happen. Ends when its task is
 /// cancelled.
 ///
-/// The cluster stores nothing for the reader, which can therefore be slow or pause for a day. Waits while the cluster
-/// is unreachable. Throws `FeedError` if the events at a position are trimmed or it belongs to another history, and
-/// `Failure` for an event that this program cannot read. Either has the code `.closed` once the node or client has
-/// been shut down.
+/// The cluster stores nothing for the reader, which can therefore be slow or pause for a day. Waits for as long as
+/// the cluster is unreachable. Throws `FeedError` if the events at a position are trimmed or it belongs to another
+/// history, and `Failure` for an event that this program cannot read, or for a misspelt name in `types`. Either has the
+/// code `.closed` once the node or client has been shut down.
 public struct Changes<E: Entity>: AsyncSequence, Sendable {
     /// The type of the changes.
     public typealias Element = Change<E>
@@ -151,6 +152,7 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         private nonisolated(nonsending) mutating func load() async throws -> Bool {
             do {
                 if batches == nil {
+                    try wanted.checkSpelling()
                     let questions = try await entities.questions()
                     longestPause = questions.longestPause
                     batches = FeedBatches(questions, from: start, types: wanted.stored, limit: Self.batchLimit)
@@ -160,9 +162,9 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
                 return read.hasMore || !read.events.isEmpty
             } catch _ where Task.isCancelled {
                 return false
-            } catch let error as FeedError where error.failure.retryAfterMilliseconds != nil {
+            } catch let error as FeedError where error.failure.isTemporary {
                 return false
-            } catch let error as HoldfastEntities.Failure where error.retryAfterMilliseconds != nil {
+            } catch let error as HoldfastEntities.Failure where error.isTemporary {
                 return false
             }
         }
@@ -176,8 +178,10 @@ package struct WantedEvents<E: Entity>: Sendable {
     let stored: [String]
     /// Nil if the answer needs no filter.
     private let names: Set<String>?
+    private let given: [String]
 
     package init(_ names: [String]) {
+        given = names
         let wanted = Set(names)
         let all = wanted.isEmpty ? [] : E.upcasts.stored(as: wanted)
         if all == wanted {
@@ -187,6 +191,13 @@ package struct WantedEvents<E: Entity>: Sendable {
             stored = all.count > EventSelection.typesMax ? [] : all.sorted()
             self.names = wanted
         }
+    }
+
+    /// - Throws: `.malformed` for a name that no event has, if it is close to one.
+    func checkSpelling() throws(Failure) {
+        guard !given.isEmpty else { return }
+        let known = (E.self as? any SteadyEntity.Type)?.eventNames ?? Schema.keys(of: E.Event.self)
+        try EventSelection.check(types: given, against: known)
     }
 
     var mayHaveOthers: Bool { names != nil }

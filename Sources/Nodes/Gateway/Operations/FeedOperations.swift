@@ -191,7 +191,7 @@ private struct KindEvents: StreamedEvents {
             hasMore = batch.hasMore
             return (text(of: batch), batch.hasMore)
         } catch {
-            return [.positionGone, .positionOfAnotherHistory].contains(error.failure.code) ? nil : ([], false)
+            return error.failure.isTemporary ? ([], false) : nil
         }
     }
 

@@ -179,9 +179,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                 isWaiting = false
             } catch {
                 let failure = (error as? FeedError)?.failure ?? error as? Failure
-                guard let failure, CommandExit(nothingHappened: failure.code) == .unavailable else {
-                    throw failure ?? error
-                }
+                guard let failure, failure.isTemporary else { throw failure ?? error }
                 if !isWaiting { StandardError.line("Waiting for the cluster: \(failure.message)") }
                 isWaiting = true
             }
