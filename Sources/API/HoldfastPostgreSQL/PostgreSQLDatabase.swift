@@ -1,3 +1,4 @@
+public import Foundation
 internal import HoldfastNode
 internal import HoldfastProtocol
 
@@ -327,4 +328,9 @@ public struct PostgreSQLError: Error, Hashable, CustomStringConvertible {
     static let connectionLost = ""
     static let lockNotAvailable = "55P03"
     static let (noSuchTable, noSuchSchema) = ("42P01", "3F000")
+}
+
+extension PostgreSQLError: LocalizedError {
+    /// The same as `description`.
+    public var errorDescription: String? { description }
 }

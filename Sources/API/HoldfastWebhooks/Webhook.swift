@@ -1,6 +1,6 @@
 internal import AsyncHTTPClient
 internal import Crypto
-internal import Foundation
+public import Foundation
 internal import HoldfastJSON
 public import HoldfastNode
 internal import NIOCore
@@ -150,4 +150,9 @@ public struct WebhookRefusal: Error, Hashable, Sendable, CustomStringConvertible
 
 private struct MalformedSecret: Error, CustomStringConvertible {
     let description = "the webhook's secret is not whsec_ and base64: start the program with the receiver's"
+}
+
+extension WebhookRefusal: LocalizedError {
+    /// The same as `description`.
+    public var errorDescription: String? { description }
 }

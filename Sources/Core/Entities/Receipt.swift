@@ -68,7 +68,28 @@ public enum CommandError<Refusal: Error>: Error {
     case outcomeUnknown(Failure)
 }
 
-extension CommandError {
+/// A ``CommandError`` of any command, for code that handles them all alike, such as a middleware.
+///
+/// ```swift
+/// do { return try await next(request) } catch let error as any AnyCommandError {
+///     if let refusal = error.anyRefusal { return unprocessable(refusal) }
+///     throw error
+/// }
+/// ```
+/// Exactly one of the three properties is not nil.
+public protocol AnyCommandError: Error {
+    /// The entity's refusal; nil otherwise.
+    var anyRefusal: (any Error)? { get }
+    /// Why nothing happened, other than a refusal; nil otherwise.
+    var notCommitted: Failure? { get }
+    /// Why it is not known whether the command took effect; nil if it is known.
+    var unknownOutcome: Failure? { get }
+}
+
+extension CommandError: AnyCommandError {
+    /// The entity's refusal without its type; nil otherwise.
+    public var anyRefusal: (any Error)? { refusal }
+
     /// The entity's refusal; nil otherwise.
     public var refusal: Refusal? {
         if case .refused(let refusal) = self { refusal } else { nil }

@@ -14,6 +14,10 @@ public struct EntityCollection<E: Entity>: Sendable {
     let channel: any ClusterAccess
     /// How long a command or query may take, retries included.
     public var timeout: Duration
+    /// Set by `waiting(upTo:)`.
+    var flowLimit: Duration?
+    /// Set by `withCancellation()`.
+    var isCancellable = false
 
     package init(channel: any ClusterAccess, timeout: Duration) {
         self.channel = channel
@@ -22,12 +26,32 @@ public struct EntityCollection<E: Entity>: Sendable {
 
     /// One entity, by its id. An id that breaks the rules (1 to 512 bytes of UTF-8) is reported by the first use.
     public subscript(id: String) -> EntityReference<E> {
-        EntityReference(bytes: Array(id.utf8), channel: channel, timeout: timeout)
+        EntityReference(
+            bytes: Array(id.utf8), channel: channel, timeout: timeout, flowLimit: flowLimit,
+            isCancellable: isCancellable)
     }
 
     /// One entity, by an id that was checked before.
     public subscript(id: EntityID) -> EntityReference<E> {
-        EntityReference(bytes: id.bytes, channel: channel, timeout: timeout)
+        EntityReference(
+            bytes: id.bytes, channel: channel, timeout: timeout, flowLimit: flowLimit, isCancellable: isCancellable)
+    }
+
+    /// A collection whose commands and atomic requests stop waiting when their task is cancelled, as described for
+    /// ``EntityReference/withCancellation()``.
+    public func withCancellation() -> EntityCollection {
+        var collection = self
+        collection.isCancellable = true
+        return collection
+    }
+
+    /// A collection whose commands and atomic requests return only after their messages and effects, as described for
+    /// ``EntityReference/waiting(upTo:)``.
+    /// - Parameter limit: counts from the response, and applies to all commands of an atomic request together.
+    public func waiting(upTo limit: Duration) -> EntityCollection {
+        var collection = self
+        collection.flowLimit = limit
+        return collection
     }
 
     /// Sends a message to the entity named in its envelope.

@@ -1,6 +1,7 @@
+public import Foundation
 internal import HoldfastDirectory
 internal import HoldfastEngine
-internal import HoldfastJournal
+public import HoldfastJournal
 
 /// Why a node did not start, or stopped.
 public struct NodeError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -80,4 +81,14 @@ extension NodeError {
         self.init(code, message)
         if let refusal { name = refusal.rawValue }
     }
+}
+
+extension NodeError: LocalizedError {
+    /// The same as `description`.
+    public var errorDescription: String? { description }
+}
+
+extension JournalError: LocalizedError {
+    /// The same as `description`.
+    public var errorDescription: String? { description }
 }

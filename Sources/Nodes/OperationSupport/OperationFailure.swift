@@ -1,3 +1,4 @@
+public import Foundation
 import HoldfastDirectory
 package import HoldfastEntities
 import HoldfastJSON
@@ -141,3 +142,8 @@ extension OperationFailure.Kind {
 
 /// Called now and then with the progress, and the total if known. On any thread.
 public typealias OperationProgress = @Sendable (_ done: Int64, _ total: Int64?) -> Void
+
+extension OperationFailure: LocalizedError {
+    /// The same as `message`.
+    public var errorDescription: String? { message }
+}

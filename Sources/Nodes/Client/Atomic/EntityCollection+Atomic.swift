@@ -14,7 +14,7 @@ extension EntityCollection {
     /// ```
     ///
     /// The kind must have tags, and all ids must have the same one. A request has at most 100 commands, one for each
-    /// entity. It is retried like a single command.
+    /// entity. It is retried like a single command, and follows ``withCancellation()`` and ``waiting(upTo:)``.
     /// - Parameters:
     ///   - commands: each is decided on the state that its entity had before the request.
     ///   - requestID: an idempotency key for the whole request. A retry gets the first receipts, even if it lists the
@@ -75,18 +75,35 @@ extension EntityCollection {
         do throws(Failure) {
             request = try AtomicRequest(commands)
             key = try requestID.map(RequestID.init(key:))
+            if isCancellable, Task.isCancelled { throw Failure.cancelled }
         } catch {
             throw .notCommitted(error)
         }
-        let response = await channel.perform(.command(request.command(key: key)), timeout: timeout)
+        var command = request.command(key: key)
+        command.isCancellable = isCancellable
+        let response = await channel.perform(.command(command), timeout: timeout)
         switch AtomicResponse(key == nil ? response.replayed(false) : response, to: request) {
-        case .succeeded(let responses): return responses
+        case .succeeded(let responses):
+            do throws(Failure) { try await waitForFlows(of: request, responses) } catch {
+                throw CommandError<AtomicRefusal>.outcomeUnknown(error).sent(under: requestID)
+            }
+            return responses
         case .refused(let position, let refusal):
             let reason = commands[position].command.reason(in: refusal)
             throw .refused(AtomicRefusal(index: position, id: commands[position].id, reason: reason))
         case .failed(let failed) where failed.outcome == .unknown:
             throw CommandError<AtomicRefusal>.outcomeUnknown(failed.failure).sent(under: requestID)
         case .failed(let failed): throw .notCommitted(failed.failure)
+        }
+    }
+
+    private func waitForFlows(of request: AtomicRequest, _ responses: [Response]) async throws(Failure) {
+        guard let flowLimit else { return }
+        let start = ContinuousClock.now
+        for case (let part, .committed(let committed)) in zip(request.parts, responses) {
+            try await channel.waitForFlow(
+                of: part.entity, in: ShardID(kind: E.kind, number: Int(committed.shard)), at: committed.index,
+                timeout: max(flowLimit, .zero) - start.duration(to: .now))
         }
     }
 

@@ -158,23 +158,16 @@ extension Answer {
     }
 }
 
-/// A `CommandError` with any refusal.
-private protocol AnyCommandError {
-    var answer: GatewayError { get }
-}
-
-extension CommandError: AnyCommandError {
-    fileprivate var answer: GatewayError {
-        switch self {
-        case .refused(let refusal):
-            .refused("\(refusal)", json: (refusal as? any Encodable).flatMap { try? JSON.encode($0) })
-        case .notCommitted(let failure): GatewayError(failure)
-        case .outcomeUnknown(let failure) where failure.code == .unfinished: GatewayError(failure)
-        case .outcomeUnknown(let failure):
-            .outcomeUnknown(
-                failure.message
-                    + (failure.requestID == nil ? " (It had no request id, so a retry would be a new command.)" : ""))
+extension AnyCommandError {
+    fileprivate var answer: GatewayError? {
+        if let refusal = anyRefusal {
+            return .refused("\(refusal)", json: (refusal as? any Encodable).flatMap { try? JSON.encode($0) })
         }
+        guard let failure = unknownOutcome else { return notCommitted.map { GatewayError($0) } }
+        if failure.code == .unfinished { return GatewayError(failure) }
+        return .outcomeUnknown(
+            failure.message
+                + (failure.requestID == nil ? " (It had no request id, so a retry would be a new command.)" : ""))
     }
 }
 
