@@ -1,4 +1,6 @@
+import HoldfastEngine
 import HoldfastPrimitives
+import HoldfastProtocol
 import TestSupport
 import Testing
 
@@ -65,6 +67,24 @@ import Testing
             #expect(report.violation == nil, "seed \(seed), with 2 readers")
             #expect(report.eventsFollowed > 0, "seed \(seed)")
         }
+    }
+
+    @Test func `messages and timers that the other version cannot read arrive after the rollout`() {
+        var reasons: Set<String> = []
+        for seed in 1...6 as ClosedRange<UInt64> {
+            let simulation = Simulation(seed: seed, load: .changingPurses)
+            func watch(_ run: Simulation) {
+                for (_, work) in run.hosts.flatMap({ $0.engine?.openWork ?? [] })
+                where work.problem?.hasPrefix("\(work.command ?? "") cannot be read") == true {
+                    reasons.insert("\(work.type) of format \(work.payload.contains(#""format":1"#) ? 1 : 2)")
+                }
+                if run.isChaos { run.after(.milliseconds(50), watch) }
+            }
+            simulation.after(.milliseconds(50), watch)
+            #expect(simulation.run().violation == nil, "seed \(seed)")
+        }
+        #expect(reasons.isSuperset(of: ["message of format 1", "message of format 2"]))
+        #expect(reasons.contains { $0.hasPrefix("timer") })
     }
 
     @Test func `a short campaign passes, with over a thousand commits and checked operations`() {

@@ -12,6 +12,7 @@ struct SimulatorRuns {
           purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
           atomic COUNT [FROM]   runs with atomic requests, odd seeds with purses; `trace-atomic SEED` prints one
           fault NAME COUNT FROM like `seeds`, but skips those without the fault
+          rollouts COUNT [FROM] runs purses whose versions cannot read each other's commands; `trace-rollout SEED` prints one
           large NODES COUNT [FROM]
                                 runs with that many nodes, odd seeds with purses; `trace-large NODES SEED` prints one
           exhaustive DEPTH      visits every state of a small group
@@ -39,6 +40,11 @@ struct SimulatorRuns {
             seeds(number(), from: number(), load: nil, with: fault)
         case "atomic":
             campaign(number(), from: words.isEmpty ? 1 : number(), replay: "trace-atomic") { atomic(seed: $0) }
+        case "rollouts":
+            campaign(number(), from: words.isEmpty ? 1 : number(), replay: "trace-rollout") {
+                Simulation(seed: $0, load: .changingPurses)
+            }
+        case "trace-rollout": expectPass(Simulation(seed: number(), load: .changingPurses, trace: say))
         case "trace-atomic": expectPass(atomic(seed: number(), trace: say))
         case "large":
             let size = nodes()

@@ -59,6 +59,10 @@ class Node(Service):
         return f"127.0.0.1:{self.port}"
 
     @property
+    def is_current_release(self) -> bool:
+        return not self.program.startswith("earlier/")
+
+    @property
     def is_ready(self) -> bool:
         return self.is_running and "ready" in Path(f"{self.name}.out").read_text()
 
@@ -127,11 +131,11 @@ class Cluster:
     def options(self, node: Node, seeds: Sequence[Node] | None = None) -> list[str]:
         words = ["--data", node.folder, "--listen", node.address, *(["--name", node.name] if node.is_named else [])]
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
-        words += self.settings.retention_options(is_current_release=node.program.startswith("bin/"))
+        words += self.settings.retention_options(is_current_release=node.is_current_release)
         words += ["--zone", node.zone] if node.zone else []
-        words += ["--kinds", "account,order,counter,ledger"] if node.program.startswith("bin/") else []
+        words += ["--kinds", "account,order,counter,ledger"] if node.is_current_release else []
         words += ["--tagged-kinds", "counter"] if self.has_tags else []
-        if self.archive and self.archive.is_by_nodes and node.program.startswith("bin/"):
+        if self.archive and self.archive.is_by_nodes and node.is_current_release:
             words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds
         return words + [word for seed in seeds for word in ("--seed", seed.address)]

@@ -67,7 +67,7 @@ extension Simulation {
             host.stuckUntil = .zero
             resume(host)
             verify(host)
-            if host.runsOlderCode { crash(host, isNoticed: true, because: "upgrade") }
+            if host.runsOlderCode || load?.interim != nil { crash(host, isNoticed: true, because: "upgrade") }
             if !host.isRunning, !host.isGone, host.starts > 0 { restart(host, after: span(1, 200)) }
         }
         // An application's commands may cause any amount of work, so nothing says that its replicas can keep up.

@@ -224,6 +224,9 @@ public struct Mutation: Sendable {
             "conclude-out-of-order", .concludeOutOfOrder, 342, "follow-ups come in the order of their messages",
             load: .purses),
         Mutation(
+            "refuse-unreadable", .refuseUnreadable, 1, "a message stays pending until its receiver can read it",
+            load: .changingPurses),
+        Mutation(
             "use-foreign-state", .useForeignState, 5, "a state that other code has made is not used", load: .purses),
         Mutation(
             "serve-any-version", .serveAnyVersion, 3, "one version of a kind's code serves a shard at a time",

@@ -41,6 +41,8 @@ public struct EntityLoad: Sendable {
     let judge: Judge
     /// The code that processes run before their upgrade. During faults, some return to it.
     var older: KindRuntime?
+    /// The code that upgraded processes run until the faults are over, if it is not the newest.
+    var interim: KindRuntime?
     /// The first kind, whose feed readers follow.
     var runtime: KindRuntime { kinds[0].runtime }
 

@@ -5,10 +5,37 @@ internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// A version of the purse's code.
-protocol PurseCode: Sendable { static var version: UInt32 { get } }
+protocol PurseCode: Sendable {
+    static var version: UInt32 { get }
+    /// The format of the messages, timers and follow-ups that it sends, and the formats that it can read.
+    static var formats: (sent: Int?, read: [Int]) { get }
+}
+
+extension PurseCode {
+    static var formats: (sent: Int?, read: [Int]) { (nil, []) }
+}
+
 enum FirstPurse: PurseCode { static let version: UInt32 = 1 }
 /// Renames the event *earned* to *received*, and the count of bells to `rung`.
 enum SecondPurse: PurseCode { static let version: UInt32 = 2 }
+
+// A careless rollout: neither of the first two programs reads the other's commands, and the third repairs that.
+// They have the same version, so that both lead shards for as long as the faults last.
+
+enum PurseBeforeChange: PurseCode {
+    static let version: UInt32 = 2
+    static let formats: (sent: Int?, read: [Int]) = (1, [1])
+}
+
+enum PurseAfterChange: PurseCode {
+    static let version: UInt32 = 2
+    static let formats: (sent: Int?, read: [Int]) = (2, [2])
+}
+
+enum RepairedPurse: PurseCode {
+    static let version: UInt32 = 2
+    static let formats: (sent: Int?, read: [Int]) = (2, [1, 2])
+}
 
 /// A test entity with messages, timers and effects: purses send each other money, ring bells, and notify other
 /// systems.
@@ -90,6 +117,26 @@ struct Purse<Code: PurseCode>: Entity {
         }
     }
 
+    /// A field that stands for any change of a command which other code cannot decode.
+    struct Format: Codable {
+        private var number: Int
+
+        static var sent: Format? { Code.formats.sent.map(Format.init(number:)) }
+
+        private init(number: Int) { self.number = number }
+        init(from decoder: any Decoder) throws {
+            let container = try decoder.singleValueContainer()
+            number = try container.decode(Int.self)
+            guard Code.formats.read.contains(number) else {
+                throw DecodingError.dataCorruptedError(in: container, debugDescription: "an unknown format")
+            }
+        }
+        func encode(to encoder: any Encoder) throws {
+            var container = encoder.singleValueContainer()
+            try container.encode(number)
+        }
+    }
+
     struct No: Error, Codable, Hashable {}
 
     struct Earn: Command {
@@ -120,6 +167,7 @@ struct Purse<Code: PurseCode>: Entity {
         var cents: Int64
         var from: String
         var at: UInt64
+        var format = Format.sent
 
         struct Full: Error, Codable { var cents: Int64 }
 
@@ -143,6 +191,7 @@ struct Purse<Code: PurseCode>: Entity {
     struct Given: Command {
         var to: String
         var at: UInt64
+        var format = Format.sent
 
         func decide(_: Purse, in context: Context) -> Decision<Event, Done> {
             let cents = context.reply(to: Take.self) ?? 0
@@ -172,6 +221,7 @@ struct Purse<Code: PurseCode>: Entity {
         var due: Int64
         /// Whether the timer repeats, in which case the first ring cancels it.
         var isRepeated: Bool?
+        var format = Format.sent
 
         func decide(_: Purse) -> Decision<Event, Done> {
             let decision = Decision<Event, Done>(events: [.rang(due: due), .asked], reply: Done()).perform(
@@ -192,12 +242,22 @@ struct Purse<Code: PurseCode>: Entity {
 extension EntityLoad {
     /// Purses with two versions of their code send each other money, under every fault. At the end, no money may be
     /// lost or created, every bell must have rung and none early, and every effect must have ended once.
-    public static var purses: EntityLoad {
-        let kind = Kind(runtime: KindRuntime(Purse<SecondPurse>.self), command: purseCommand, atomic: purseCommands) {
+    public static var purses: EntityLoad { purses(from: FirstPurse.self, to: SecondPurse.self) }
+
+    /// The same during a rollout in which old and new code cannot read each other's messages, timers and follow-ups.
+    /// After the faults, all nodes get code that reads both.
+    package static var changingPurses: EntityLoad {
+        var load = purses(from: PurseBeforeChange.self, to: RepairedPurse.self)
+        load.interim = KindRuntime(Purse<PurseAfterChange>.self)
+        return load
+    }
+
+    private static func purses<Old: PurseCode, New: PurseCode>(from _: Old.Type, to _: New.Type) -> EntityLoad {
+        let kind = Kind(runtime: KindRuntime(Purse<New>.self), command: purseCommand, atomic: purseCommands) {
             _ in .wholeState
         }
         var load = EntityLoad([kind]) { records, _ in PurseBook(records[Purse<SecondPurse>.kind] ?? []).problem }
-        load.older = KindRuntime(Purse<FirstPurse>.self)
+        load.older = KindRuntime(Purse<Old>.self)
         return load
     }
 

@@ -157,7 +157,9 @@ extension Simulation {
 
     /// The kinds that the host's program runs.
     private func runtimes(of host: SimulatedHost) -> [KindRuntime] {
-        guard host.runsOlderCode, let older = load?.older else { return allRuntimes }
+        guard host.runsOlderCode, let older = load?.older else {
+            return (isChaos ? load?.interim : nil).map { [$0] } ?? allRuntimes
+        }
         guard scenario.has(.unknownKind) else { return [older] }
         tally.note(.unknownKind)
         return []

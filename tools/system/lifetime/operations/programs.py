@@ -1,10 +1,13 @@
 """Restarts, and new versions of the bank and of Holdfast."""
 
+import itertools
 import time
+from pathlib import Path
 
 from .. import archive, atomic, claims
 from ..cluster import Node
 from ..life import Life
+from ..model import Entity
 
 
 def restart(life: Life, node: Node, program: str) -> None:
@@ -31,6 +34,28 @@ def roll_out(life: Life) -> None:
         if is_new and node is nodes[0] and len(nodes) <= 3 and life.dice.random() < 0.3:
             life.cluster.operate("kinds activate", "account", 2)
     life.cluster.bank_version = 2
+
+
+def change_a_message(life: Life) -> None:
+    """Transfers cross between nodes that cannot read each other's deposits, until all get a bank that reads both."""
+    if life.cluster.bank_version == 1:
+        roll_out(life)
+    program, nodes = life.cluster.program(), _in_any_order(life)
+    for node, variant in zip(nodes, itertools.cycle(["./Bank-old", "./Bank-new"])):
+        if not Path(variant).exists():
+            life.judge.note(f"ln -s {program} {variant}")
+            Path(variant).symlink_to(program)
+        restart(life, node, variant)
+    claims.settle(life)
+    accounts = [Entity("account", f"mover{life.customers.number()}") for _ in range(8)]
+    for account in accounts:
+        life.customers.send(account, "deposit", {"cents": 100})
+    # Different amounts, so that two lost transfers do not cancel each other out.
+    for cents, (one, other) in enumerate(itertools.pairwise(accounts), start=1):
+        life.customers.send(one, "transfer", {"cents": cents, "to": other.id})
+        life.customers.send(other, "transfer", {"cents": 3 * cents, "to": one.id})
+    for node in nodes:
+        restart(life, node, program)
 
 
 def upgrade_holdfast(life: Life) -> None:
