@@ -176,8 +176,8 @@ extension Engine {
     private static let unreadableCodes: [Failure.Code] = [.malformed, .unknownCommand, .unknownMember]
 
     /// A receiver of release 0.7 or earlier records a refusal for a message that it cannot read, and gives the same
-    /// answer to every retry. Unless a follow-up tells the sender, the message is parked, and an operator's retry sends it
-    /// under a new number. That is not automatic, because later messages may have overtaken it.
+    /// answer to every retry. Unless a follow-up tells the sender, the message is parked, and an operator's retry sends
+    /// it under a new number. That is not automatic, because later messages may have overtaken it.
     private func conclude(_ item: WorkItem, _ refused: Refused, in replica: Replica) {
         guard case .tell(let message) = item.order, message.refused == nil, runtimes[message.kind]?.isBuiltIn != true,
             refused.json.elementsEqual("null".utf8), refused.message.hasPrefix("\(message.command) cannot be read: ")

@@ -2,8 +2,8 @@ internal import HoldfastEntities
 internal import HoldfastJSON
 package import HoldfastPrimitives
 
-/// Finds the timers, messages, follow-ups and effects that a program cannot read: those that are pending, and those that
-/// the serving code may still send.
+/// Finds the timers, messages, follow-ups and effects that a program cannot read: those that are pending, and those
+/// that the serving code may still send.
 package struct WorkReview {
     package struct Finding: Encodable, Sendable {
         /// The kind that would receive the command, or that requested the effect.

@@ -40,7 +40,8 @@ public struct ConsumerService<E: Entity>: Service {
     }
 
     /// Runs until a graceful shutdown, or until its task is cancelled.
-    /// - Throws: `.malformed` for an invalid name or a misspelt event type; `.closed` if the node or client is shut down.
+    /// - Throws: `.malformed` for an invalid name or a misspelt event type; `.closed` if the node or client is shut
+    ///   down.
     public func run() async throws {
         do { try await cancelWhenGracefulShutdown { try await keepReading() } } catch is CancellationError {}
     }
@@ -68,8 +69,8 @@ public struct ConsumerService<E: Entity>: Service {
         }
     }
 
-    /// Leaves the name at the end, so that a standby need not wait for the lease. During a rollout, that standby may run
-    /// newer code, which can handle a change that fails here.
+    /// Leaves the name at the end, so that a standby need not wait for the lease. During a rollout, that standby may
+    /// run newer code, which can handle a change that fails here.
     private func read(onProgress: () -> Void) async throws {
         let membership = try await consumer.makeMembership()
         do {

@@ -224,7 +224,7 @@ public struct Mutation: Sendable {
             "conclude-out-of-order", .concludeOutOfOrder, 342, "follow-ups come in the order of their messages",
             load: .purses),
         Mutation(
-            "refuse-unreadable", .refuseUnreadable, 1, "a message stays pending until its receiver can read it",
+            "refuse-unreadable", .refuseUnreadable, 2, "a message stays pending until its receiver can read it",
             load: .changingPurses),
         Mutation(
             "use-foreign-state", .useForeignState, 5, "a state that other code has made is not used", load: .purses),
