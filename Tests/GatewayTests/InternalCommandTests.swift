@@ -77,12 +77,12 @@ import Testing
         #expect(decision.problem?.message.contains("only from the entity itself") == true)
     }
 
-    /// An older version may have sent it. Its sender gets a refusal, where `unknownCommand` would make it retry.
+    /// An older version may have sent it. No `decide` has seen it, so its sender keeps it.
     @Test func `a message cannot carry a command that only its receiver may send`() {
         var context = Context(id: "inner")
         context.request = Self.ofShard
         let decided = KindRuntime(Door.self).initial.decide(command: "rebolt", payload: [], in: context, bytesMax: .max)
         let failure: Failure? = if case .failed(let failure) = decided { failure } else { nil }
-        #expect(failure?.code == .malformed)
+        #expect(failure?.code == .unknownCommand)
     }
 }

@@ -126,7 +126,7 @@ struct DecideAndApplyTests {
     }
 
     /// The sender's program may be newer than the receiver's. The message is repeated until the receiver is upgraded.
-    @Test func `a message with a member that the receiver does not know is not refused for good`() throws {
+    @Test func `a message with an unknown or a missing field is not refused for good`() throws {
         var leader = try Leader(KindRuntime(Notes.self))
         func message(_ payload: String, _ number: UInt64) -> CommandRequest {
             let request = SessionRequest(
@@ -136,7 +136,7 @@ struct DecideAndApplyTests {
             )
         }
         #expect(try leader.send(message(#"{"line":"x","to":2}"#, 1)).code == .unknownMember)
-        #expect(try leader.run(message("{}", 2))?.outcome.refusalMessage != nil)
+        #expect(try leader.send(message("{}", 2)).code == .malformed)
     }
 
     struct Bad: Sendable, CustomTestStringConvertible {

@@ -69,7 +69,7 @@ import Testing
         }
     }
 
-    @Test func `messages and timers that the other version cannot read arrive after the rollout`() {
+    @Test func `messages that the other version cannot read arrive after the rollout, in both directions`() {
         var reasons: Set<String> = []
         for seed in 1...6 as ClosedRange<UInt64> {
             let simulation = Simulation(seed: seed, load: .changingPurses)
@@ -84,7 +84,6 @@ import Testing
             #expect(simulation.run().violation == nil, "seed \(seed)")
         }
         #expect(reasons.isSuperset(of: ["message of format 1", "message of format 2"]))
-        #expect(reasons.contains { $0.hasPrefix("timer") })
     }
 
     @Test func `a short campaign passes, with over a thousand commits and checked operations`() {

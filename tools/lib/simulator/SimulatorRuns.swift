@@ -12,7 +12,7 @@ struct SimulatorRuns {
           purses COUNT [FROM]   runs with messages, timers and two code versions; `purse SEED` prints one
           atomic COUNT [FROM]   runs with atomic requests, odd seeds with purses; `trace-atomic SEED` prints one
           fault NAME COUNT FROM like `seeds`, but skips those without the fault
-          rollouts COUNT [FROM] runs purses whose versions cannot read each other's commands; `trace-rollout SEED` prints one
+          rollouts COUNT [FROM] runs purses whose commands change; `trace-rollout SEED` prints one
           large NODES COUNT [FROM]
                                 runs with that many nodes, odd seeds with purses; `trace-large NODES SEED` prints one
           exhaustive DEPTH      visits every state of a small group
