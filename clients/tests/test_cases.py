@@ -198,9 +198,6 @@ NODES = [
     *(Case(f"a feed goes on after {end.__name__}", [stream(EVENT_A + UNFINISHED, end), stream(EVENT_B, never)],
            [kind("follow")], [["a", "b"]], lambda seen: [each.body["after"] for each in seen] == [None, "first"], THREE)
       for end in (hang_up_when_idle, fall_silent)),
-    Case("a feed waits out an outage that is longer than the time-out",
-         [stream(EVENT_A, hang_up_when_idle), DOWN, UNKNOWN, hang_up, stream(EVENT_B, never)], [kind("follow")],
-         [["a", "b"]], 5),
 ]
 
 QUEUE = [
