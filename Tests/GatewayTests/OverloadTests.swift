@@ -60,7 +60,7 @@ import Testing
         }
         try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
             // Running work that never counts as stalled during the test.
-            let ticket = try #require(gateway.responder.admission.startAtOnce(size: 1 << 30))
+            let ticket = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
             try await HTTPConnection.with(address) { _, writer in
                 try await writer.send(batch(of: 3, to: "gone"))
                 try await wait("the batch's arrival") { gateway.responder.requests.used == 1 }
@@ -75,6 +75,44 @@ import Testing
             #expect(sent.withLock { $0 } == [Array("patient".utf8)])
         }
     }
+
+    #if os(Linux)
+        @Test(arguments: [false, true])
+        func `a request that has waited to be accepted is refused during an overload, and served in a burst`(
+            isOverloaded: Bool
+        ) async throws {
+            let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
+            try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+                let admission = gateway.responder.admission
+                let isBlocked = Atomic(true)
+                var loops: [any EventLoop] = []
+                // The gateway has at most four threads, and gives connections to them in turn.
+                for _ in 0..<4 {
+                    try await HTTPConnection.with(address) { _, _ in
+                        try await wait("the connection") { gateway.responder.connections.count == 1 }
+                        loops.append(gateway.responder.connections.channels[0].eventLoop)
+                    }
+                    try await wait("the connection's end") { gateway.responder.connections.count == 0 }
+                }
+                for loop in loops {
+                    loop.execute {
+                        while isBlocked.load(ordering: .relaxed) { usleep(1_000) }
+                        if isOverloaded { admission.noteOverload() }
+                    }
+                }
+                defer { isBlocked.store(false, ordering: .relaxed) }
+                try await HTTPConnection.with(address) { reader, writer in
+                    try await writer.send(Self.increment)
+                    try await writer.channel.close(mode: .output)
+                    try await Task.sleep(for: .milliseconds(700))
+                    isBlocked.store(false, ordering: .relaxed)
+                    try await reader.readToEnd()
+                    let answer = try HTTPAnswer(reader.received)
+                    #expect(answer.errorCode == (isOverloaded ? "overloaded" : "unavailable"), "\(answer)")
+                }
+            }
+        }
+    #endif
 
     @Test func `a shard's refusal is retried during a burst, and goes to the caller during an overload`() {
         let admission = Admission(timeout: hangLimit, ScriptedBackend { _ in .document([]) })

@@ -34,7 +34,7 @@ private struct Model {
             refused += size
             return queue.noteOverload(now: now)
         }
-        queue.add(Caller(size: size, arrived: time, leaves: time + timeout), size: size, now: now)
+        queue.add(Caller(size: size, arrived: time, leaves: time + timeout), [.unknown: size], now: now)
     }
 
     /// Sends requests at random times, and returns the successful commands in each second as a share of the capacity.
@@ -119,11 +119,11 @@ private struct Model {
     func `only requests that were served raise the amount that may run`(wasServed: Bool) {
         var queue = WorkQueue<String>(timeout: .seconds(10), now: .zero)
         for _ in 0..<10 {
-            if let ticket = queue.startAtOnce(size: 200, now: .zero) {
+            if let ticket = queue.startAtOnce([.unknown: 200], now: .zero) {
                 queue.finish(ticket, wasServed: wasServed, now: .zero)
             }
         }
-        let started = (0..<2).compactMap { _ in queue.startAtOnce(size: 200, now: .zero) }
+        let started = (0..<2).compactMap { _ in queue.startAtOnce([.unknown: 200], now: .zero) }
         #expect(started.count == (wasServed ? 2 : 1))
     }
 
@@ -137,14 +137,32 @@ private struct Model {
 
     @Test func `requests for a shard that does not respond make room for others`() {
         var queue = WorkQueue<String>(timeout: .seconds(10), now: .zero)
-        for _ in 0..<32 { #expect(queue.startAtOnce(size: 4, now: .zero) != nil) }
-        #expect(queue.startAtOnce(size: 4, now: .zero) == nil)
-        queue.add("other", size: 4, now: .zero)
+        for _ in 0..<32 { #expect(queue.startAtOnce([.unknown: 4], now: .zero) != nil) }
+        #expect(queue.startAtOnce([.unknown: 4], now: .zero) == nil)
+        queue.add("other", [ShardKey(value: 1): 4], now: .zero)
         let started = [Int64(450), 550].map { milliseconds -> String? in
             let now = Instant.zero + .milliseconds(milliseconds)
             #expect(queue.review(now: now) { _ in false }.isEmpty)
             return queue.next(now: now)?.waiter
         }
         #expect(started == [nil, "other"])
+    }
+
+    @Test(arguments: [false, true])
+    func `batches that keep arriving for a shard that does not respond delay others only at first`(isOverloaded: Bool) {
+        let (silent, healthy) = (ShardKey(value: 1), ShardKey(value: 2))
+        var queue = WorkQueue<Int64>(timeout: .seconds(10), now: .zero)
+        var waits: [Int64] = []
+        for time in stride(from: Int64(0), to: 9_000, by: 50) {
+            let now = Instant.zero + .milliseconds(time)
+            if isOverloaded { queue.noteOverload(now: now) }
+            queue.add(time, time.isMultiple(of: 200) ? [silent: 70, healthy: 130] : [healthy: 3], now: now)
+            #expect(queue.review(now: now) { _ in false }.isEmpty)
+            while let (arrived, ticket) = queue.next(now: now) {
+                if arrived > 2_500 { waits.append(time - arrived) }
+                queue.finish(ticket, in: healthy, now: now)
+            }
+        }
+        #expect(queue.isEmpty && waits.max() == 0)
     }
 }

@@ -143,7 +143,9 @@ final class Responder: Sendable {
     func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
         let routing = request.routing.withLock { $0 }
         shards.release(routing.slot)
-        if let ticket = routing.ticket { admission.finish(ticket, wasServed: request.wasServed) }
+        if let ticket = routing.ticket {
+            admission.finish(ticket, wasServed: request.wasServed && answer.status.kind != .serverError)
+        }
         if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
         durations.record(routing.label, answer.status, .now - request.begun)
         return complete(answer, request.id, request.head.fields)

@@ -40,6 +40,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private var exchange: Exchange?
     /// Whether no request has begun yet.
     private var isNew = true
+    /// Whether the first request has waited long before the connection was accepted, and is not answered yet.
+    private var isLate = false
     /// The request that is being answered. It can outlive the connection.
     private var current: OpenRequest?
     private var isWorking: Bool { current != nil }
@@ -75,6 +77,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         guard responder.connections.add(context.channel) else { return context.close(promise: nil) }
         self.context = context
         channel = ObjectIdentifier(context.channel)
+        isLate = context.channel.acceptDelay > Self.acceptDelayMax
         loop.add(self)
     }
 
@@ -98,6 +101,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Called when the client has disconnected. Its request is dropped wherever it has to wait before it is decided.
     private func abandon() {
         current?.noteDisconnection()
+        if isLate, exchange?.isProbed == true { responder.admission.noteOverload() }
         guard let exchange = exchange.take() else { return }
         exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
@@ -111,6 +115,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             if state == .closing { return context.close(promise: nil) }
             guard let exchange else { return advance() }
             if !exchange.hasArrived { failBody(.incomplete) }
+            if isLate { probe(exchange) }
             exchange.closeStream()
         case is ChannelShouldQuiesceEvent:
             state = max(state, .draining)
@@ -187,7 +192,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         case .head(let head):
             isNew = false
             exchange = Exchange(head, responder)
-            if let error = acquireSlot() { refuse(error) }
+            if let error = refusalIfLate(head) ?? acquireSlot() { refuse(error) }
         case .body(let part): exchange?.body.append(part)
         case .end:
             if case .answered = exchange?.stage ?? .answered { return finishExchange() }
@@ -215,10 +220,20 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Called when a request is read and answered completely.
     private func finishExchange() {
         exchange = nil
+        isLate = false
         waitingSince = loop.now
         lastInput = waitingSince
         if input.readableBytes > 0 { parse() }
         advance()
+    }
+
+    /// The system's queue of new connections is part of the load. Callers that time out reconnect, so that queue can
+    /// fill with requests that nobody waits for. If the node executed them all, it would never reach the others.
+    private func refusalIfLate(_ head: RequestHead) -> GatewayError? {
+        guard isLate, responder.isLimited(head.method, head.target) || head.target.hasPrefix("/v1/atomic") else {
+            return nil
+        }
+        return responder.admission.refusalOfLateRequest()
     }
 
     /// The error to answer with if there are too many requests.
@@ -412,6 +427,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// The limit for a request that keeps arriving but never ends.
     private static let requestMax = TimeAmount.minutes(10)
+    /// A request that has waited longer for its connection to be accepted is late.
+    private static let acceptDelayMax = TimeAmount.milliseconds(500)
     /// How long the client may read the last answer before the connection closes.
     private static let lingering = TimeAmount.seconds(5)
 

@@ -77,8 +77,9 @@ struct Batch {
             }
         }
         Self.keepOrder(of: &admitted)
-        try await waitForTurn(with: admitted)
-        let responses = await perform(admitted.map { ($0.request, $0.slot) })
+        let sizes = admitted.reduce(into: RequestSizes()) { $0[$1.slot?.shard ?? .unknown, default: 0] += 1 }
+        try await waitForTurn(with: admitted, sizes)
+        let responses = await perform(admitted.map { ($0.request, $0.slot) }, sizes)
         if let wait {
             let deadline = http.responder.beginWait(of: http.open, seconds: wait, commands: admitted.count)
             await waitForFlows(of: &admitted, responses, until: deadline)
@@ -181,9 +182,9 @@ struct Batch {
         }
     }
 
-    private func waitForTurn(with admitted: [Admitted]) async throws(GatewayError) {
-        guard !admitted.isEmpty, !http.open.startAtOnce(size: admitted.count) else { return }
-        do throws(GatewayError) { try await http.open.waitForTurn(size: admitted.count) } catch {
+    private func waitForTurn(with admitted: [Admitted], _ sizes: RequestSizes) async throws(GatewayError) {
+        guard !admitted.isEmpty, !http.open.startAtOnce(sizes) else { return }
+        do throws(GatewayError) { try await http.open.waitForTurn(sizes) } catch {
             for sent in admitted { http.responder.batched.release(sent.slot) }
             throw error
         }
@@ -207,14 +208,19 @@ struct Batch {
     }
 
     /// Hands all requests to the node at once. Each frees its slot as it ends, so a slow shard holds only its own.
-    private func perform(_ admitted: [(request: Request, slot: ShardQuota.Slot?)]) async -> [Response] {
+    /// - Parameter sizes: the room that the requests take in the node's `WorkQueue`.
+    private func perform(_ admitted: [(request: Request, slot: ShardQuota.Slot?)], _ sizes: RequestSizes = [:]) async
+        -> [Response]
+    {
         guard !admitted.isEmpty else { return [] }
         let quota = http.responder.batched
         return await withCheckedContinuation { continuation in
-            let responses = BatchResponses(count: admitted.count, continuation)
-            let calls = admitted.enumerated().map { [quota, timeout = http.open.timeout] position, sent in
-                NodeCall(sent.request, timeout: timeout, for: http.open) { [slot = sent.slot] response in
+            let responses = BatchResponses(count: admitted.count, sizes, continuation)
+            let calls = admitted.enumerated().map { [open = http.open, timeout = http.open.timeout] position, sent in
+                NodeCall(sent.request, timeout: timeout, for: open) { [slot = sent.slot] response in
                     quota.release(slot)
+                    let shard = slot?.shard ?? .unknown
+                    if responses.isLast(in: shard) { open.finishPart(in: shard, with: response) }
                     responses.set(response, at: position)
                 }
             }
@@ -437,15 +443,24 @@ private final class BatchResponses: Sendable {
     private struct State {
         var responses: [Response?]
         var open: Int
+        var openByShard: RequestSizes
         var longBytes = 0
     }
 
     private let state: Mutex<State>
     private let continuation: CheckedContinuation<[Response], Never>
 
-    init(count: Int, _ continuation: CheckedContinuation<[Response], Never>) {
-        state = Mutex(State(responses: Array(repeating: nil, count: count), open: count))
+    init(count: Int, _ sizes: RequestSizes, _ continuation: CheckedContinuation<[Response], Never>) {
+        state = Mutex(State(responses: Array(repeating: nil, count: count), open: count, openByShard: sizes))
         self.continuation = continuation
+    }
+
+    /// Counts a response from the shard, and returns whether no other is due from it.
+    func isLast(in shard: ShardKey) -> Bool {
+        state.withLock { state in
+            state.openByShard[shard]? -= 1
+            return state.openByShard[shard] == 0
+        }
     }
 
     func set(_ response: Response, at position: Int) {

@@ -42,9 +42,16 @@ final class Admission: Sendable {
         if state.withLock({ $0.queue.isFull(now: clock.now) }) { throw refusing(Self.refusal) }
     }
 
+    /// The refusal of a request that has already waited long for its connection to be accepted; nil during a burst.
+    func refusalOfLateRequest() -> GatewayError? {
+        state.withLock { $0.queue.isOverloaded(now: clock.now) } ? refusing(Self.refusal) : nil
+    }
+
+    func noteOverload() { state.withLock { $0.queue.noteOverload(now: clock.now) } }
+
     /// Records that a request is refused because a limit is reached.
     func refusing(_ error: GatewayError) -> GatewayError {
-        state.withLock { $0.queue.noteOverload(now: clock.now) }
+        noteOverload()
         backend.countRefusal()
         return error
     }
@@ -61,13 +68,15 @@ final class Admission: Sendable {
     // MARK: Turns
 
     /// Nil if the request has to wait.
-    func startAtOnce(size: Int) -> Ticket? { state.withLock { $0.queue.startAtOnce(size: size, now: clock.now) } }
+    func startAtOnce(_ sizes: RequestSizes) -> Ticket? {
+        state.withLock { $0.queue.startAtOnce(sizes, now: clock.now) }
+    }
 
     /// Returns when the request may start. Its ticket must then be passed to `finish`.
-    func wait(size: Int, for caller: any RemoteCaller) async throws(GatewayError) -> Ticket {
+    func wait(_ sizes: RequestSizes, for caller: any RemoteCaller) async throws(GatewayError) -> Ticket {
         let ticket = await withCheckedContinuation { continuation in
             let isReviewing = update { state in
-                state.queue.add(Waiter(caller: caller, continuation: continuation), size: size, now: clock.now)
+                state.queue.add(Waiter(caller: caller, continuation: continuation), sizes, now: clock.now)
                 return exchange(&state.isReviewing, with: true)
             }
             if !isReviewing { Task { await review() } }
@@ -76,8 +85,8 @@ final class Admission: Sendable {
         return ticket
     }
 
-    func finish(_ ticket: Ticket, wasServed: Bool = true) {
-        update { $0.queue.finish(ticket, wasServed: wasServed, now: clock.now) }
+    func finish(_ ticket: Ticket, in shard: ShardKey? = nil, wasServed: Bool = true) {
+        update { $0.queue.finish(ticket, in: shard, wasServed: wasServed, now: clock.now) }
     }
 
     /// Runs while requests wait.

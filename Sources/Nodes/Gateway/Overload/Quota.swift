@@ -25,24 +25,35 @@ final class Quota: Sendable {
     func release(_ amount: Int = 1) { count.wrappingSubtract(amount, ordering: .relaxed) }
 }
 
+/// Tells shards apart. A collision would only make two of them share their room.
+struct ShardKey: Hashable, Sendable {
+    var value: Int
+
+    /// For the requests whose shard is not known yet.
+    static let unknown = ShardKey(value: 0)
+}
+
 /// Limits each shard's concurrent requests. Those to a shard that does not answer pile up, and must leave room for
 /// those to other shards.
 ///
 /// One shard can use at most four fifths of the request slots that the other shards leave.
 final class ShardQuota: Sendable {
-    struct Slot: Sendable { fileprivate var position: Int }
+    struct Slot: Sendable {
+        fileprivate var position: Int
+        var shard: ShardKey
+    }
 
     private struct State {
         var all = 0
         /// The requests of each shard.
         var counts: [Int] = []
         /// Where each kind's shards begin in `counts`. Their number never changes.
-        var shards: [String: (first: Int, sharding: Sharding)] = [:]
+        var shards: [String: (first: Int, hash: Int, sharding: Sharding)] = [:]
         var isLookingUp = false
 
         mutating func add(_ kind: String, _ sharding: Sharding) {
             guard shards[kind] == nil else { return }
-            shards[kind] = (counts.count, sharding)
+            shards[kind] = (counts.count, kind.hashValue, sharding)
             counts += repeatElement(0, count: sharding.shards)
         }
     }
@@ -73,7 +84,7 @@ final class ShardQuota: Sendable {
                 "too many requests wait for the shard \(shard) already; nothing happened. Send it again a little later."
             )
         }
-        return Slot(position: position)
+        return Slot(position: position, shard: ShardKey(value: shards.hash &+ shard.number))
     }
 
     func release(_ slot: Slot?) {
@@ -85,7 +96,7 @@ final class ShardQuota: Sendable {
     }
 
     /// Nil until the cluster has answered. A kind's first requests are therefore not counted.
-    private func shards(of kind: String) -> (first: Int, sharding: Sharding)? {
+    private func shards(of kind: String) -> (first: Int, hash: Int, sharding: Sharding)? {
         if let shards = state.withLock({ $0.shards[kind] }) { return shards }
         // One look-up at a time, as clients may send any number of unknown kinds.
         guard !state.withLock({ exchange(&$0.isLookingUp, with: true) }) else { return nil }

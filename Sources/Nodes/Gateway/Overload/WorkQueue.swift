@@ -1,6 +1,9 @@
 internal import DequeModule
 internal import HoldfastPrimitives
 
+/// The number of a request's commands and queries for each shard.
+typealias RequestSizes = [ShardKey: Int]
+
 /// Decides when batches and atomic requests start, and which ones are refused, by how long they would wait.
 ///
 /// Work that has started can hardly be stopped, because it is on its way to other nodes. So only as much *runs* as the
@@ -11,6 +14,9 @@ internal import HoldfastPrimitives
 /// burst, and lets requests wait for most of its own timeout, until there is evidence to the contrary: a caller gives
 /// up, a request waits too long, or a limit is reached. It is then *overloaded*, and refuses each new request that would
 /// wait longer than `delayTarget`. That ends `overloadMemory` after the last refusal.
+///
+/// Work for a shard that does not respond takes no CPU time, so it does not count as running, and leaves its room to
+/// the other shards. `ShardQuota` limits it.
 ///
 /// A value without a clock. `Admission` shares it between threads.
 struct WorkQueue<Waiter> {
@@ -29,17 +35,28 @@ struct WorkQueue<Waiter> {
 
     private struct Waiting {
         var waiter: Waiter
+        var sizes: RequestSizes
         var size: Int
         var since: Instant
     }
 
     private struct Running {
-        var size: Int
+        /// The parts that have not finished.
+        var sizes: RequestSizes
         var since: Instant
         /// Whether so little else was running when it started that its duration is not due to the load.
         var measuresLatency: Bool
-        /// A stalled request does not count in `runningSize`.
+    }
+
+    /// A shard with unfinished work.
+    private struct BusyShard {
+        var size = 0
+        /// When it last served a request or got its first one, and the newest request at that time.
+        var silentSince: (time: Instant, ticket: Ticket)
+        /// The work of a stalled shard does not count in `runningSize`.
         var isStalled = false
+
+        var countedSize: Int { isStalled ? 0 : size }
     }
 
     /// After this long in the queue, too little of the timeout is left to start.
@@ -47,6 +64,7 @@ struct WorkQueue<Waiter> {
     private var waiting: Deque<Waiting> = []
     private var waitingSize = 0
     private var running: [Ticket: Running] = [:]
+    private var shards: [ShardKey: BusyShard] = [:]
     private var runningSize = 0
     private var nextTicket: Ticket = 0
     private var overloadedUntil = Instant.zero
@@ -84,12 +102,13 @@ struct WorkQueue<Waiter> {
     // MARK: Requests
 
     /// Starts a request if none waits and there is room.
-    mutating func startAtOnce(size: Int, now: Instant) -> Ticket? {
-        waiting.isEmpty && hasRoom(now: now) ? start(size, now) : nil
+    mutating func startAtOnce(_ sizes: RequestSizes, now: Instant) -> Ticket? {
+        waiting.isEmpty && hasRoom(now: now) ? start(sizes, now) : nil
     }
 
-    mutating func add(_ waiter: Waiter, size: Int, now: Instant) {
-        waiting.append(Waiting(waiter: waiter, size: size, since: now))
+    mutating func add(_ waiter: Waiter, _ sizes: RequestSizes, now: Instant) {
+        let size = sizes.values.reduce(0, +)
+        waiting.append(Waiting(waiter: waiter, sizes: sizes, size: size, since: now))
         waitingSize += size
     }
 
@@ -97,18 +116,28 @@ struct WorkQueue<Waiter> {
     mutating func next(now: Instant) -> (waiter: Waiter, ticket: Ticket)? {
         guard hasRoom(now: now), let first = waiting.popFirst() else { return nil }
         waitingSize -= first.size
-        return (first.waiter, start(first.size, now))
+        return (first.waiter, start(first.sizes, now))
     }
 
-    /// - Parameter wasServed: false if the request was refused or its caller has left. Such requests end quickly, and
-    ///   would pass for a high rate.
-    mutating func finish(_ ticket: Ticket, wasServed: Bool = true, now: Instant) {
-        guard let request = running.removeValue(forKey: ticket) else { return }
-        if !request.isStalled { runningSize -= request.size }
+    /// Ends a request's part for one shard, or with nil all its remaining parts.
+    /// - Parameter wasServed: false if it was refused, has timed out, or its caller has left. Such requests may end
+    ///   quickly, and would pass for a high rate.
+    mutating func finish(_ ticket: Ticket, in shard: ShardKey? = nil, wasServed: Bool = true, now: Instant) {
+        guard var request = running.removeValue(forKey: ticket) else { return }
+        var size = 0
+        for key in shard.map({ [$0] }) ?? Array(request.sizes.keys) {
+            guard let part = request.sizes.removeValue(forKey: key) else { continue }
+            size += part
+            change(key, now) { [nextTicket] shard in
+                shard.size -= part
+                if wasServed { (shard.silentSince, shard.isStalled) = ((now, nextTicket), false) }
+            }
+        }
+        if !request.sizes.isEmpty { running[ticket] = request }
         lastFinish = now
         if wasServed {
             if request.measuresLatency { idleLatency = min(now - request.since, Self.latencyMax) }
-            period.finished += request.size
+            period.finished += size
             newestServed = max(newestServed, ticket)
         }
         let periods = Self.periods(in: now - period.start)
@@ -121,19 +150,19 @@ struct WorkQueue<Waiter> {
         }
     }
 
-    /// Makes room that stalled requests hold, and removes waiting ones that must not start any more. Call it several
+    /// Makes room that stalled shards hold, and removes waiting requests that must not start any more. Call it several
     /// times a second while requests wait.
     /// - Returns: the removed requests, which have to be refused.
     mutating func review(now: Instant, isGone: (Waiter) -> Bool) -> [Waiter] {
-        // A request waits for a shard that has no leader if it takes twice as long as expected, and either a later one
-        // has overtaken it or none finishes. Otherwise it waits for CPU time, and starting more would make that worse.
-        // During an overload that is more likely.
-        let least = isOverloaded(now: now) ? Self.periods(in: Self.overloadMemory) : 0
-        for (ticket, request) in running where !request.isStalled {
-            let since = ticket < newestServed ? request.since : max(request.since, lastFinish)
-            guard Self.periods(in: now - since) > max(2 * expectedPeriods(of: request), least) else { continue }
-            running[ticket]?.isStalled = true
-            runningSize -= request.size
+        // A shard is stalled if it is silent for twice as long as expected, and either another has overtaken it or
+        // nothing finishes. Otherwise it waits for CPU time, and starting more would make that worse. During an
+        // overload that is more likely.
+        let limit = max(2 * expectedPeriods, isOverloaded(now: now) ? Self.periods(in: Self.overloadMemory) : 0)
+        for (key, shard) in shards where !shard.isStalled {
+            let (time, ticket) = shard.silentSince
+            if Self.periods(in: now - (ticket <= newestServed ? time : max(time, lastFinish))) > limit {
+                change(key, now) { $0.isStalled = true }
+            }
         }
         var removed: [Waiting] = []
         waiting.removeAll { request in
@@ -156,14 +185,24 @@ struct WorkQueue<Waiter> {
         return runningSize < max(Int(throughput * (1 + Self.periods(in: idleLatency))), least)
     }
 
-    private func expectedPeriods(of request: Running) -> Double {
-        max(1 + Self.periods(in: idleLatency), Double(request.size) / max(throughput, Double(Self.sizeMin)))
+    /// How long the running work should take.
+    private var expectedPeriods: Double {
+        max(1 + Self.periods(in: idleLatency), Double(runningSize) / max(throughput, Double(Self.sizeMin)))
     }
 
-    private mutating func start(_ size: Int, _ now: Instant) -> Ticket {
+    private mutating func start(_ sizes: RequestSizes, _ now: Instant) -> Ticket {
         nextTicket += 1
-        running[nextTicket] = Running(size: size, since: now, measuresLatency: runningSize < Self.sizeMin)
-        runningSize += size
+        running[nextTicket] = Running(sizes: sizes, since: now, measuresLatency: runningSize < Self.sizeMin)
+        for (key, size) in sizes { change(key, now) { $0.size += size } }
         return nextTicket
+    }
+
+    /// Keeps `runningSize` up to date.
+    private mutating func change(_ key: ShardKey, _ now: Instant, _ body: (inout BusyShard) -> Void) {
+        var shard = shards[key] ?? BusyShard(silentSince: (now, nextTicket))
+        runningSize -= shard.countedSize
+        body(&shard)
+        runningSize += shard.countedSize
+        shards[key] = shard.size > 0 ? shard : nil
     }
 }

@@ -96,23 +96,31 @@ final class OpenRequest: RemoteCaller {
     /// Takes the step once the node has room for this number of commands and queries. It needs no task if it need not
     /// wait.
     func inTurn(size: Int, _ step: AnswerStep) -> AnswerStep {
-        if startAtOnce(size: size) { return step }
+        let sizes = [routing.withLock { $0.slot?.shard } ?? .unknown: size]
+        if startAtOnce(sizes) { return step }
         return .task { [self] in
-            try await waitForTurn(size: size)
+            try await waitForTurn(sizes)
             return try await take(step)
         }
     }
 
-    func startAtOnce(size: Int) -> Bool {
-        guard let ticket = admission.startAtOnce(size: size) else { return false }
+    func startAtOnce(_ sizes: RequestSizes) -> Bool {
+        guard let ticket = admission.startAtOnce(sizes) else { return false }
         routing.withLock { $0.ticket = ticket }
         return true
     }
 
-    func waitForTurn(size: Int) async throws(GatewayError) {
+    func waitForTurn(_ sizes: RequestSizes) async throws(GatewayError) {
         let start = ContinuousClock.now
-        let ticket = try await admission.wait(size: size, for: self)
+        let ticket = try await admission.wait(sizes, for: self)
         routing.withLock { $0.ticket = ticket }
         queuedMilliseconds.store(Int((ContinuousClock.now - start) / .milliseconds(1)), ordering: .relaxed)
+    }
+
+    /// Frees the room of a batch's requests to one shard, the last of which has got this response.
+    func finishPart(in shard: ShardKey, with response: Response) {
+        guard let ticket = routing.withLock({ $0.ticket }) else { return }
+        let hasResponded = if case .failed(let failure) = response { failure.outcome == .invalid } else { true }
+        admission.finish(ticket, in: shard, wasServed: wasServed && hasResponded)
     }
 }
