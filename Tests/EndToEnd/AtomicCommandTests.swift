@@ -33,6 +33,53 @@ extension EndToEnd {
             }
         }
 
+        @Test(
+            arguments: [(nil, ["counter", "ledger"]), ("ledger", ["ledger"]), ("none", [])] as [(String?, [String])])
+        func `built-in kinds get tags unless the setting says otherwise, and then never change`(
+            setting: String?, tagged: [String]
+        ) async throws {
+            try await Stage.run { stage in
+                let common = ["--kinds", "counter,ledger", "--shards", "2"]
+                let first = try await stage.startOne(
+                    arguments: common + (setting.map { ["--tagged-kinds", $0] } ?? []))
+                try await first.stop()
+                var launch = first.launch
+                launch.extraArguments = common
+                let node = try await stage.start(launch)
+                let kinds = try await stage.run(["kinds", "list"], at: node).output
+                #expect(["counter", "ledger"].filter { kinds.contains("\($0) has tags") } == tagged)
+            }
+        }
+
+        @Test func `the command line points out tags that do not do what they seem to`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.startOne(
+                    arguments: ["--kinds", "counter,ledger", "--tagged-kinds", "counter", "--shards", "3"])
+                func run(_ line: String) async throws -> Stage.Result {
+                    try await stage.run(line.components(separatedBy: " "), at: node)
+                }
+                _ = try await run("cluster wait 1 --settled")
+                let file = stage.folder + "/users.csv"
+                let rows = (1...120).map { "rate:@user:\($0),1\n" }.joined()
+                try ("id,by\nrate:@users,1\n" + rows).write(toFile: file, atomically: true, encoding: .utf8)
+                #expect(try await run("counter load \(file)").exit == .code(0))
+                let added = try await run("ledger add credit:@acme --by 37 --min 0")
+                #expect(added.exit == .code(0) && added.errors.contains("ignored: “min”"), "\(added)")
+
+                let findings = try await run("doctor").output
+                #expect(findings.contains("120 of the 121 entities of “counter” have the tag “@user”"), "\(findings)")
+                #expect(findings.contains("“ledger” has no tags, but stores IDs that look tagged"), "\(findings)")
+
+                #expect(try await run("counter sum --tag @user").line == "120")
+                #expect(try await run("entity erase counter --prefix rate:@user").errors.contains("--tag @user"))
+                #expect(try await !run("entity erase counter --prefix rate:@user:").errors.contains("inside a tag"))
+                #expect(try await run("entity erase counter --tag @users --yes --count 1").exit == .code(0))
+                let create = ["token", "create", "--role", "read", "--file", stage.folder + "/tokens.json"]
+                #expect(try await stage.run(create + ["a", "--prefix", "credit:@12"]).errors.contains("--tag @12"))
+                #expect(try await stage.run(create + ["b", "--tag", "12"]).exit == .code(64))
+            }
+        }
+
         @Test func `the command line rejects a condition inside the payload of an increment`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne()

@@ -154,6 +154,48 @@ import Testing
         }
     }
 
+    @Test func `a tag selects exactly one customer, as a parameter and as the limit of a token`() async throws {
+        let limits = [
+            "12": AccessLimits(tags: ["@12"]), "two": AccessLimits(prefixes: ["a:"], tags: ["@12", "@123"]),
+        ]
+        try await run(limits) { (ask) async throws in
+            let own = ["@12", "a:@12", "b:@12:x"]
+            for id in own + ["a:@123", "a:@1", "a:@9:@12", "a@12", "a:12"] {
+                let path = "/v1/entities/counter/\(id)/increment"
+                #expect(try await ask("12", "POST", path, #"{"by":0}"#).status == (own.contains(id) ? 200 : 403))
+                #expect(try await ask("all", "POST", path, #"{"by":1}"#).status == 200)
+            }
+            func ids(_ token: String, _ path: String, in list: String = "entities") async throws -> [String] {
+                (try await ask(token, "GET", path, nil).json[list]?.array ?? []).compactMap { $0["id"]?.string }
+                    .sorted()
+            }
+            #expect(try await ids("all", "/v1/entities/counter?tag=@12") == own)
+            #expect(try await ids("12", "/v1/entities/counter") == own)
+            #expect(try await ids("12", "/v1/entities/counter?where=true)OR(true&order-by=id") == own)
+            #expect(try await Set(ids("12", "/v1/events/counter", in: "events")) == Set(own))
+            #expect(try await ids("two", "/v1/entities/counter?tag=@12") == ["a:@12"])
+            #expect(try await ask("12", "GET", "/v1/aggregates/counter?sum=balance", nil).json["sum"] == 3)
+            #expect(try await ask("12", "GET", "/v1/entities/counter?tag=@123", nil).status == 403)
+            #expect(try await ask("two", "GET", "/v1/aggregates/counter", nil).status == 403)
+            for tag in ["", "12", "@12:x"] {
+                #expect(try await ask("all", "GET", "/v1/entities/counter?tag=\(tag)", nil).status == 400)
+                #expect(try await ask("all", "GET", "/v1/aggregates/counter?tag=\(tag)", nil).status == 400)
+                #expect(try await ask("all", "DELETE", "/v1/entities/counter?tag=\(tag)&count=8", nil).status == 400)
+            }
+            // These two have no events.
+            for id in ["r:@12", "r:@123"] {
+                let refused = try await HTTPAnswer.to(
+                    "POST", "/v1/entities/counter/\(id)/add", [ask.field("all"), "Idempotency-Key: k"],
+                    body: #"{"by":2,"max":1}"#, at: ask.address)
+                #expect(refused.status == 422)
+            }
+            let erased = try await ask("12", "DELETE", "/v1/entities/counter?where=true&count=3", nil)
+            #expect(erased.json["erased"] == 3 && erased.json["erasedWithoutEvents"] == 1, "\(erased)")
+            #expect(try await ask("all", "DELETE", "/v1/entities/counter?tag=@123&count=1", nil).status == 200)
+            #expect(try await ids("all", "/v1/entities/counter") == ["a:12", "a:@1", "a:@9:@12", "a@12"])
+        }
+    }
+
     @Test func `an event stream shows a token only its own entities, also for later events`() async throws {
         try await run(["mine": AccessLimits(prefixes: ["mine-"])]) { (ask) async throws in
             func write(_ ids: String...) async throws {

@@ -52,6 +52,77 @@ import Testing
         }
     }
 
+    @Test func `the stored key tells a retry from another call`() async throws {
+        try await run { (address) async throws in
+            func send(_ command: String, _ hold: String, _ amounts: String, key: String, to id: String = "a:@t")
+                async throws -> (status: Int, payment: String?)
+            {
+                let payload = #""command":"\#(command)","payload":{"hold":"attempt~\#(hold)",\#(amounts)}"#
+                let fields = ["Idempotency-Key: \(key)", "Settlement-Key: paid"]
+                let answer = try await post([item(id, payload)], kind: "ledger", fields, at: address)
+                return (answer.status, (answer.json["error"] ?? answer.json)["payment"]?["outcome"]?.string)
+            }
+            let (shape, other) = (".all.0123456789abcdef", ".all.fedcba9876543210")
+            #expect(try await send("reserve", "c~1" + shape, #""by":-5"#, key: "1") == (200, "unpaid"))
+            #expect(try await send("settle", "c~1" + shape, #""by":-5"#, key: "paid") == (200, nil))
+            #expect(try await send("reserve", "c~2" + shape, #""by":-9,"min":0"#, key: "2") == (422, "paid"))
+            #expect(try await send("reserve", "c~3" + shape, #""by":-9"#, key: "3") == (200, "paid"))
+            #expect(try await send("settle", "c~3" + shape, #""by":-9"#, key: "paid") == (409, "paid"))
+            #expect(try await send("reserve", "c~4" + other, #""by":-5"#, key: "4") == (200, "other-call"))
+
+            // Without a digest of the ledgers, the call's name and the sign decide.
+            #expect(try await send("reserve", "c~1", #""by":-5"#, key: "1", to: "b:@t") == (200, "unpaid"))
+            #expect(try await send("settle", "c~1", #""by":0"#, key: "paid", to: "b:@t") == (200, nil))
+            #expect(try await send("reserve", "c~2", #""by":-1"#, key: "2", to: "b:@t") == (200, "paid"))
+            #expect(try await send("reserve", "c~3", #""by":5"#, key: "3", to: "b:@t") == (200, "other-call"))
+
+            // A reply that names no call, like those of release 0.7, decides nothing.
+            _ = try await post([item("c:@t")], kind: "ledger", ["Idempotency-Key: paid"], at: address)
+            #expect(try await send("reserve", "c~1", #""by":-5"#, key: "1", to: "c:@t") == (200, nil))
+            #expect(try await post([item("d:@t")], ["Settlement-Key: paid"], at: address).status == 400)
+        }
+    }
+
+    @Test(arguments: ["counter", "ledger"])
+    func `the only limit of an add is reported if the amount moves away from it`(kind: String) async throws {
+        let cases: [(String, JSONValue?)] = [
+            (#"{"by":37,"min":0}"#, ["min"]), (#"{"max":99, "by" : -1}"#, ["max"]), (#"{"by":-1,"min":0}"#, nil),
+            (#"{"by":1,"max":999}"#, nil), (#"{"by":1,"min":0,"max":999}"#, nil), (#"{"by":1,"min":null}"#, nil),
+        ]
+        try await run { (address) async throws in
+            for (payload, ignored) in cases {
+                let fields = #""command":"add","payload":\#(payload)"#
+                let atomic = try await post([item("a:@t", fields)], kind: kind, at: address)
+                #expect(
+                    atomic.status == 200 && atomic.json["results"]?.array?.first?["ignored"] == ignored, "\(atomic)")
+                let single = try await HTTPAnswer.to(
+                    "POST", "/v1/entities/\(kind)/a:@t/add", body: payload, at: address)
+                #expect(single.status == 200 && single.json["ignored"] == ignored, "\(single)")
+                let body = #"{"requests":[{"kind":"\#(kind)","id":"a:@t",\#(fields)}]}"#
+                let batch = try await HTTPAnswer.to("POST", "/v1/batch", body: body, at: address)
+                #expect(batch.json["results"]?.array?.first?["body"]?["ignored"] == ignored, "\(batch)")
+            }
+        }
+    }
+
+    @Test func `a stored refusal with a wait asks for a new key`() async throws {
+        try await run { (address) async throws in
+            let payload = #"{"by":1,"max":1,"expiresIn":3600}"#
+            let fields = #""command":"add","payload":\#(payload)"#
+            _ = try await post([item("a:@t", fields)], at: address)
+            let batch = #"{"requests":[{"kind":"counter","id":"a:@t","key":"3",\#(fields)}]}"#
+            let refusals = [
+                try await post([item("a:@t", fields)], ["Idempotency-Key: 1"], at: address),
+                try await HTTPAnswer.to(
+                    "POST", "/v1/entities/counter/a:@t/add", ["Idempotency-Key: 2"], body: payload, at: address),
+                try await HTTPAnswer.to("POST", "/v1/batch", body: batch, at: address),
+            ]
+            for refusal in refusals { #expect(refusal.body.contains("needs a new key"), "\(refusal)") }
+            let unstored = try await post([item("a:@t", fields)], at: address)
+            #expect(unstored.status == 422 && !unstored.body.contains("new key"))
+        }
+    }
+
     @Test func `each broken rule has an error that names it`() async throws {
         let first = item("a:@t")
         let cases: [(items: [String], status: Int, words: String)] = [

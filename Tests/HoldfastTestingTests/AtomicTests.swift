@@ -32,6 +32,42 @@ import Testing
         }
     }
 
+    private struct Seat: Entity {
+        static let kind = "seat"
+        static let hasTags = true
+        static let commands: Commands<Self> = ["take": Take.self]
+
+        var taken = 0
+
+        enum Event: Codable, Sendable { case taken }
+        mutating func apply(_ event: Event) { taken += 1 }
+
+        struct Take: Command {
+            func decide(_ seat: Seat) -> Decision<Event, Int> { Decision(.taken, reply: seat.taken + 1) }
+        }
+    }
+
+    @Test func `a type declares its tags, and lists, sums and erasures select one`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Seat.self]) { cluster in
+            let seats = try await cluster.entities(Seat.self)
+            let tags = ["@1", "@12", "@123", "@2", "@3"]
+            for tag in tags {
+                _ = try await seats.atomically(.send(Seat.Take(), to: "a:\(tag)"), .send(Seat.Take(), to: "b:\(tag)"))
+            }
+            for tag in tags {
+                let first = try await seats.list(tag: tag, limit: 1)
+                let second = try await seats.list(tag: tag, limit: 1, after: first.next)
+                #expect((first.items + second.items).map(\.id) == ["a:\(tag)", "b:\(tag)"] && second.next == nil)
+                #expect(try await seats.sum(of: "taken", tag: tag) == 2)
+            }
+            #expect(try await seats.count(tag: "@12", prefix: "a:") == 1)
+            #expect(try await seats.prepareErasure(tag: "@12").erase().erased == 2)
+            #expect(try await seats.all(tag: "@123").reduce(0) { count, _ in count + 1 } == 2)
+            #expect(try await seats.count() == 8)
+            await #expect(throws: Failure.self) { try await seats.prepareErasure(tag: "") }
+        }
+    }
+
     @Test func `the tester applies all commands or none, and rejects what a cluster would`() throws {
         let counters = AtomicTester<Counter>()
         func transfer(to id: String) throws -> (Int64, Int64) {

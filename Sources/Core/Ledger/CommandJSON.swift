@@ -100,7 +100,8 @@ extension Ledger.Reserved: DirectJSON {
 extension Ledger.Settled: DirectJSON {
     public init(json: JSONReader) throws {
         try self.init(
-            Ledger.Figures(json: json), overrun: json.member("overrun").int64(), late: json.member("late").bool())
+            Ledger.Figures(json: json), overrun: json.member("overrun").int64(), late: json.member("late").bool(),
+            call: json.optionalMember("call")?.string())
     }
 
     public func write(to json: inout JSONWriter) {
@@ -110,6 +111,7 @@ extension Ledger.Settled: DirectJSON {
             json.member("available", available)
             json.member("overrun", overrun)
             json.member("late", late)
+            if let call { json.member("call", call) }
         }
     }
 }

@@ -66,6 +66,13 @@ extension Ledger {
         /// This ledger.
         public func targets(of id: String) -> [CommandTarget] { Ledger.targets(of: "reserve", to: id, by: by) }
 
+        /// Whether this is another attempt of the call that a settlement has paid, given that both have the same key.
+        /// - Returns: nil if the reply or the name of this hold does not identify a call.
+        public func isRetry(of settlement: Settled) -> Bool? {
+            let own = Hold.callIDs(of: hold, estimate: by)
+            return own.isEmpty ? nil : settlement.call.map(own.contains)
+        }
+
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Reserved> {
             var draft = Draft(ledger, in: context)
             let until = try draft.reserve(self)

@@ -126,7 +126,9 @@ struct Draft {
         changes = also
         self.note = note
         let overrun = amount.magnitude > hold.by.magnitude ? amount.magnitude - hold.by.magnitude : 0
-        return Ledger.Settled(figures, overrun: Int64(clamping: overrun), late: isLate)
+        return Ledger.Settled(
+            figures, overrun: Int64(clamping: overrun), late: isLate,
+            call: Hold.callIDs(of: name, estimate: hold.by).first)
     }
 
     mutating func release(_ name: String) throws(Ledger.Refusal) {

@@ -14,6 +14,19 @@ struct Hold: Codable, Equatable, Sendable {
         let parts = name.utf8.split(separator: UInt8(ascii: "~"), omittingEmptySubsequences: false)
         return parts.count == 3 && !parts[1].isEmpty ? Substring(parts[1]) : nil
     }
+
+    /// The values by which a settlement's reply can identify this attempt's call, the most exact one first. They are
+    /// stored under idempotency keys, so their format must not change.
+    ///
+    /// The clients end a name with `.FIRST.SHAPE`, where SHAPE is a digest of all the call's ledgers and their signs.
+    /// Other names have only CALL, and the estimate's sign tells a call from its refund.
+    static func callIDs(of name: String, estimate: Int64) -> [String] {
+        guard let call = call(of: name) else { return [] }
+        let signed = "\(estimate < 0 ? "-" : "+")\(call)"
+        let parts = name.split(separator: ".", omittingEmptySubsequences: false)
+        guard parts.count == 3, parts[2].utf8.count == 16, parts[2].allSatisfy(\.isHexDigit) else { return [signed] }
+        return [String(parts[2]), signed]
+    }
 }
 
 /// The sums of the negative and of the positive holds, wide enough for any number of them.

@@ -3,7 +3,7 @@ public import HoldfastEntities
 /// The second built-in kind: a balance with holds, whose events say why it changed. See `docs/guides/ledgers.md`.
 ///
 /// ```swift
-/// let credit = try await node.entities(Ledger.self)["credit:acme"]
+/// let credit = try await node.entities(Ledger.self)["credit:@acme"]
 /// try await credit.send(Ledger.Reserve(hold: "call-17", by: -100, min: 0))
 /// try await credit.send(Ledger.Settle(hold: "call-17", by: -37))
 /// ```

@@ -41,13 +41,16 @@ extension Ledger {
         public let overrun: Int64
         /// Whether the hold had run out.
         public let late: Bool
+        /// Identifies the call that was paid, if the hold is named `attempt~CALL~…`; see ``Ledger/Reserve/isRetry(of:)``.
+        public let call: String?
 
-        init(_ figures: Figures, overrun: Int64, late: Bool) {
+        init(_ figures: Figures, overrun: Int64, late: Bool, call: String?) {
             balance = figures.balance
             held = figures.held
             available = figures.available
             self.overrun = overrun
             self.late = late
+            self.call = call
         }
     }
 

@@ -24,4 +24,12 @@ package struct Sharding: Hashable, Sendable {
         }
         return nil
     }
+
+    /// Whether the text can be an id's tag.
+    package static func isTag(_ text: String) -> Bool {
+        let bytes = Array(text.utf8)
+        return bytes.count <= Limits.entityIDBytes.upperBound && tag(of: bytes)?.count == bytes.count
+    }
+
+    package static let tagRule = "a tag begins with @ and contains no colon, as in @acme"
 }

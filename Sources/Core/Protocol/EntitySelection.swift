@@ -1,11 +1,12 @@
 package import HoldfastEntities
 public import HoldfastJSON
+internal import HoldfastPrimitives
 
 /// The parameters of a list of entities, by their names in HTTP. Routes, OpenAPI and typed clients follow from this list.
 /// They reach a shard's owner as fields of `EntitySelection`, and `EntityWalk` applies them.
 package enum ListParameter: String, CaseIterable, Sendable {
     case condition = "where"
-    case select, prefix
+    case select, prefix, tag
     case order = "order-by"
     case sum, min, max
     case group = "group-by"
@@ -20,6 +21,7 @@ package enum ListParameter: String, CaseIterable, Sendable {
         case .select:
             "Return only these fields of each state, such as `title,free`, or the value of an SQLite expression."
         case .prefix: "Include only entities whose IDs begin with this prefix."
+        case .tag: "Include only entities whose IDs have exactly this tag, such as `@acme`."
         case .order: "Sort by this field or SQLite expression, such as `balance desc`. A sorted list has only one page."
         case .sum: "Return the sum of this field or SQLite expression, which must be an integer for each entity."
         case .min: "Return the minimum of this field or SQLite expression."
@@ -38,11 +40,17 @@ package enum ListParameter: String, CaseIterable, Sendable {
         throw Failure(.malformed, "`\(rawValue)` is empty; nothing happened. Give it a value, or leave it out")
     }
 
+    /// Refuses a text that no id has as its tag. That includes an empty one, which must not select all customers.
+    package static func check(tag: String?) throws(Failure) {
+        guard let tag, !Sharding.isTag(tag) else { return }
+        throw Failure(.malformed, "“\(tag.prefix(100))” is not a tag: \(Sharding.tagRule). Nothing happened")
+    }
+
     /// Those that leave the states' type as it is, which typed clients offer.
-    package static let filters: [ListParameter] = [.condition, .prefix]
+    package static let filters: [ListParameter] = [.condition, .prefix, .tag]
 }
 
-/// What a list of entities is to show. An empty text counts as none.
+/// What a list of entities is to show. An empty text counts as none, except that an empty tag is an error.
 package typealias ListQuery = [ListParameter: String]
 
 /// What an owner makes of the entities that it selects. Values are members or SQLite expressions.
@@ -84,6 +92,8 @@ public struct EntitySelection: Hashable, Sendable {
     public var limit: UInt32
     /// What to return in place of each state; empty for the whole. From wire version 3 on.
     package var select = ""
+    /// Only ids with this tag; empty for all. Release 0.7 and older ones refuse it.
+    package var tag: [UInt8] = []
     /// Anything but `.states` needs wire version 4, `.groups` version 5, and `.idsWithoutEvents` version 6.
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
@@ -103,11 +113,12 @@ public struct EntitySelection: Hashable, Sendable {
     /// The longest condition, in bytes.
     public static let conditionBytesMax = 1_024
 
-    /// Takes the prefix, the condition and `select` from the query.
+    /// Takes the prefix, the tag, the condition and `select` from the query.
     package init(_ query: ListQuery, as result: ListResult = .states, after: [UInt8] = [], limit: UInt32) {
         self.init(
             after: after, prefix: Array((query[.prefix] ?? "").utf8), condition: query[.condition] ?? "", limit: limit)
         select = query[.select] ?? ""
+        tag = Array((query[.tag] ?? "").utf8)
         self.result = result
     }
 
@@ -118,8 +129,10 @@ public struct EntitySelection: Hashable, Sendable {
     package func takes(_ entity: [UInt8]) -> Bool {
         if case .idsWithoutEvents = result { return false }
         return (prefix.isEmpty || entity.starts(with: prefix))
-            && (after.isEmpty || after.lexicographicallyPrecedes(entity))
+            && (after.isEmpty || after.lexicographicallyPrecedes(entity)) && admitsTag(of: entity)
     }
+
+    package func admitsTag(of entity: [UInt8]) -> Bool { tag.isEmpty || Sharding.tag(of: entity) == tag[...] }
 }
 
 /// A page of a shard's entities.

@@ -110,7 +110,7 @@ package struct ErrorCode: Sendable {
             "kind-not-running", 503, [], "This node does not run the kind's code. Send the request to another node."),
         ErrorCode(
             "kind-not-tagged", 400, [64],
-            "Atomic requests need a kind that was created or restored with `--tagged-kinds`."),
+            "Atomic requests need a kind with tags, and this kind was created without them."),
         ErrorCode("last-node", 409, [65], "The cluster's last node cannot be removed."),
         ErrorCode("listen", nil, [69], "The port is in use, or the process has no permission to listen on it."),
         ErrorCode(

@@ -121,7 +121,8 @@ extension ByteWriter {
     private mutating func write(_ selection: EntitySelection) {
         writeShort(selection.after)
         writeShort(selection.prefix)
-        writeShort(selection.condition)
+        // An older node forwards the condition unchanged, and refuses to evaluate one with a zero byte.
+        writeShort(Array(selection.condition.utf8) + (selection.tag.isEmpty ? [] : [0] + selection.tag))
         write(selection.limit)
         writeShort(selection.select)
         switch selection.result {
@@ -208,6 +209,11 @@ extension ByteReader {
     private mutating func readEntitySelection() throws(MalformedBytes) -> EntitySelection {
         var selection = EntitySelection(
             after: try readShort(), prefix: try readShort(), condition: try readShortString(), limit: try read())
+        let condition = Array(selection.condition.utf8)
+        if let zero = condition.firstIndex(of: 0), condition[(zero + 1)...].first == UInt8(ascii: "@") {
+            selection.condition = String(decoding: condition[..<zero], as: UTF8.self)
+            selection.tag = Array(condition[(zero + 1)...])
+        }
         selection.select = try readShortString()
         selection.result =
             switch try read(UInt8.self) {
@@ -288,7 +294,9 @@ extension ShardQuestion {
     package func refusal(in version: UInt16) -> RequestFailure? {
         guard case .read(.entities(let selection)) = content else { return nil }
         let release: String
-        if selection.result == .idsWithoutEvents, version < FormatVersion.idsWithoutEvents {
+        if !selection.tag.isEmpty, version < FormatVersion.atomicRequests {
+            release = "0.6 or older, which cannot select by tag"
+        } else if selection.result == .idsWithoutEvents, version < FormatVersion.idsWithoutEvents {
             release = "0.5 or older, which cannot find them"
         } else if case .groups = selection.result, version < FormatVersion.groupedAggregates {
             release = "0.4 or older, which has no `group-by`"

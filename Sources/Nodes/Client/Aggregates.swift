@@ -4,8 +4,9 @@ package import HoldfastProtocol
 
 /// Questions whose answers need all shards of a kind: aggregates, and lists with an order. They fail if one shard does.
 extension KindQuestions {
-    /// - Parameter query: `where`, `prefix`, and the values for `sum`, `min`, `max` and `group-by`.
+    /// - Parameter query: `where`, `prefix`, `tag`, and the values for `sum`, `min`, `max` and `group-by`.
     package func aggregate(_ query: ListQuery) async throws(Failure) -> AggregateDocument {
+        try ListParameter.check(tag: query[.tag])
         let sum = query[.sum] ?? ""
         let min = query[.min] ?? ""
         let max = query[.max] ?? ""
@@ -63,7 +64,7 @@ extension KindQuestions {
     func scan(_ selection: EntitySelection, take: (_ shard: Int, EntityPage) throws(Failure) -> Void)
         async throws(Failure)
     {
-        var cursors = (0..<shards).map { (shard: $0, after: [UInt8]()) }
+        var cursors = shards(with: selection.tag).map { (shard: $0, after: [UInt8]()) }
         while !cursors.isEmpty {
             guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
             let asked = Array(cursors.prefix(Self.shardsAtOnce))
@@ -137,13 +138,27 @@ extension EntityCollection {
     /// The exact sum of a member or an SQLite expression over the entities that match; 0 if there are none.
     ///
     /// ```swift
-    /// let used = try await counters.sum(of: "balance", prefix: "acme:2026-12")
+    /// let used = try await counters.sum(of: "balance", prefix: "usage:@acme:2026-12")
     /// ```
     /// - Throws: `.badExpression` if a value is not an integer, or if the sum overflows; `.quarantined` if a state cannot
     ///   be read; and why a shard does not answer.
     public func sum(of value: String, prefix: String = "", where condition: String = "") async throws(Failure) -> Int64
     {
         try await aggregate(.sum, of: value, prefix, condition).sum ?? 0
+    }
+
+    /// Like ``count(prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
+    public func count(tag: String, prefix: String = "", where condition: String = "") async throws(Failure) -> Int {
+        try await questions().aggregate([.tag: tag, .prefix: prefix, .condition: condition]).count
+    }
+
+    /// Like ``sum(of:prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
+    public func sum(of value: String, tag: String, prefix: String = "", where condition: String = "")
+        async throws(Failure) -> Int64
+    {
+        try ListParameter.sum.require(value)
+        return try await questions().aggregate([.sum: value, .tag: tag, .prefix: prefix, .condition: condition]).sum
+            ?? 0
     }
 
     /// The least value of a member or an SQLite expression among the entities that match; nil if none has one.

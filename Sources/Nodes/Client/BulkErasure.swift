@@ -1,6 +1,6 @@
 public import HoldfastEntities
 internal import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 
 /// Entities that were counted in order to be erased. Nothing is erased until ``erase()``.
 public struct BulkErasure: Sendable {
@@ -125,7 +125,7 @@ extension EntityCollection {
     /// Counts the entities that match, so that exactly those can be erased.
     ///
     /// ```swift
-    /// let erasure = try await counters.prepareErasure(prefix: "acme:")
+    /// let erasure = try await counters.prepareErasure(prefix: "usage:@acme:")
     /// print("erasing \(erasure.count) counters")
     /// let report = await erasure.erase()
     /// ```
@@ -135,20 +135,27 @@ extension EntityCollection {
     /// - Throws: `.malformed` if both are empty; otherwise as ``count(prefix:where:)``.
     /// - Complexity: keeps the ids in memory.
     public func prepareErasure(prefix: String = "", where condition: String = "") async throws(Failure) -> BulkErasure {
-        try await questions().prepareErasure(prefix: prefix, where: condition)
+        try await questions().prepareErasure([.prefix: prefix, .condition: condition])
+    }
+
+    /// Like ``prepareErasure(prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
+    public func prepareErasure(tag: String, prefix: String = "", where condition: String = "") async throws(Failure)
+        -> BulkErasure
+    {
+        try await questions().prepareErasure([.tag: tag, .prefix: prefix, .condition: condition])
     }
 }
 
 extension KindQuestions {
     /// - Parameter expected: the number of entities that the caller has confirmed.
     /// - Throws: `.countMismatch` if another number of them match.
-    package func prepareErasure(prefix: String, where condition: String, expecting expected: Int? = nil)
-        async throws(Failure) -> BulkErasure
+    package func prepareErasure(_ query: ListQuery, expecting expected: Int? = nil) async throws(Failure) -> BulkErasure
     {
-        guard !prefix.isEmpty || !condition.isEmpty else {
-            throw Failure(.malformed, "erasing many entities needs a prefix or a condition; nothing was erased")
+        try ListParameter.check(tag: query[.tag])
+        guard query.values.contains(where: { !$0.isEmpty }) else {
+            throw Failure(.malformed, "erasing many entities needs a tag, a prefix or a condition; nothing was erased")
         }
-        let text = ExpressionText(condition)
+        let text = ExpressionText(query[.condition] ?? "")
         guard !text.mayMeanList else {
             throw Failure(.badExpression, "\(ExpressionText.listAdvice); nothing was erased")
         }
@@ -156,7 +163,6 @@ extension KindQuestions {
         try await requireFinalized(for: "erasing many entities")
         var erasure = BulkErasure(questions: self)
         var count = 0
-        let query: ListQuery = [.prefix: prefix, .condition: condition]
         try await scan(EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)) { shard, page in
             count += page.entities.count
             if count <= (expected ?? .max) { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }

@@ -117,8 +117,15 @@ public final class Cluster: ClusterAccess, Service {
     /// - Throws: if the kind exists with another number of shards.
     public func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         if let flaw = E.flawOfKind { throw Failure(.malformed, flaw) }
-        _ = try await change(.registerKind(name: E.kind, shards: shards, replication: nil))
-        return EntityCollection(channel: self, timeout: .seconds(10))
+        let timeout = Duration.seconds(10)
+        if E.hasTags, try await !allowsTags(timeout: timeout) {
+            throw .needsFinalize("giving the kind “\(E.kind)” tags")
+        }
+        var change = DirectoryChange(.registerKind(name: E.kind, shards: shards, replication: nil), request: .random())
+        change.isTagged = E.hasTags
+        let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout).decoded()
+        if E.hasTags, map.kinds.contains(where: { $0.name == E.kind && !$0.isTagged }) { throw .notTagged(E.kind) }
+        return EntityCollection(channel: self, timeout: timeout)
     }
 
     public func perform(_ request: Request, timeout: Duration) async -> Response {

@@ -143,6 +143,11 @@ extension ClusterAccess {
         try await status(timeout: timeout).requireFinalized(for: feature)
     }
 
+    /// Whether a kind can be created with tags. An older coordinator would ignore them, and create it without for good.
+    package func allowsTags(timeout: Duration) async throws(Failure) -> Bool {
+        try await status(timeout: timeout).format ?? 0 >= FormatVersion.atomicRequests
+    }
+
     /// Timers that were due before the cluster was restored from a backup, and wait for an operator; nil if there are
     /// none. Without those of shards that have no owner.
     package func suspendedTimers(_ status: ClusterStatus, timeout: Duration = .seconds(10)) async -> SuspendedTimers? {

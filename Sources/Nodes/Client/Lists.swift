@@ -41,6 +41,12 @@ public struct SelectedList<Value: Sendable>: Sendable {
     public var next: String?
 }
 
+extension EntityList {
+    fileprivate init(_ page: SelectedList<E>) {
+        self.init(items: page.items.map { Item(id: $0.id, revision: $0.revision, state: $0.state) }, next: page.next)
+    }
+}
+
 extension SelectedList: Encodable where Value: Encodable {}
 extension SelectedList.Item: Encodable where Value: Encodable {}
 
@@ -69,6 +75,24 @@ extension EntityCollection {
         }
     }
 
+    /// All entities whose ids have exactly this tag, such as `@acme`, and that match.
+    public func all(tag: String, prefix: String = "", where condition: String = "")
+        -> some AsyncSequence<EntityList<E>.Item, any Error> & Sendable
+    {
+        PagedSequence(cursor: ListCursor.start.description) { cursor in
+            let page = try await list(tag: tag, prefix: prefix, where: condition, limit: 1_024, after: cursor)
+            return (page.items, page.next)
+        }
+    }
+
+    /// Like ``list(prefix:where:limit:after:)``, for the entities whose ids have exactly this tag, such as `@acme`.
+    public func list(
+        tag: String, prefix: String = "", where condition: String = "", limit: Int = 100, after cursor: String? = nil
+    ) async throws(Failure) -> EntityList<E> {
+        let query: ListQuery = [.tag: tag, .prefix: prefix, .condition: condition]
+        return EntityList(try await list(query, after: cursor, limit: min(max(limit, 1), 1_024)))
+    }
+
     /// Lists a page of entities.
     ///
     /// ```swift
@@ -85,10 +109,8 @@ extension EntityCollection {
     public func list(
         prefix: String = "", where condition: String = "", limit: Int = 100, after cursor: String? = nil
     ) async throws(Failure) -> EntityList<E> {
-        let page = try await list(select: "", as: E.self, prefix: prefix, where: condition, limit: limit, after: cursor)
-        return EntityList(
-            items: page.items.map { EntityList<E>.Item(id: $0.id, revision: $0.revision, state: $0.state) },
-            next: page.next)
+        EntityList(
+            try await list(select: "", as: E.self, prefix: prefix, where: condition, limit: limit, after: cursor))
     }
 
     /// Like ``list(prefix:where:limit:after:)``, but the shards' owners send only a part of each state.
@@ -198,6 +220,7 @@ extension KindQuestions {
     /// If few entities match, a page may have fewer than `limit`, or none, and still not be the last: see `next`.
     /// With `order-by` there is only one page.
     package func list(_ query: ListQuery, after: String?, limit: Int) async throws(Failure) -> ListPage {
+        try ListParameter.check(tag: query[.tag])
         if !query[.order, default: ""].isEmpty {
             guard after == nil, (1...Int(EntitySelection.limitMax)).contains(limit) else {
                 throw Failure(
@@ -211,8 +234,12 @@ extension KindQuestions {
         let end = ContinuousClock.now + Self.pageTime
         var page = ListPage()
         var bytes = 0
+        let searched = shards(with: EntitySelection(query, limit: 1).tag)
+        if cursor.shard < searched.lowerBound { cursor = ListCursor(shard: searched.lowerBound, id: []) }
         var last = cursor
-        while cursor.shard < shards {
+        // A cursor contains an id. With a tag, it must be one that was listed, and not that of another customer.
+        var continuation: String { (query[.tag] == nil ? cursor : last).description }
+        while cursor.shard < searched.upperBound {
             // One more than wanted, to know whether there are more.
             let selection = EntitySelection(query, limit: UInt32(clamping: limit - page.entities.count + 1))
             let found: EntityPage
@@ -221,7 +248,7 @@ extension KindQuestions {
             } catch {
                 // Return what has been found; the next page reports the error.
                 guard !page.entities.isEmpty, error.code != .badExpression else { throw error }
-                page.next = cursor.description
+                page.next = continuation
                 return page
             }
             for entity in found.entities {
@@ -236,8 +263,9 @@ extension KindQuestions {
             cursor =
                 found.next.map { ListCursor(shard: cursor.shard, id: Array($0.utf8)) }
                 ?? ListCursor(shard: cursor.shard + 1, id: [])
-            if cursor.shard < shards, bytes >= Self.pageBytes || ContinuousClock.now >= end {
-                page.next = cursor.description
+            let mayEnd = cursor.shard < searched.upperBound && (query[.tag] == nil || !page.entities.isEmpty)
+            if mayEnd, bytes >= Self.pageBytes || ContinuousClock.now >= end {
+                page.next = continuation
                 return page
             }
         }
@@ -253,7 +281,22 @@ extension KindQuestions {
         selection.after = after
         // An owner does this too, unless it is of release 0.4.
         selection.condition = ExpressionText(selection.condition).sql
-        return try await entities(in: shard, selection)
+        do throws(Failure) { return try await entities(in: shard, selection) } catch {
+            // The tag travels after a zero byte in the condition.
+            guard !selection.tag.isEmpty, error.code == .badExpression,
+                error.message.utf8.firstRange(of: "a zero byte".utf8) != nil
+            else { throw error }
+            throw Failure(
+                .badExpression,
+                "\(kind)/\(shard) is on a node of release 0.7 or older, which cannot select by tag: upgrade it first")
+        }
+    }
+
+    /// The shards that can have entities with this tag; all for an empty one.
+    func shards(with tag: [UInt8]) -> Range<Int> {
+        guard sharding.isTagged, !tag.isEmpty else { return 0..<shards }
+        let home = sharding.shard(of: tag)
+        return home..<home + 1
     }
 
     /// After this time a page ends with what it has.

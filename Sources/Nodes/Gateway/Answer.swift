@@ -59,6 +59,8 @@ struct GatewayError: Error, Sendable {
     var refusal: JSONText?
     /// The command of an atomic request that was refused.
     var command: (id: String, index: Int)?
+    /// For an atomic request with a `Settlement-Key`.
+    var payment: Payment?
     /// The oldest position that a feed can continue from, if the requested one is trimmed.
     var oldestPosition: String?
     /// Whether to close the connection without reading the rest of the request.
@@ -139,12 +141,13 @@ struct GatewayError: Error, Sendable {
             var refusal: JSONText?
             var id: String?
             var index: Int?
+            var payment: Payment?
             var oldestPosition: String?
         }
         struct Document: Encodable { var error: Content }
         let content = Content(
             code: code, message: message, requestID: requestID, refusal: refusal, id: command?.id,
-            index: command?.index, oldestPosition: oldestPosition)
+            index: command?.index, payment: payment, oldestPosition: oldestPosition)
         var answer = Answer(status, json: Document(error: content))
         for (name, value) in fields { answer.fields[name] = value }
         answer.closesConnection = closesConnection

@@ -5,26 +5,51 @@ internal import HoldfastProtocol
 internal import Logging
 
 extension Node {
-    /// Creates a kind unless the cluster has it, and compares its tags with this node's setting.
-    func register(_ kind: String, shards: Int, isTagged: Bool, timeout: Duration = .seconds(10)) async throws(Failure) {
-        // An older coordinator would ignore the tags, and create the kind without them for good.
-        if isTagged, try await ignoringCancellation.status(timeout: timeout).format ?? 0 < FormatVersion.atomicRequests
-        {
-            throw .needsFinalize("giving the kind “\(kind)” tags")
-        }
+    /// Creates a kind unless the cluster has it, and compares its tags with what this node expects.
+    func register(_ type: any Entity.Type, shards: Int, timeout: Duration = .seconds(10)) async throws(Failure) {
+        let kind = type.kind
+        let needsTags = type.hasTags || configuration.taggedKinds.contains(kind)
+        let prefersTags = needsTags || configuration.kindsTaggedByDefault.contains(kind)
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
-        change.isTagged = isTagged
+        if prefersTags { change.isTagged = try await ignoringCancellation.allowsTags(timeout: timeout) }
+        if needsTags, !change.isTagged { throw .needsFinalize("giving the kind “\(kind)” tags") }
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout)
             .decoded()
-        guard let record = map.kinds.first(where: { $0.name == kind }), record.isTagged != isTagged else { return }
-        guard record.isTagged else {
+        guard let record = map.kinds.first(where: { $0.name == kind }) else { return }
+        if needsTags, !record.isTagged {
+            let cause =
+                type.hasTags ? "the type \(type) declares hasTags for" : "this node's setting tagged-kinds names"
             throw Failure(
                 .kindNotTagged,
-                "this node's setting tagged-kinds names “\(kind)”, but the cluster created that kind without tags. "
-                    + "Remove it from the setting, or restore a backup with `journal restore --tagged-kinds \(kind)`")
+                "\(cause) “\(kind)”, but the cluster created that kind without tags. Remove "
+                    + "\(type.hasTags ? "the declaration" : "it from the setting"), or restore a backup with "
+                    + "`journal restore --tagged-kinds \(kind)`")
         }
+        guard record.isTagged, !prefersTags else { return }
         logger.warning(
             "the kind has tags in this cluster, and the node uses them; add it to the node's setting tagged-kinds",
             metadata: ["kind": "\(kind)"])
+    }
+
+    /// Warns about requests for tags that have no effect. They do not stop the node, because an application may add a
+    /// kind later, and because a kind that exists is used without being registered.
+    func reportIneffectiveTags() async {
+        guard (try? await waitUntilReady()) != nil else { return }
+        let running = await runningKinds().map { $0.entity }
+        let wanted = configuration.taggedKinds.union(running.filter { $0.hasTags }.map { $0.kind })
+        guard !wanted.isEmpty, let existing = try? await clusterMap().kinds else { return }
+        let names = running.map { $0.kind }.filter { !StableName.isReserved($0) }
+        for kind in wanted.sorted() {
+            if let record = existing.first(where: { $0.name == kind }) {
+                guard !record.isTagged else { continue }
+                logger.warning(
+                    "the kind exists without tags, so atomic requests fail; only a restore can add tags",
+                    metadata: ["kind": "\(kind)"])
+            } else if !names.contains(kind), !names.isEmpty || !StableName.isValid(kind) {
+                logger.warning(
+                    "taggedKinds names a kind that neither this node nor the cluster has; check its spelling",
+                    metadata: ["kind": "\(kind)", "kinds": "\(names.sorted().joined(separator: ","))"])
+            }
+        }
     }
 }

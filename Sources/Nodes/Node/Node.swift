@@ -36,7 +36,7 @@ public final class Node: ClusterAccess, Service {
     private let loop: any EventLoop
     private let core: NIOLoopBound<NodeLoop>
     let journal: Journal
-    private let configuration: NodeConfiguration
+    let configuration: NodeConfiguration
     /// Nil if the node's connections have no TLS.
     public let security: TransportSecurity?
     private let certificates: CertificateWatch?
@@ -77,6 +77,7 @@ public final class Node: ClusterAccess, Service {
         loop.execute { [self] in core.value.node = self }
         runUntilClosed { await $0.monitor.run($0) }
         runUntilClosed { await $0.watchArchive() }
+        runUntilClosed { await $0.reportIneffectiveTags() }
         if configuration.engine.trimsAnyKind { runUntilClosed { await $0.watchConsumers() } }
         if let reporter = MetricsReporter(node: id) { runUntilClosed { await reporter.run($0) } }
         if let archiver = configuration.archiver { archiving.withLock { $0 = Task { await archiver(self) } } }
@@ -315,15 +316,14 @@ public final class Node: ClusterAccess, Service {
             guard error.code == .unknownKind, await runningKinds().contains(where: { $0.entity == kind }) else {
                 throw error
             }
-            try await registerWithDefaultShards(kind.kind, timeout: timeout)
+            try await registerWithDefaultShards(kind, timeout: timeout)
         }
         return EntityCollection(channel: self, timeout: timeout)
     }
 
-    private func registerWithDefaultShards(_ kind: String, timeout: Duration) async throws(Failure) {
+    private func registerWithDefaultShards(_ kind: any Entity.Type, timeout: Duration) async throws(Failure) {
         do {
-            try await register(
-                kind, shards: defaultShards, isTagged: configuration.taggedKinds.contains(kind), timeout: timeout)
+            try await register(kind, shards: defaultShards, timeout: timeout)
         } catch {
             // Another node may just have registered the kind with a different number.
             guard error.code.rawValue == DirectoryRefusal.Code.shardCountFixed.rawValue else { throw error }
@@ -339,7 +339,7 @@ public final class Node: ClusterAccess, Service {
         // The engine keeps the first type of each name, so only one of two concurrent callers passes the check below.
         try? await onLoop { if !$0.hasStopped { $0.turn { $0.register(runtime) } } }
         if let flaw = E.nameConflict(with: await runningKinds().map { $0.entity }) { throw Failure(.malformed, flaw) }
-        try await register(E.kind, shards: shards, isTagged: configuration.taggedKinds.contains(E.kind))
+        try await register(kind, shards: shards)
         return EntityCollection(channel: self, timeout: .seconds(10))
     }
 

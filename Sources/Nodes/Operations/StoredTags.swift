@@ -12,8 +12,9 @@ extension JournalReader {
             throw OperationFailure(
                 .refused, "tag-in-use",
                 "“\(kind)” cannot get tags, because its id “\(String(decoding: id, as: UTF8.self))” already has a part "
-                    + "that begins with @, and would move to another shard. Nothing was made. Move such entities to "
-                    + "other ids, erase them, and take a new backup.")
+                    + "that begins with @, and would move to another shard. Nothing was made. Keep this backup, which "
+                    + "has the events, and load the balances into a new cluster, as the manual's page “Older clusters” "
+                    + "shows.")
         }
         func check(_ state: ShardCheckpoint) throws {
             for row in state.entities { try check(row.entity) }

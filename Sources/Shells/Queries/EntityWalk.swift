@@ -5,6 +5,8 @@ package import HoldfastShards
 /// The state of a walk over a shard's entities, which makes one page of a list or of an aggregate.
 package struct EntityWalk {
     private let limit: Int
+    /// Nil unless the selection has a tag.
+    private let tagged: EntitySelection?
     private let isExact: Bool
     private let condition: RowCondition?
     /// Whether any expression uses the state.
@@ -48,6 +50,7 @@ package struct EntityWalk {
             text.isEmpty ? nil : try RowCondition(value: text, among: members)
         }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
+        tagged = selection.tag.isEmpty ? nil : selection
         condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition, among: members)
         select = selection.select.isEmpty ? nil : try RowCondition(select: selection.select, among: members)
         func key(_ text: String) throws(ConditionError) -> RowCondition {
@@ -91,6 +94,8 @@ package struct EntityWalk {
     ///   - isHidden: the entity is in quarantine because its replicas differ.
     ///   - stale: tells which states the serving code has not made.
     package mutating func take(_ row: EntityRow, isHidden: Bool, _ stale: StaleStates) throws(ConditionError) {
+        // Before any expression runs, as its error could show an entity that the caller's token does not allow.
+        if tagged?.admitsTag(of: row.entity) == false { return endRow() }
         let stored = row.stored()
         let isReadable = !stored.isQuarantined && !isHidden && !(isExact && stale.isOfOtherCode(stored))
         let state = isReadable ? stored.state : nil
@@ -117,6 +122,10 @@ package struct EntityWalk {
         id: UnsafeRawBufferPointer, revision: UInt64, state: UnsafeRawBufferPointer, version: UInt32?,
         _ stale: StaleStates
     ) throws(ConditionError) -> Bool {
+        if tagged?.admitsTag(of: Array(id)) == false {
+            endRow()
+            return true
+        }
         guard hasCheckedNames, revision > 0, !stale.isOfOtherCode(state, version: version) else { return false }
         let row = RowCondition.Row(id: id, revision: revision, state: state)
         if try condition?.holds(for: row) ?? true { try add(row, isLastID: true) }

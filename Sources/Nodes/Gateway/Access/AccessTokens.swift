@@ -1,5 +1,6 @@
 internal import HoldfastEntities
 package import HoldfastJSON
+internal import HoldfastPrimitives
 internal import HoldfastShards
 
 /// A gateway's file of tokens: names, roles and hashes, from which the tokens cannot be recovered.
@@ -121,18 +122,21 @@ package struct AccessLimits: Codable, Hashable, Sendable {
     package var commands: [String]?
     /// The prefixes that entity ids must have.
     package var prefixes: [String]?
+    /// The tags, one of which entity ids must have. Older releases refuse a file with this limit, as they do not know it.
+    package var tags: [String]?
     /// The prefixes of the ledgers that may get negative amounts. With only `addTo`, none may.
     package var subtractFrom: [String]?
     /// The same for positive amounts.
     package var addTo: [String]?
 
     package init(
-        kinds: [String]? = nil, commands: [String]? = nil, prefixes: [String]? = nil, subtractFrom: [String]? = nil,
-        addTo: [String]? = nil
+        kinds: [String]? = nil, commands: [String]? = nil, prefixes: [String]? = nil, tags: [String]? = nil,
+        subtractFrom: [String]? = nil, addTo: [String]? = nil
     ) {
         self.kinds = kinds
         self.commands = commands
         self.prefixes = prefixes
+        self.tags = tags
         self.subtractFrom = subtractFrom
         self.addTo = addTo
     }
@@ -144,6 +148,14 @@ package struct AccessLimits: Codable, Hashable, Sendable {
             case "kinds": kinds = values
             case "commands": commands = values
             case "prefixes": prefixes = values
+            case "tags":
+                if let other = values.first(where: { !Sharding.isTag($0) }) {
+                    throw DecodingError.dataCorrupted(
+                        DecodingError.Context(
+                            codingPath: decoder.codingPath,
+                            debugDescription: "“\(other)” is not a tag: \(Sharding.tagRule)"))
+                }
+                tags = values
             case "subtractFrom": subtractFrom = values
             case "addTo": addTo = values
             default:
@@ -151,7 +163,8 @@ package struct AccessLimits: Codable, Hashable, Sendable {
                     DecodingError.Context(
                         codingPath: decoder.codingPath,
                         debugDescription:
-                            "the limit “\(name)” is not known; there is kinds, commands, prefixes, subtractFrom, addTo")
+                            "the limit “\(name)” is not known; there is kinds, commands, prefixes, tags, subtractFrom, addTo"
+                    )
                 )
             }
         }
@@ -218,12 +231,35 @@ package struct AccessLimits: Codable, Hashable, Sendable {
 
     func allows(kind: String) -> Bool { kinds?.contains(kind) ?? true }
 
-    func allows(_ id: some Collection<UInt8>) -> Bool { prefixes?.contains { id.starts(with: $0.utf8) } ?? true }
+    var limitsIDs: Bool { prefixes != nil || tags != nil }
+
+    func allows(_ id: some Collection<UInt8>) -> Bool {
+        hasPrefix(id) && (tags == nil || Sharding.tag(of: Array(id)).map(hasTag) == true)
+    }
+
+    private func hasPrefix(_ id: some Collection<UInt8>) -> Bool {
+        prefixes?.contains { id.starts(with: $0.utf8) } ?? true
+    }
+
+    /// Compares bytes, because Swift calls some different strings equal.
+    private func hasTag(_ tag: some Collection<UInt8>) -> Bool { tags?.contains { $0.utf8.elementsEqual(tag) } ?? true }
+
+    /// The tag to list entities by, if the client asks for `wanted`.
+    /// - Throws: 403 if the token does not allow it, or if it allows several tags and the client has named none.
+    func tag(within wanted: String?) throws(GatewayError) -> String? {
+        guard let tags else { return wanted }
+        if let wanted {
+            guard hasTag(wanted.utf8) else { throw Self.outside(ids) }
+            return wanted
+        }
+        guard tags.count == 1 else { throw Self.outside(ids + ": name one of them as the tag") }
+        return tags[0]
+    }
 
     /// The prefix to list entities by, if the client asks for `wanted`.
     /// - Throws: 403 if the token allows none of those ids, or if it allows several prefixes, as a list has only one.
     func prefix(within wanted: String) throws(GatewayError) -> String {
-        guard let prefixes, !allows(wanted.utf8) else { return wanted }
+        guard let prefixes, !hasPrefix(wanted.utf8) else { return wanted }
         let inside = prefixes.filter { $0.utf8.starts(with: wanted.utf8) }
         guard inside.count == 1 else {
             throw Self.outside(ids + (inside.isEmpty ? "" : ": name one of them as the prefix"))
@@ -231,7 +267,13 @@ package struct AccessLimits: Codable, Hashable, Sendable {
         return inside[0]
     }
 
-    private var ids: String { "ids that begin with \((prefixes ?? []).joined(separator: ", "))" }
+    private var ids: String {
+        let conditions = [
+            prefixes.map { "begin with \($0.joined(separator: ", "))" },
+            tags.map { "have the tag \($0.joined(separator: " or "))" },
+        ]
+        return "ids that " + conditions.compactMap { $0 }.joined(separator: ", and ")
+    }
 
     private static func outside(_ limits: String) -> GatewayError { .forbidden("the token is limited to \(limits)") }
 }

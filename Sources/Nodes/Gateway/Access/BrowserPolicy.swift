@@ -46,7 +46,7 @@ struct BrowserPolicy: Sendable {
                 .accessControlAllowMethods: methods,
                 .accessControlAllowHeaders:
                     "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Traceparent, "
-                    + "Tracestate, Baggage, X-Request-ID",
+                    + "Tracestate, Baggage, X-Request-ID, Settlement-Key",
                 .accessControlMaxAge: "600",
             ])
     }

@@ -7,7 +7,7 @@ struct RequestFields: Hashable, Sendable {
     enum Name: UInt32, CaseIterable {
         case host, contentType, contentLength, idempotencyKey, authorization, accept, connection, contentEncoding
         case expect, fetchSite, ifMatch, ifNoneMatch, lastEventID, origin, requestedMethod, traceparent
-        case transferEncoding
+        case transferEncoding, settlementKey
 
         var text: StaticString {
             switch self {
@@ -28,6 +28,7 @@ struct RequestFields: Hashable, Sendable {
             case .requestedMethod: "Access-Control-Request-Method"
             case .traceparent: "Traceparent"
             case .transferEncoding: "Transfer-Encoding"
+            case .settlementKey: "Settlement-Key"
             }
         }
 

@@ -14,7 +14,7 @@ extension HTTPOperation {
         Send up to \(Limits.atomicCommandsMax) commands that all take effect or all fail, or send queries that \
         read the entities at one point in time
         """,
-        role: .read, scope: .entities, label: "atomic", parameters: [.flowLimit, .idempotencyKey],
+        role: .read, scope: .entities, label: "atomic", parameters: [.flowLimit, .idempotencyKey, .settlementKey],
         body: .required(.record(["kind": .name, "commands": commandsSchema]).closed), responses: atomicResponses,
         isLimitedByShard: false, firstStep: AtomicOperation.firstStep)
 }
@@ -32,12 +32,16 @@ private let resultSchema = JSONValue.record(
     optional: ["receipt": .receipt, "revision": .count, "unfinished": .text, "ignored": .list(of: .text)]
 ).named("AtomicResult")
 
-private let resultsSchema = JSONValue.record(["results": .list(of: resultSchema)])
+private let resultsSchema = JSONValue.record(
+    ["results": .list(of: resultSchema)], optional: ["payment": Payment.schema])
 
 private let atomicResponses = Responses.write(
     resultsSchema, "All commands are durable on a majority of the shard's replicas"
 )
-.adding(409, "The idempotency key was already used for other commands, or the cluster's upgrade is not finalized")
+.adding(
+    409, "The idempotency key was already used for other commands, or the cluster's upgrade is not finalized",
+    .error(["payment": Payment.schema])
+)
 .adding(410, "An entity was erased after the request with this key")
 .adding(412, "An entity is not at the revision in its `ifRevision`")
 .adding(
@@ -46,7 +50,7 @@ private let atomicResponses = Responses.write(
     One command was refused, so none took effect. The error's field `index` identifies that command. The response \
     has a Retry-After header if the entity's limit is due to reset
     """,
-    .error(["refusal": [:], "id": .entityID, "index": .count])
+    .error(["refusal": [:], "id": .entityID, "index": .count, "payment": Payment.schema])
 )
 
 /// Handles `POST /v1/atomic`. Like a single command, it needs no task unless it waits for messages.
@@ -57,6 +61,7 @@ private struct AtomicOperation: Sendable {
     let request: AtomicRequest
     /// For each command, the fields of its payload that have no effect.
     let ignored: [[String]]
+    let paymentCheck: PaymentCheck?
 
     static func firstStep(_ http: APIRequest) throws -> AnswerStep {
         for name in [RequestFields.Name.ifMatch, .ifNoneMatch] where http.fields.contains(name) {
@@ -112,6 +117,7 @@ private struct AtomicOperation: Sendable {
         self.kind = kind
         self.key = key
         ignored = try IgnoredFields.of(request, key: key, code: kind.code)
+        paymentCheck = try PaymentCheck(request, of: kind, http.fields)
         guard let limits = http.caller?.limits, !limits.isEmpty else {
             self.request = request
             return
@@ -137,16 +143,33 @@ private struct AtomicOperation: Sendable {
             let response = key == nil ? response.replayed(false) : response
             switch AtomicResponse(response, to: request) {
             case .succeeded(let responses):
-                guard let seconds else { return .answer(try success(responses, unfinished: [:])) }
+                // A reservation sends no messages, so there is nothing to wait for.
+                if let paymentCheck, paymentCheck.isReservation {
+                    return .task { try success(responses, payment: await paymentCheck.payment(asking: http)) }
+                }
+                guard let seconds else { return .answer(try success(responses)) }
                 let deadline = http.responder.beginWait(of: http.open, seconds: seconds, commands: responses.count)
                 return .task {
                     try success(responses, unfinished: await unfinishedFlows(of: responses, until: deadline))
                 }
             case .refused(let position, let refusal):
-                return refuse(refusal, at: position, isReplayed: response.isReplayed)
+                let error = error(for: refusal, at: position, isReplayed: response.isReplayed)
+                guard let paymentCheck else { return refuse(refusal, at: position, with: error) }
+                return respond(with: error, after: paymentCheck)
             case .failed(let failure):
+                if let paymentCheck, failure.failure.code == .conflict {
+                    return respond(with: GatewayError(failure.failure), after: paymentCheck)
+                }
                 return .answer(Answer(toCommand: .failed(failure), kind: request.kind, hasKey: key != nil, id: http.id))
             }
+        }
+    }
+
+    private func respond(with error: GatewayError, after check: PaymentCheck) -> AnswerStep {
+        .task {
+            var error = error
+            error.payment = await check.payment(asking: http)
+            return error.answer(requestID: http.id)
         }
     }
 
@@ -164,8 +187,10 @@ private struct AtomicOperation: Sendable {
         }
     }
 
-    private func success(_ responses: [Response], unfinished: [Int: String]) throws -> Answer {
-        var answer = try Answer(resultsOf: request) { position, json in
+    private func success(_ responses: [Response], unfinished: [Int: String] = [:], payment: Payment? = nil) throws
+        -> Answer
+    {
+        var answer = try Answer(resultsOf: request, payment: payment) { position, json in
             guard case .replied(let receipt) = CommandResponse(responses[position], kind: request.kind) else {
                 throw GatewayError.outcomeUnknown("the response to the atomic request cannot be read")
             }
@@ -176,11 +201,17 @@ private struct AtomicOperation: Sendable {
         return answer
     }
 
-    private func refuse(_ refusal: Refused, at position: Int, isReplayed: Bool) -> AnswerStep {
+    private func error(for refusal: Refused, at position: Int, isReplayed: Bool) -> GatewayError {
         let part = request.parts[position]
-        var error = GatewayError.refused(request.message(of: refusal, at: position), json: refusal.json)
+        let advice = kind.retryAdvice(after: refusal, to: part.message.name, hasKey: key != nil)
+        var error = GatewayError.refused(request.message(of: refusal, at: position) + advice, json: refusal.json)
         error.command = (part.id, position)
         if isReplayed { error.fields[.idempotentReplayed] = "true" }
+        return error
+    }
+
+    private func refuse(_ refusal: Refused, at position: Int, with error: GatewayError) -> AnswerStep {
+        let part = request.parts[position]
         let answer = error.answer(requestID: http.id)
         guard let end = kind.expiry(of: refusal, to: part.message.name) else { return .answer(answer) }
         return http.refuse(with: answer, until: end, for: part.entity, of: request.kind)
@@ -189,9 +220,10 @@ private struct AtomicOperation: Sendable {
 
 extension Answer {
     /// One result for each part: its id, and then the fields that it would get as a single request.
-    fileprivate init(resultsOf request: AtomicRequest, appendFields: (_ position: Int, inout [UInt8]) throws -> Void)
-        rethrows
-    {
+    fileprivate init(
+        resultsOf request: AtomicRequest, payment: Payment? = nil,
+        appendFields: (_ position: Int, inout [UInt8]) throws -> Void
+    ) rethrows {
         var json: [UInt8] = []
         json.reserveCapacity(256 * request.parts.count)
         json.append(text: #"{"results":["#)
@@ -202,7 +234,12 @@ extension Answer {
             try appendFields(position, &json)
             json.append(UInt8(ascii: "}"))
         }
-        json.append(text: "]}")
+        json.append(text: "]")
+        if let payment, let text = try? JSON.encode(payment) {
+            json.append(text: #","payment":"#)
+            json.append(contentsOf: text)
+        }
+        json.append(text: "}")
         self.init(encoded: json)
     }
 }

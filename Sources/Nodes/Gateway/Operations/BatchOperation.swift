@@ -258,9 +258,11 @@ struct Batch {
 
     private func answer(to item: BatchItem, _ response: Response, unfinished: String?, ignored: [String]) -> Answer {
         if item.isCommand {
+            let hasKey = item.key != nil
+            let kind = http.responder.kinds.routedNames(of: item.subject.kind)
             return Answer(
-                toCommand: response, kind: item.subject.kind, hasKey: item.key != nil, id: item.key ?? http.id,
-                unfinished: unfinished, ignored: ignored)
+                toCommand: kind.advising(response, to: item.name, hasKey: hasKey), kind: item.subject.kind,
+                hasKey: hasKey, id: item.key ?? http.id, unfinished: unfinished, ignored: ignored)
         }
         do {
             guard item.isLookup else { return try QueryResult(response).answer }

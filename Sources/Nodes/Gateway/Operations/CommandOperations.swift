@@ -122,8 +122,9 @@ private func send(_ command: consuming EntityCommand, of request: APIRequest, re
     return .call(.command(command)) { response in
         if response.isUnknownCommand { return .task { try await tryAsQuery(response, of: request, hasKey: hasKey) } }
         if case .refused(let refused) = response, let end = request.kind.expiry(of: refused, to: request.target.name) {
+            let advised = request.kind.advising(response, to: request.target.name, hasKey: hasKey)
             return request.refuse(
-                with: request.answer(to: response, hasKey: hasKey), until: end, for: request.target.id,
+                with: request.answer(to: advised, hasKey: hasKey), until: end, for: request.target.id,
                 of: request.target.kind)
         }
         guard let wait, case .replied(let receipt) = CommandResponse(response, kind: request.target.kind) else {
@@ -178,6 +179,19 @@ extension KindNames.Names {
     /// Until when a refusal holds, in the shard's time.
     func expiry(of refused: Refused, to command: String) -> Moment? {
         code?.command(named: command)?.expiringRefusal(from: refused.json)?.expiresAt
+    }
+
+    /// A sentence to append to a refusal that invites a retry, but would be replayed under its key; otherwise empty.
+    func retryAdvice(after refused: Refused, to command: String, hasKey: Bool) -> String {
+        guard hasKey, expiry(of: refused, to: command) != nil else { return "" }
+        return ". This refusal is stored under the idempotency key, so a retry after the wait needs a new key"
+    }
+
+    /// The response with that sentence.
+    func advising(_ response: Response, to command: String, hasKey: Bool) -> Response {
+        guard case .refused(var refused) = response else { return response }
+        refused.message += retryAdvice(after: refused, to: command, hasKey: hasKey)
+        return .refused(refused)
     }
 }
 

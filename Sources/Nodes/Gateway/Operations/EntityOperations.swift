@@ -73,14 +73,15 @@ extension Parameter {
     fileprivate init(_ parameter: ListParameter) {
         var schema: JSONObject = ["type": "string"]
         if aggregatedValues.contains(parameter) { schema["minLength"] = 1 }
-        if parameter != .prefix { schema["maxLength"] = 1_024 }
+        if ![.prefix, .tag].contains(parameter) { schema["maxLength"] = 1_024 }
+        if parameter == .tag { schema["pattern"] = "^@[^:]*$" }
         self.init(parameter.rawValue, parameter.summary, .object(schema))
     }
 
     fileprivate static let after = Parameter("after", "The value of `next` on the previous page.")
 }
 
-private let listParameters: [ListParameter] = [.condition, .select, .prefix, .order]
+private let listParameters: [ListParameter] = [.condition, .select, .prefix, .tag, .order]
 private let aggregatedValues: [ListParameter] = [.sum, .min, .max, .group]
 private let aggregateParameters = aggregatedValues + ListParameter.filters
 private let aggregateGroup = JSONValue.record(
@@ -94,6 +95,7 @@ extension APIRequest {
         var query = ListQuery()
         for parameter in parameters { query[parameter] = text(Parameter(parameter)) }
         query[.prefix] = try limits.prefix(within: query[.prefix] ?? "")
+        query[.tag] = try limits.tag(within: query[.tag])
         return query
     }
 }
@@ -323,13 +325,12 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
     }
     guard !given.isEmpty, let count = try request.number(.count) else {
         throw GatewayError.malformed(
-            "erasing many entities needs prefix or where, and count: the number that /v1/aggregates/\(request.target.kind) "
+            "erasing many entities needs tag, prefix or where, and count: the number that /v1/aggregates/\(request.target.kind) "
                 + "gives for them. Nothing was erased")
     }
     let kind = request.target.kind
     let query = try request.listQuery(given)
-    let erasure = try await request.questions(about: kind).prepareErasure(
-        prefix: query[.prefix] ?? "", where: query[.condition] ?? "", expecting: Int(count))
+    let erasure = try await request.questions(about: kind).prepareErasure(query, expecting: Int(count))
     let deadline = ContinuousClock.now + bulkErasureTime
     let report = await request.erase(erasure, of: kind, key: request.fields[.idempotencyKey]) {
         guard request.isStillAuthorized else { return "the token was revoked or changed" }

@@ -136,7 +136,7 @@ private struct FeedQuery {
 extension FeedBatch {
     /// Without the events that the token does not allow. The position is after them as well.
     fileprivate func limited(to limits: AccessLimits) -> FeedBatch {
-        guard limits.prefixes != nil else { return self }
+        guard limits.limitsIDs else { return self }
         var batch = self
         batch.events.removeAll { !limits.allows($0.event.entity) }
         return batch

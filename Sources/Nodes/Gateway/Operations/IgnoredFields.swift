@@ -1,19 +1,57 @@
 package import HoldfastEntities
-package import HoldfastJSON
+internal import HoldfastJSON
+internal import HoldfastLedger
 package import HoldfastPrimitives
 package import HoldfastProtocol
 
-/// Finds the unknown fields of a counter's `increment`, which accepts them because callers of release 0.1 may send some.
+/// Finds the fields that a built-in command accepts although they have no effect, because existing callers send them.
 ///
-/// The command itself rejects the fields of `add`. A key or a revision that the request lacks is rejected here.
+/// These are the unknown fields of a counter's `increment`, and the only limit of an `add` whose amount moves away from
+/// it. `increment` itself rejects the fields of `add`. A key or a revision that the request lacks is rejected here.
 package enum IgnoredFields {
     /// A check that is cheap enough for every command: an object with a second field contains a comma.
     static func mayExist(in command: borrowing EntityCommand) -> Bool {
-        command.name == "increment" && command.payload.contains(UInt8(ascii: ","))
+        if command.name == "add" { return mayHaveIdleLimit(command.payload) }
+        return command.name == "increment" && command.payload.contains(UInt8(ascii: ","))
     }
 
-    /// The fields that have no effect, sorted by name. This rejects none of them.
-    package static func all(in payload: [UInt8], of command: String, code: (any Entity.Type)?) -> [(
+    /// Spares the usual `add` from being decoded twice: it has a `max` and no minus sign, or a `min` and only negative
+    /// amounts.
+    private static func mayHaveIdleLimit(_ payload: [UInt8]) -> Bool {
+        let (quote, minus) = (UInt8(ascii: "\""), UInt8(ascii: "-"))
+        var (hasMin, hasMax, hasPositive, hasNegative) = (false, false, false, false)
+        for position in payload.indices.dropLast(4) where payload[position] == quote {
+            switch (payload[position + 1], payload[position + 2], payload[position + 3]) {
+            case (UInt8(ascii: "m"), UInt8(ascii: "i"), UInt8(ascii: "n")): hasMin = true
+            case (UInt8(ascii: "m"), UInt8(ascii: "a"), UInt8(ascii: "x")): hasMax = true
+            case (UInt8(ascii: "b"), UInt8(ascii: "y"), quote):
+                let first = payload[(position + 4)...].first { $0 > UInt8(ascii: " ") && $0 != UInt8(ascii: ":") }
+                if first == minus { hasNegative = true } else { hasPositive = true }
+            default: break
+            }
+        }
+        return hasMin && hasPositive || hasMax && hasNegative
+    }
+
+    /// The name of the only limit, if the amount moves away from it. Most likely, the amount lacks its sign.
+    package static func idleLimit(by amount: Int64, min: Int64?, max: Int64?) -> [String] {
+        if amount > 0, min != nil, max == nil { return ["min"] }
+        return amount < 0 && max != nil && min == nil ? ["max"] : []
+    }
+
+    /// The names of the fields that have no effect, sorted. This rejects none of them.
+    package static func all(in payload: [UInt8], of command: String, code: (any Entity.Type)?) -> [String] {
+        struct Amounts: Decodable {
+            var by: Int64
+            var min, max: Int64?
+        }
+        guard command == "add" else { return unknown(in: payload, of: command, code: code).map(\.key) }
+        guard code == Counter.self || code == Ledger.self, let add = try? JSON.decode(Amounts.self, from: payload)
+        else { return [] }
+        return idleLimit(by: add.by, min: add.min, max: add.max)
+    }
+
+    private static func unknown(in payload: [UInt8], of command: String, code: (any Entity.Type)?) -> [(
         key: String, value: JSONText
     )] {
         guard command == "increment", let code, code == Counter.self,
@@ -25,7 +63,8 @@ package enum IgnoredFields {
     /// The names that the response lists.
     /// - Throws: if the caller evidently expects a field to have an effect, as with `"key": "call-17"`.
     static func of(_ command: EntityCommand, _ kind: KindNames.Names) throws(Failure) -> [String] {
-        let ignored = all(in: command.payload, of: command.name, code: kind.code)
+        if command.name == "add" { return all(in: command.payload, of: command.name, code: kind.code) }
+        let ignored = unknown(in: command.payload, of: command.name, code: kind.code)
         for (name, text) in ignored where (try? JSONValue.parse(text.bytes))?.isNull != true {
             guard let advice = advice(about: name, in: command) else { continue }
             throw Failure(

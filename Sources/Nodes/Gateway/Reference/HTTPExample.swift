@@ -33,7 +33,7 @@ struct HTTPExample {
                 {
                   "error": {
                     "code": "refused",
-                    "message": "5 + 5 is above the maximum of 8; the balance stays 5",
+                    "message": "5 + 5 is above the maximum of 8; the balance stays 5. This refusal is stored under the idempotency key, so a retry after the wait needs a new key",
                     "requestID": "call-2",
                     "refusal": {"balance": 5, "by": 5, "max": 8, "expiresAt": 1798743302445}
                   }
@@ -167,7 +167,7 @@ struct HTTPExample {
             response: #"{"counted": 1, "erased": 1, "changed": 0, "unknown": 0, "remaining": 0}"#),
         HTTPExample(
             operation: "atomic",
-            caption: "Count a call against two limits, on a node that was started with `--tagged-kinds counter`:",
+            caption: "Count a call against two limits:",
             target: "/v1/atomic", headers: ["Idempotency-Key: call-1"],
             body: """
                 {

@@ -36,8 +36,8 @@ package enum HTTPReference {
         **Numbers.** Read balances, revisions and times in milliseconds as 64-bit integers.
 
         **Tokens.** If the node requires tokens, send `Authorization: Bearer TOKEN`. The role `operate` includes \
-        `write`, which includes `read`. A token can also be restricted to certain kinds, ID prefixes or commands. \
-        Routes that concern the whole cluster reject such a token.
+        `write`, which includes `read`. A token can also be restricted to certain kinds, tags, ID prefixes or \
+        commands. Routes that concern the whole cluster reject such a token.
         """
 
     private static func section(_ operation: HTTPOperation) -> [String] {

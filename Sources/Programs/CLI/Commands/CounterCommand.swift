@@ -1,5 +1,6 @@
 import ArgumentParser
 import HoldfastEntities
+import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
@@ -65,6 +66,7 @@ struct CounterIncrement: AsyncParsableCommand {
             return try await sender.send(Counter.Increment(by: by), to: id)
         }
         try await sender.send(Counter.Add(by: by, min: min, max: max, expiresIn: expiresIn), to: id)
+        sender.output.noteIgnored(IgnoredFields.idleLimit(by: by, min: min, max: max), by: id)
     }
 }
 

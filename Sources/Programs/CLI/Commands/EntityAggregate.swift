@@ -13,7 +13,7 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
             only the count. A value is a field of the state or an SQLite expression. The result is exact and covers \
             all shards; otherwise the command fails. With --group-by, it prints a line for each group, which begins \
             with its key. For example:
-              entity aggregate counter --sum balance --prefix acme:2026-12
+              entity aggregate counter --sum balance --prefix usage:@acme:2026-12
               entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"
             """)
 

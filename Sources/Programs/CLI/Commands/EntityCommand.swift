@@ -55,7 +55,7 @@ struct EntitySend: AsyncParsableCommand {
             receipt: ReceiptLine(receipt))
         output.show(report, text: String(decoding: receipt.reply, as: UTF8.self))
         let code = Program.current.kinds.first { $0.kind == entity.kind }
-        output.noteIgnored(IgnoredFields.all(in: Array(payload.utf8), of: name, code: code).map(\.key), by: entity.id)
+        output.noteIgnored(IgnoredFields.all(in: Array(payload.utf8), of: name, code: code), by: entity.id)
     }
 }
 
@@ -65,7 +65,19 @@ extension OutputOptions {
         guard !fields.isEmpty else { return }
         let names = fields.map { "“\($0)”" }.joined(separator: ", ")
         StandardError.note(
-            Printable.text("the command to “\(id)” took effect, but these unknown fields were ignored: \(names)."),
+            Printable.text("the command to “\(id)” took effect, but these fields were ignored: \(names)."), asJSON: json
+        )
+    }
+
+    /// Warns on standard error about a prefix that also selects customers with longer names.
+    func noteIfInsideTag(_ prefix: String) {
+        let bytes = Array(prefix.utf8)
+        guard let tag = Sharding.tag(of: bytes), tag.endIndex == bytes.count else { return }
+        StandardError.note(
+            Printable.text(
+                "the prefix “\(prefix)” ends inside a tag, so it also matches longer tags, as in “\(prefix)2”. To "
+                    + "select exactly one tag, use --tag \(tag.count > 1 ? String(decoding: tag, as: UTF8.self) : "@NAME")."
+            ),
             asJSON: json)
     }
 }
@@ -359,6 +371,10 @@ struct FilterOptions: ParsableArguments {
     var prefix: String?
 
     @Option(
+        help: ArgumentHelp("Include only entities whose IDs have exactly this tag, such as @acme.", valueName: "tag"))
+    var tag: String?
+
+    @Option(
         name: .customLong("where"),
         help: ArgumentHelp(
             """
@@ -374,7 +390,7 @@ struct FilterOptions: ParsableArguments {
     }
 
     /// The options that are given.
-    var query: ListQuery { [.prefix: prefix, .condition: condition].compactMapValues { $0 } }
+    var query: ListQuery { [.prefix: prefix, .tag: tag, .condition: condition].compactMapValues { $0 } }
 }
 
 extension ReadConsistency: ExpressibleByArgument {}

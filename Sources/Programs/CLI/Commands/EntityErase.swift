@@ -15,7 +15,7 @@ struct EntityErase: AsyncParsableCommand {
             entities that mention it, and older backups, are not changed. Nodes that are down erase it when they \
             return; the output lists them.
 
-            With --prefix or --where, the command first counts the matching entities and shows some of them. \
+            With --tag, --prefix or --where, the command first counts the matching entities and shows some of them. \
             Without --yes, it stops there. It erases only the entities that it counted, and skips any that have \
             changed since. It is safe to interrupt and to run again. An entity whose commands were all refused has \
             no events, but its ID can still be in the log. Such IDs are erased too, unless the --where condition \
@@ -25,7 +25,7 @@ struct EntityErase: AsyncParsableCommand {
     @Argument(help: "The entity's kind, such as `counter`.")
     var kind: String
 
-    @Argument(help: ArgumentHelp("The entity's ID, unless --prefix or --where is given.", valueName: "id"))
+    @Argument(help: ArgumentHelp("The entity's ID, unless --tag, --prefix or --where is given.", valueName: "id"))
     var id: String?
 
     @OptionGroup var filter: FilterOptions
@@ -40,7 +40,8 @@ struct EntityErase: AsyncParsableCommand {
 
     @Flag(
         help: """
-            Wait until every node has erased the entity. With --prefix or --where, wait for all erasures of the kind.
+            Wait until every node has erased the entity. With --tag, --prefix or --where, wait for all erasures of \
+            the kind.
             """)
     var wait = false
 
@@ -58,13 +59,13 @@ struct EntityErase: AsyncParsableCommand {
 
     func validate() throws {
         guard (id == nil) != filter.query.isEmpty else {
-            throw ValidationError("name one entity by its id, or many with --prefix or --where.")
+            throw ValidationError("name one entity by its id, or many with --tag, --prefix or --where.")
         }
         guard let id else {
             guard requestID == nil else { throw ValidationError("--request-id is only for one entity.") }
             return
         }
-        guard count == nil else { throw ValidationError("--count needs --prefix or --where.") }
+        guard count == nil else { throw ValidationError("--count needs --tag, --prefix or --where.") }
         guard yes else { throw ValidationError("erasing cannot be undone; add --yes to erase \(kind)/\(id).") }
     }
 
@@ -102,11 +103,11 @@ struct EntityErase: AsyncParsableCommand {
 
     private func eraseMany() async throws {
         for (parameter, text) in filter.query { try parameter.require(text) }
+        if let prefix = filter.prefix, filter.tag == nil { output.noteIfInsideTag(prefix) }
         try await cluster.act { acting in
             let questions = try await acting.questions(about: kind)
             let erasure = try await output.whileWaiting("counting") {
-                try await questions.prepareErasure(
-                    prefix: filter.prefix ?? "", where: filter.condition ?? "", expecting: count)
+                try await questions.prepareErasure(filter.query, expecting: count)
             }
             guard yes || erasure.count + erasure.countWithoutEvents == 0 else {
                 let preview = try await preview(of: erasure, questions)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import HoldfastEntities
+import HoldfastGateway
 import HoldfastJSON
 import HoldfastLedger
 import HoldfastNode
@@ -26,7 +27,7 @@ struct LedgerAdd: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "add",
         abstract: "Add an amount to a ledger's balance.",
-        discussion: #"A transfer: ledger add acme --by -50 --min 0 --also '{"id": "zeta", "by": 50}'"#)
+        discussion: #"A transfer: ledger add credit:@acme --by -50 --min 0 --also '{"id": "credit:@zeta", "by": 50}'"#)
 
     @OptionGroup var ledger: LedgerArgument
 
@@ -41,11 +42,14 @@ struct LedgerAdd: AsyncParsableCommand {
     @OptionGroup var sender: LedgerSender
 
     func run() async throws {
-        if by > 0, limits.min != nil, changes.also.contains(where: { $0.by < 0 }) {
+        let isReversedTransfer = by > 0 && limits.min != nil && changes.also.contains { $0.by < 0 }
+        if isReversedTransfer {
             StandardError.line("--min has no effect: --by is positive, and the changes of --also have no limits.")
         }
         let command = Ledger.Add(by: by, min: limits.min, max: limits.max, note: reason.note, also: changes.list)
         try await sender.send(command, to: ledger.id, waits: changes.list != nil) { $0.text }
+        guard !isReversedTransfer else { return }
+        sender.output.noteIgnored(IgnoredFields.idleLimit(by: by, min: limits.min, max: limits.max), by: ledger.id)
     }
 }
 

@@ -5,6 +5,7 @@ import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
 import HoldfastOperations
+import HoldfastPrimitives
 
 struct TokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -31,9 +32,9 @@ struct TokenCreate: ParsableCommand {
             The role `read` can read states, events, the cluster's status and metrics. The role `write` can also \
             send commands to entities. The role `operate` can also change the cluster.
 
-            --kind, --command and --prefix restrict a token to certain entities or commands. Lists, feeds and the \
-            outbox then omit all other entities. A restricted token cannot read the cluster's status or metrics, \
-            or change the cluster.
+            --kind, --command, --tag and --prefix restrict a token to certain entities or commands. Lists, feeds and \
+            the outbox then omit all other entities. A restricted token cannot read the cluster's status or metrics, \
+            or change the cluster. For one customer, use --tag: the prefix credit:@12 also matches credit:@123.
 
             With --subtract-from or --add-to, the built-in ledgers accept only the amounts that these options \
             allow, and the token cannot erase entities. For example, a token with `--subtract-from credit: \
@@ -67,6 +68,13 @@ struct TokenCreate: ParsableCommand {
     var prefixes: [String] = []
 
     @Option(
+        name: .customLong("tag"),
+        help: ArgumentHelp(
+            "Limit the token to entities whose IDs have exactly this tag, such as @acme. You can repeat this option.",
+            valueName: "tag"))
+    var tags: [String] = []
+
+    @Option(
         help: ArgumentHelp(
             "Allow negative amounts only for ledgers whose IDs begin with this prefix. You can repeat this option.",
             valueName: "text"))
@@ -86,6 +94,9 @@ struct TokenCreate: ParsableCommand {
                 "“\(Printable.text(name))” is not a valid name of a kind or command: \(StableName.rule).")
         }
         guard !prefixes.contains("") else { throw ValidationError("--prefix must not be empty.") }
+        for tag in tags where !Sharding.isTag(tag) {
+            throw ValidationError("“\(Printable.text(tag))” is not a tag: \(Sharding.tagRule).")
+        }
         // Alone, an empty prefix allows one sign for all ledgers.
         if !subtractFrom.isEmpty, !addTo.isEmpty, (subtractFrom + addTo).contains("") {
             throw ValidationError("with both --subtract-from and --add-to, neither may be empty.")
@@ -95,8 +106,8 @@ struct TokenCreate: ParsableCommand {
     private var limits: AccessLimits {
         func some(_ list: [String]) -> [String]? { list.isEmpty ? nil : list }
         return AccessLimits(
-            kinds: some(kinds), commands: some(commands), prefixes: some(prefixes), subtractFrom: some(subtractFrom),
-            addTo: some(addTo))
+            kinds: some(kinds), commands: some(commands), prefixes: some(prefixes), tags: some(tags),
+            subtractFrom: some(subtractFrom), addTo: some(addTo))
     }
 
     func run() throws {
@@ -116,6 +127,7 @@ struct TokenCreate: ParsableCommand {
         }
         options.output.show(
             Created(name: name, role: role, limits: limits.isEmpty ? nil : limits, token: token), text: token)
+        if tags.isEmpty { (prefixes + subtractFrom + addTo).forEach(options.output.noteIfInsideTag) }
     }
 
     static func parseRole(_ text: String) throws -> AccessRole {
@@ -151,7 +163,7 @@ struct TokenList: ShowingCommand {
     private static func text(_ limits: AccessLimits?) -> String {
         let lists: [(String, [String]?)] = [
             ("kinds", limits?.kinds), ("commands", limits?.commands), ("ids", limits?.prefixes),
-            ("subtracts from", limits?.subtractFrom), ("adds to", limits?.addTo),
+            ("tags", limits?.tags), ("subtracts from", limits?.subtractFrom), ("adds to", limits?.addTo),
         ]
         return lists.compactMap { name, list in list.map { "\(name) \($0.joined(separator: ", "))" } }
             .joined(separator: "; ")

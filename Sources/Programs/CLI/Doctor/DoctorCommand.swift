@@ -76,8 +76,12 @@ struct DoctorCommand: AsyncParsableCommand {
         guard cluster.isNamed || (data == nil && config == nil) else { return [] }
         let limit = cluster.isNamed ? cluster.limit : min(cluster.limit, .seconds(1))
         do {
-            return try await cluster.withCluster(within: limit) {
-                await ClusterChecks.read($0, timeout: cluster.limit).findings
+            return try await cluster.withCluster(within: limit) { connected in
+                let checks = await ClusterChecks.read(connected, timeout: cluster.limit)
+                let findings = checks.findings
+                // A scan would wait for unavailable shards, and add load to a cluster that is in trouble.
+                guard findings.allSatisfy(\.well) else { return findings }
+                return findings + (await TagChecks.findings(about: checks.kinds, in: connected, timeout: cluster.limit))
             }
         } catch {
             let reason = CommandFailure.describing(error).message

@@ -37,7 +37,7 @@ extension JournalReader {
                     cursor = index
                     break
                 }
-                guard index >= start, entity.starts(with: selection.prefix),
+                guard index >= start, entity.starts(with: selection.prefix), selection.admitsTag(of: entity),
                     seen.insert(entity).inserted
                 else { continue }
                 do throws(ConditionError) {

@@ -1,0 +1,103 @@
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastLedger
+internal import HoldfastNode
+internal import HoldfastPrimitives
+internal import HoldfastProtocol
+
+/// What the key of a call's settlement shows about an attempt that has just reserved, or has failed to settle.
+struct Payment: Encodable, Sendable {
+    enum Outcome: String, Encodable, CaseIterable {
+        case unpaid, paid
+        /// The key has paid for a call with other ledgers or signs.
+        case otherCall = "other-call"
+        /// A refusal is stored under the key, so no settlement can use it.
+        case refused
+    }
+
+    var outcome: Outcome
+    /// The ledger that has stored the key.
+    var id: String?
+
+    static let schema = JSONValue.record(
+        ["outcome": ["type": "string", "enum": .array(Outcome.allCases.map { .string($0.rawValue) })]],
+        optional: ["id": .entityID]
+    ).named("ReservationPayment")
+}
+
+extension Parameter {
+    static let settlementKey = Parameter(
+        "Settlement-Key", in: .header,
+        """
+        For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. The field \
+        `payment` of a reservation's response, or of an error, then says whether another attempt has paid for the call.
+        """,
+        Parameter.idempotencyKey.schema)
+}
+
+/// Decides from the replies that are stored under a settlement's key whether an attempt of a call is a retry.
+struct PaymentCheck: Sendable {
+    let isReservation: Bool
+    private let key: RequestID
+    private let reservations: [(id: String, command: Ledger.Reserve?)]
+
+    /// Nil if the request does not ask for the check.
+    init?(_ request: AtomicRequest, of kind: KindNames.Names, _ fields: RequestFields) throws {
+        guard let text = fields[.settlementKey] else { return nil }
+        let commands = Set(request.parts.map(\.message.name))
+        isReservation = commands == ["reserve"]
+        guard text.isVisibleASCII, Limits.requestKeyBytes.contains(text.utf8.count),
+            request.kind == Ledger.kind, isReservation || commands == ["settle"]
+        else {
+            throw GatewayError.malformed(
+                "a Settlement-Key has 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters, and is only "
+                    + "for requests whose commands all reserve or all settle on ledgers; nothing happened")
+        }
+        // An application may have its own kind of that name.
+        guard kind.code == Ledger.self else { return nil }
+        key = try RequestID(key: text)
+        struct Attempt: Decodable {
+            var hold: String
+            var by: Int64
+        }
+        reservations = request.parts.map { part in
+            let attempt = try? JSON.decode(Attempt.self, from: part.message.payload)
+            // A settlement of 0 has no sign, so it may not show which call it belongs to.
+            return (part.id, attempt.flatMap { $0.by == 0 ? nil : Ledger.Reserve(hold: $0.hold, by: $0.by) })
+        }
+    }
+
+    /// Call it after the reservation: a settlement that these lookups miss then finds the new holds, and ends them.
+    /// - Returns: nil if a lookup fails, or if the key is used and no reply identifies its call, as after an erasure or
+    ///   a settlement by release 0.7.
+    func payment(asking http: APIRequest) async -> Payment? {
+        var refused: Payment?
+        var isUnknown = false
+        for (reservation, response) in zip(reservations, await lookUp(http)) {
+            switch response {
+            case .answered: continue
+            case .refused: refused = refused ?? Payment(outcome: .refused, id: reservation.id)
+            case .committed(let committed):
+                let settlement = try? JSON.decode(Ledger.Settled.self, from: committed.reply)
+                if let isRetry = settlement.flatMap({ reservation.command?.isRetry(of: $0) }) {
+                    return Payment(outcome: isRetry ? .paid : .otherCall, id: reservation.id)
+                }
+                isUnknown = true
+            case .failed, .document: isUnknown = true
+            }
+        }
+        return isUnknown ? nil : refused ?? Payment(outcome: .unpaid)
+    }
+
+    private func lookUp(_ http: APIRequest) async -> [Response] {
+        await withTaskGroup(of: (Int, Response).self) { group in
+            for (position, reservation) in reservations.enumerated() {
+                let lookup = EntityCommand(
+                    kind: Ledger.kind, entity: Array(reservation.id.utf8), name: StableName.keyLookup, payload: [],
+                    request: key, caller: http.caller?.name)
+                group.addTask { (position, await http.backend.perform(.command(lookup), timeout: http.timeout)) }
+            }
+            return await group.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }.map(\.1)
+        }
+    }
+}
