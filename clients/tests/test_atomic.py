@@ -84,6 +84,38 @@ def test_each_step_of_a_reservation_is_one_request(clients: Clients, name: str) 
     clients.each(test)
 
 
+@pytest.mark.parametrize(("outcome", "last"), [("unpaid", "settle"), ("paid", "release"), ("other-call", "release")])
+def test_the_node_decides_whether_a_call_is_paid(clients: Clients, outcome: str, last: str) -> None:
+    def decided(exchange: mocks.Exchange) -> None:
+        exchange.send(200, {"results": [mocks.RECEIPT] * 2, "payment": {"outcome": outcome, "id": "a"}})
+
+    def test(driver: Driver) -> None:
+        calls = [reserve("a", "b", atomic=True, key="call"), *([hold("settle")] if outcome == "unpaid" else [])]
+        found, seen = perform(driver, [decided, accepted], calls)
+        assert (found[0] == "HoldfastError 409 request-id-conflict") == (outcome == "other-call")
+        assert {each.path for each in seen} == {"/v1/atomic"}
+        requests = {each.key: each for each in seen}.values()
+        assert [each.body["commands"][0]["command"] for each in requests] == ["reserve", last]
+        assert seen[0].headers["Settlement-Key"] == "settle:call"
+
+    clients.each(test)
+
+
+def test_a_refusal_has_its_wait_and_a_tag_selects_one_customer(url: str) -> None:
+    with Client(url) as own:
+        for id in ("rate:@wait", "rate:@wait2"):
+            own.counter(id).add({"by": 1, "expiresIn": 86_400})
+        with pytest.raises(Refused) as refused:
+            own.counter("rate:@wait").add({"by": 1, "max": 1})
+        assert 80_000 < (refused.value.retry_after or 0) <= 86_400
+        assert [each["id"] for each in own.counter.entities(tag="@wait")] == ["rate:@wait"]
+    program = """
+        const limited = client.counter("rate:@wait").prepare.add({ by: 1, max: 1 });
+        await assert.rejects(client.atomic([limited]), (error) => error.retryAfterSeconds > 80000);
+        assert.equal((await client.counter.aggregate({ tag: "@wait" })).count, 1);"""
+    javascript(program, url)
+
+
 def test_python_types_each_result_and_names_the_refusing_command(url: str) -> None:
     with Client(url) as own:
         a, b = (own.ledger(f"{name}:@typed").prepare for name in "ab")

@@ -1,7 +1,7 @@
 // Reserves on all ledgers in one atomic request, and settles or releases in another.
 
-import { performAtomic } from "./atomic.js";
-import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
+import { type _PaymentCheck, performAtomic } from "./atomic.js";
+import { type _PaymentOutcome, HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
 import { storableNote } from "./notes.js";
 import { _Payment, keyIsUsed, keyPaidAnotherCall, keyUsedUp, keyWithoutHistory, lookUp } from "./payments.js";
 import {
@@ -30,6 +30,12 @@ export class _AtomicReservation extends LedgerReservation {
     return `settle:${this._key() ?? this._id}`;
   }
 
+  private _paymentCheck(): _PaymentCheck | undefined {
+    // A browser would not send the request to a node of release 0.7, which does not list the header as allowed.
+    const isBrowser = "document" in globalThis || "importScripts" in globalThis;
+    return this._key() === undefined || isBrowser ? undefined : { settlementKey: this._settlementKey() };
+  }
+
   protected override async _holdUnlessPaid(): Promise<boolean> {
     const shared = { hold: this.name, releaseIn: this._options.releaseIn, note: storableNote(this.note) };
     const commands = [...this._estimates].map(([id, estimate]) =>
@@ -38,17 +44,33 @@ export class _AtomicReservation extends LedgerReservation {
     for (let renewals = 0; renewals <= renewalsMax; renewals++) {
       const liveUntil = now() + 1000 * Number(shared.releaseIn ?? releaseInDefault);
       for (const id of this._estimates.keys()) this._mayBeHeld.add(id);
+      const check = this._paymentCheck();
       try {
-        await performAtomic(this._cluster._caller, commands, { key: `${this._id}:${renewals}` }, renewals > 0);
+        await performAtomic(this._cluster._caller, commands, { key: `${this._id}:${renewals}` }, renewals > 0, check);
       } catch (error) {
         if (renewals === 0 && !(error instanceof OutcomeUnknown)) this._mayBeHeld.clear();
-        if (error instanceof Refused && (await this._isPaid())) return false;
+        if (error instanceof Refused && (await this._showsPaid(error.details.payment))) return false;
         throw error;
       }
-      if (await this._isPaid()) return false;
+      if (await this._showsPaid(check?.payment)) return false;
       if (now() < liveUntil) return true;
     }
     throw new NotCommitted(0, { code: "timed-out", message: ranOut });
+  }
+
+  /** Follows the node's decision. There is none from release 0.7, nor about a settlement that it has stored. */
+  private async _showsPaid(payment: _PaymentOutcome | undefined): Promise<boolean> {
+    const key = this._key();
+    if (!payment || key === undefined) return this._isPaid();
+    if (payment.outcome === "other-call") throw keyPaidAnotherCall(key, `${payment.id}`);
+    if (payment.outcome === "refused") throw keyUsedUp(key, `${payment.id}`);
+    return payment.outcome === "paid";
+  }
+
+  protected override async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
+    const { payment } = error.details;
+    const isDecided = payment?.outcome === "paid" || (payment?.outcome === "other-call" && !(error instanceof Refused));
+    return isDecided ? this._showsPaid(payment) : super._hasAnotherPaid(error);
   }
 
   protected override async _isPaid(ifUnknown = false): Promise<boolean> {
@@ -87,8 +109,9 @@ export class _AtomicReservation extends LedgerReservation {
       this._ledger(id).prepare("settle", { ...shared, by, also: place === 0 ? also : undefined }),
     );
     const options = { key: this._settlementKey(), waitSeconds: this._waitFor(also) };
+    const check = this._paymentCheck();
     return async () => {
-      const [receipt] = await performAtomic(this._cluster._caller, commands, options, true);
+      const [receipt] = await performAtomic(this._cluster._caller, commands, options, true, check);
       return receipt as Receipt<LedgerSettleReply>;
     };
   }

@@ -2,7 +2,7 @@
 
 import { checkOptions, keyField, search, within } from "./arguments.js";
 import { newCommand } from "./commands.js";
-import { Refused } from "./errors.js";
+import { type _PaymentOutcome, Refused } from "./errors.js";
 import { decoded, encoded } from "./json.js";
 import type { SendOptions } from "./options.js";
 import type { _Replied, Prepared } from "./results.js";
@@ -17,11 +17,18 @@ export type _AtomicResults<_Requests> = {
   -readonly [_Index in keyof _Requests]: _Requests[_Index] extends Prepared<infer Result> ? Result : never;
 };
 
+/** Asks the node whether a call is paid. `performAtomic` stores the node's decision in `payment`. */
+export interface _PaymentCheck {
+  readonly settlementKey: string;
+  payment?: _PaymentOutcome | undefined;
+}
+
 export async function performAtomic<Result>(
   caller: _Caller,
   prepared: Iterable<Prepared<Result>>,
   options: SendOptions,
   isUrgent = false,
+  check?: _PaymentCheck,
 ): Promise<Result[]> {
   const requests = [...prepared];
   within("the number of atomic requests", requests.length, 1, atomicCountMax);
@@ -51,21 +58,21 @@ export async function performAtomic<Result>(
     path: `/v1/atomic${search({ wait: options.waitSeconds })}`,
     member: "results",
     body: encoded({ kind, commands: parts.map((part) => ({ ...part, kind: undefined, key: undefined })) }),
-    fields: command && keyField(command),
+    fields: command && { ...keyField(command), ...(check && { "Settlement-Key": check.settlementKey }) },
     waitMilliseconds,
     isQuick: waitMilliseconds === 0,
     isUrgent,
     signal: options.signal,
   };
   try {
-    const { results, replayed = false } = await caller.perform<{ results: _Replied[]; replayed?: boolean }>(
-      request,
-      command,
-    );
+    type _Document = { results: _Replied[]; replayed?: boolean; payment?: _PaymentOutcome };
+    const { results, replayed = false, payment } = await caller.perform<_Document>(request, command);
+    if (check) check.payment = payment;
     return requests.map((each, place) => each._result(results[place] as _Replied, replayed));
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
     // `isRefused` needs the name of the command that was refused.
-    throw new Refused(error.status, error.details, kind, parts[error.details.index ?? 0]?.command);
+    const name = parts[error.details.index ?? 0]?.command;
+    throw new Refused(error.status, error.details, kind, name, error.retryAfterSeconds);
   }
 }

@@ -6,6 +6,12 @@
 
 import type { _Refusals } from "./schemas.js";
 
+/** What a node has found under the key of a reservation's settlement. */
+export interface _PaymentOutcome {
+  outcome: "unpaid" | "paid" | "other-call" | "refused";
+  id?: string;
+}
+
 /** The `error` of an answer. */
 export interface ErrorDetails {
   code?: string;
@@ -17,6 +23,7 @@ export interface ErrorDetails {
   id?: string;
   /** From `atomic`: the position of the command that was refused. */
   index?: number;
+  payment?: _PaymentOutcome;
 }
 
 /** Any error. `status` is the HTTP status, or 0 if no node answered. */
@@ -39,8 +46,11 @@ export class HoldfastError extends Error {
     key?: string;
     kind?: string;
     command?: string;
+    retryAfterSeconds?: number;
   }): HoldfastError {
-    if (sent.name === Refused.name) return new Refused(sent.status, sent.details, sent.kind, sent.command);
+    if (sent.name === Refused.name) {
+      return new Refused(sent.status, sent.details, sent.kind, sent.command, sent.retryAfterSeconds);
+    }
     if (sent.name === OutcomeUnknown.name) return new OutcomeUnknown(sent.status, sent.details, sent.key ?? "");
     return new (sent.name === NotCommitted.name ? NotCommitted : HoldfastError)(sent.status, sent.details);
   }
@@ -53,6 +63,8 @@ export class Refused extends HoldfastError {
     details: ErrorDetails,
     readonly kind?: string,
     readonly command?: string,
+    /** The seconds until the limit resets, if the response says so. A retry after that needs a new key. */
+    readonly retryAfterSeconds?: number,
   ) {
     super(status, details);
   }

@@ -532,7 +532,7 @@ export class LedgerReservation {
   }
 
   /** Whether a settlement has got this error because another reservation has paid for the key. */
-  private async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
+  protected async _hasAnotherPaid(error: HoldfastError): Promise<boolean> {
     // A node says so as soon as another settlement is under way, which may yet be lost or refused.
     if (error.code === "request-id-conflict" || (error.code === "erased" && hasTag(this._firstLedger()))) {
       if (await this._isPaid(true)) return true;

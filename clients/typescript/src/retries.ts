@@ -306,7 +306,8 @@ export class _Caller {
       };
     }
     if (details.code === "refused") {
-      return { error: new Refused(status, details, command?.kind, command?.name), mayRepeat: false };
+      const seconds = failure.retryAfter === undefined ? undefined : failure.retryAfter / 1_000;
+      return { error: new Refused(status, details, command?.kind, command?.name, seconds), mayRepeat: false };
     }
     return { error: new (isTemporary ? NotCommitted : HoldfastError)(status, details), mayRepeat: isTemporary };
   }

@@ -212,6 +212,7 @@ export interface LedgerSettleReply {
   available: number;
   overrun: number;
   late: boolean;
+  call?: string | null;
 }
 
 export interface LedgerRelease {

@@ -18,12 +18,21 @@ _ATOMIC_COUNT_MAX = 100
 
 class _AtomicRequest(Generic[_Result]):
     def __init__(
-        self, caller: _Caller, kind: str, parts: list[Any], results: list[Callable[[Any], _Result]], key: str
+        self,
+        caller: _Caller,
+        kind: str,
+        parts: list[Any],
+        results: list[Callable[[Any], _Result]],
+        key: str,
+        settlement_key: str | None = None,
     ) -> None:
         """`results`: for each part, what turns its document into its result."""
         _require("the number of atomic requests", len(parts), 1, _ATOMIC_COUNT_MAX)
         self._caller = caller
         self._results = results
+        self._settlement_key = settlement_key
+        # After `send`: what the node has found under the settlement's key.
+        self.payment: dict[str, str] | None = None
         self._content = _encoded({"kind": kind, "commands": parts})
         # The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
         id = min(part["id"] for part in parts)
@@ -32,11 +41,14 @@ class _AtomicRequest(Generic[_Result]):
     async def send(self, wait: int | None = None, is_urgent: bool = False, deadline: float = math.inf) -> list[_Result]:
         _require("wait", wait or 0, 0, math.inf)
         fields = _key_field(self.command) if self.command else {}
+        if self._settlement_key:
+            fields = {**fields, "Settlement-Key": self._settlement_key}
         path = f"/v1/atomic{_search({'wait': wait})}"
         request = _Request(
             "POST", path, "results", self._content, fields, wait=wait or 0, is_quick=not wait, is_urgent=is_urgent
         )
         document = await self._caller._perform(request, self.command, deadline)
+        self.payment = document.get("payment")
         replayed: dict[str, Any] = {"replayed": document.get("replayed", False)}
         return [convert(each | replayed) for convert, each in zip(self._results, document["results"], strict=True)]
 

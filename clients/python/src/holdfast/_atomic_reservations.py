@@ -31,7 +31,8 @@ class _AtomicReservation(LedgerReservation):
 
     def _request(self, command: str, bodies: dict[str, Any], key: str) -> _AtomicRequest[Receipt[Any]]:
         parts = [{"id": id, "command": command, "payload": body} for id, body in bodies.items()]
-        return _AtomicRequest(self._caller, "ledger", parts, [_receipt] * len(parts), key)
+        settlement_key = self._settlement_key() if self._key and command != "release" else None
+        return _AtomicRequest(self._caller, "ledger", parts, [_receipt] * len(parts), key, settlement_key)
 
     async def _hold_unless_paid(self) -> bool:
         shared = {"hold": self.name, "releaseIn": self._release_in, "note": _storable_note(self._note)}
@@ -45,14 +46,30 @@ class _AtomicReservation(LedgerReservation):
             except HoldfastError as error:
                 if renewals == 0 and not isinstance(error, OutcomeUnknown):
                     self._may_be_held = []
-                if isinstance(error, Refused) and await self._is_paid():
+                if isinstance(error, Refused) and await self._shows_paid(error.details.get("payment")):
                     return False
                 raise
-            if await self._is_paid():
+            if await self._shows_paid(request.payment):
                 return False
             if time.monotonic() < live_until:
                 return True
         raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT})
+
+    async def _shows_paid(self, payment: dict[str, str] | None) -> bool:
+        """Follows the node's decision. There is none from release 0.7, nor about a settlement that it has stored."""
+        if not payment or not self._key:
+            return await self._is_paid()
+        if payment["outcome"] == "other-call":
+            raise _key_paid_another_call(self._key, payment["id"])
+        if payment["outcome"] == "refused":
+            raise _key_used_up(self._key, payment["id"])
+        return payment["outcome"] == "paid"
+
+    async def _unless_paid(self, error: HoldfastError) -> HoldfastError | None:
+        payment = error.details.get("payment") or {}
+        if self._key and payment.get("outcome") == "other-call" and not isinstance(error, Refused):
+            return _key_paid_another_call(self._key, payment["id"])
+        return None if payment.get("outcome") == "paid" else await super()._unless_paid(error)
 
     async def _is_paid(self, if_unknown: bool = False) -> bool:
         if not self._key:

@@ -32,6 +32,9 @@ class HoldfastError(Exception):
 class Refused(HoldfastError):
     """The entity refused the command, for the reason in `refusal`. Nothing happened."""
 
+    # The seconds until the limit resets, if the response says so. A retry after that needs a new key.
+    retry_after: float | None = None
+
     @property
     def refusal(self) -> Any:
         return self.details.get("refusal")

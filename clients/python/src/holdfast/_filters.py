@@ -6,3 +6,4 @@ from typing import TypedDict
 class _Filters(TypedDict, total=False):
     where: str
     prefix: str
+    tag: str

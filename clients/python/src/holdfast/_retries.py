@@ -343,7 +343,9 @@ class _Caller:
                 unknown = OutcomeUnknown(failure.status, failure.details, command.key or "")
                 return unknown, failure.is_temporary and command.key is not None
         if failure.details.get("code") == "refused":
-            return Refused(failure.status, failure.details), False
+            refused = Refused(failure.status, failure.details)
+            refused.retry_after = failure.retry_after
+            return refused, False
         error = (NotCommitted if failure.is_temporary else HoldfastError)(failure.status, failure.details)
         return error, failure.is_temporary
 

@@ -227,6 +227,7 @@ class LedgerSettleReply(TypedDict):
     available: int
     overrun: int
     late: bool
+    call: NotRequired[str | None]
 
 
 class LedgerRelease(TypedDict):
