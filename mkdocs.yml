@@ -56,10 +56,12 @@ nav:
       - docs/concepts/glossary.md
   - Guides:
       - In any language:
+          - docs/guides/charge-a-customer.md
           - docs/guides/counters.md
           - docs/guides/ledgers.md
           - docs/guides/paid-streams.md
           - docs/guides/atomic-commands.md
+          - docs/guides/older-clusters.md
           - docs/guides/load-a-file.md
           - docs/guides/lists-and-feeds.md
           - docs/guides/inspect-with-sqlite3.md

@@ -41,7 +41,7 @@ def read(port: int, call: str, count: int) -> list[tuple[str, str]]:
 
 
 def read_all(port: int, seed: str) -> None:
-    client.ledger("credit:acme").add({"by": CREDIT}, key="top-up")
+    client.ledger("credit:@acme").add({"by": CREDIT}, key="top-up")
 
     def reader(name: int) -> list[tuple[str, str]]:
         dice = random.Random(f"{seed}-{name}")
@@ -53,7 +53,7 @@ def read_all(port: int, seed: str) -> None:
 
 
 def check() -> None:
-    ledger = client.ledger("credit:acme")
+    ledger = client.ledger("credit:@acme")
     deadline = time.monotonic() + 120
     while ledger.balance()["held"]:
         assert time.monotonic() < deadline, "a hold stays"

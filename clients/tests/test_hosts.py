@@ -99,11 +99,11 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
         return read(port, f"/chat/{org}?call={number}&prompt={'+'.join('a' * WORDS)}", counts[number])
 
     with Client(url) as client:
-        ledger = client.ledger(f"credit:{host}")
+        ledger = client.ledger(f"credit:@{host}")
         ledger.add({"by": 10_000})
         with serving(*SERVERS[host]) as port, ThreadPoolExecutor(8) as threads:
             assert call(0, "penniless")[0] == 402
-            impatient = client.ledger(f"credit:{host}-impatient")
+            impatient = client.ledger(f"credit:@{host}-impatient")
             impatient.add({"by": 10_000})
             for number in range(10):
                 leave_at_once(port, f"/chat/{host}-impatient?call={number}&prompt=a+a", number / 500)
@@ -120,7 +120,7 @@ def test_a_stream_is_charged_once_wherever_its_reader_hangs_up(url: str, host: s
         delivered = min(count, WORDS)
         assert answers[number] == (200, b"A\n" * delivered + b"[DONE]\n" * (count > WORDS))
         assert delivered <= costs[str(number)] <= WORDS
-    assert figures(url, f"credit:{host}") == (10_000 - sum(costs.values()), 0)
+    assert figures(url, f"credit:@{host}") == (10_000 - sum(costs.values()), 0)
 
 
 @pytest.mark.parametrize("seed", range(1, 11 if IS_LONG else 2))
@@ -142,7 +142,7 @@ def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell
 def test_a_stream_that_uvicorn_cuts_off_at_its_end_is_charged(url: str) -> None:
     Path("stream.py").write_text(STREAM.replace("sleep(0.01)", "sleep(0 if count < 3 else 3600)"))
     with Client(url) as client:
-        client.ledger("credit:cut").add({"by": 100})
+        client.ledger("credit:@cut").add({"by": 100})
     # uvicorn logs the cancellation as an error.
     command = [*SERVERS["fastapi"], "--timeout-graceful-shutdown=1", "--log-level=critical", "--no-access-log"]
     with contextlib.ExitStack() as readers, serving(*command) as port:
@@ -150,7 +150,7 @@ def test_a_stream_that_uvicorn_cuts_off_at_its_end_is_charged(url: str) -> None:
         readers.callback(connection.close)
         connection.request("POST", "/chat/cut?call=1&prompt=a+b+c")
         assert connection.getresponse().read(4) == b"A\nB\n"
-    assert figures(url, "credit:cut") == (98, 0)
+    assert figures(url, "credit:@cut") == (98, 0)
 
 
 def test_django_under_gunicorn(url: str) -> None:

@@ -17,7 +17,9 @@ from holdfast.testing import LocalNode
 from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
-ATOMIC_SERVICE, SERVICE, MOVE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+ATOMIC_SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
+MOVE, SERVICE = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
 
 
@@ -185,9 +187,11 @@ def test_the_move_to_tags_can_be_repeated(holdfast_node: LocalNode) -> None:
     with Client(holdfast_node.url) as client:
         client.ledger("credit:a").add({"by": -7})
         client.ledger("quota:a:2026-12").add({"by": 5})
+        client.ledger("a:other").add({"by": 1})
         for _ in range(2):
             subprocess.check_call([sys.executable, "-c", MOVE], env=os.environ | {"HOLDFAST_URLS": holdfast_node.url})
         balances = {each["id"]: client.ledger(each["id"]).balance()["balance"] for each in client.ledger.entities()}
+    assert balances.pop("a:other") == 1
     assert balances == {"credit:a": 0, "credit:@a": -7, "quota:a:2026-12": 0, "quota:@a:2026-12": 5}
 
 
