@@ -33,24 +33,6 @@ extension EndToEnd {
             }
         }
 
-        @Test(
-            arguments: [(nil, ["counter", "ledger"]), ("ledger", ["ledger"]), ("none", [])] as [(String?, [String])])
-        func `built-in kinds get tags unless the setting says otherwise, and then never change`(
-            setting: String?, tagged: [String]
-        ) async throws {
-            try await Stage.run { stage in
-                let common = ["--kinds", "counter,ledger", "--shards", "2"]
-                let first = try await stage.startOne(
-                    arguments: common + (setting.map { ["--tagged-kinds", $0] } ?? []))
-                try await first.stop()
-                var launch = first.launch
-                launch.extraArguments = common
-                let node = try await stage.start(launch)
-                let kinds = try await stage.run(["kinds", "list"], at: node).output
-                #expect(["counter", "ledger"].filter { kinds.contains("\($0) has tags") } == tagged)
-            }
-        }
-
         @Test func `the command line points out tags that do not do what they seem to`() async throws {
             try await Stage.run { stage in
                 let node = try await stage.startOne(

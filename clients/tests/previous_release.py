@@ -13,9 +13,6 @@ EXPECTED_FAILURES: dict[str, str] = {
     "test_interruptions.py::test_a_signal_aborts_a_reservation_but_not_its_settlement": (
         "It expects no warning when a client closes with an open reservation, which hid work that was never charged."
     ),
-    "test_charges.py::test_an_at_sign_means_nothing_in_a_kind_without_tags": (
-        "It expects a new cluster's ledgers to have no tags. That now needs `--tagged-kinds none`, as a known break."
-    ),
 }
 
 

@@ -364,7 +364,6 @@ def test_an_at_sign_means_nothing_in_a_kind_without_tags(
         assert (ledgers.run(driver, *steps), ledgers.balances()) == (["settled"] * 2, [1000, 1000, 0])
 
     program, arguments = pytestconfig.getoption("--holdfast-program"), ["--kinds", "counter,ledger", "--shards", "2"]
-    arguments += ["--tagged-kinds", "none"]
     with LocalCluster(tmp_path, nodes=1, program=program, arguments=arguments) as cluster:
         clients.each(test)
 

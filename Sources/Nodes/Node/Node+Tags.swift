@@ -9,10 +9,11 @@ extension Node {
     func register(_ type: any Entity.Type, shards: Int, timeout: Duration = .seconds(10)) async throws(Failure) {
         let kind = type.kind
         let needsTags = type.hasTags || configuration.taggedKinds.contains(kind)
-        let prefersTags = needsTags || configuration.kindsTaggedByDefault.contains(kind)
+        if needsTags, try await !ignoringCancellation.allowsTags(timeout: timeout) {
+            throw .needsFinalize("giving the kind “\(kind)” tags")
+        }
         var change = DirectoryChange(.registerKind(name: kind, shards: shards, replication: nil), request: .random())
-        if prefersTags { change.isTagged = try await ignoringCancellation.allowsTags(timeout: timeout) }
-        if needsTags, !change.isTagged { throw .needsFinalize("giving the kind “\(kind)” tags") }
+        change.isTagged = needsTags
         let map: ClusterMap = try await perform(DirectoryRequest.change(change).request, timeout: timeout)
             .decoded()
         guard let record = map.kinds.first(where: { $0.name == kind }) else { return }
@@ -25,7 +26,7 @@ extension Node {
                     + "\(type.hasTags ? "the declaration" : "it from the setting"), or restore a backup with "
                     + "`journal restore --tagged-kinds \(kind)`")
         }
-        guard record.isTagged, !prefersTags else { return }
+        guard record.isTagged, !needsTags else { return }
         logger.warning(
             "the kind has tags in this cluster, and the node uses them; add it to the node's setting tagged-kinds",
             metadata: ["kind": "\(kind)"])

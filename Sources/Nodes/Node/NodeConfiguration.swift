@@ -47,8 +47,6 @@ public struct NodeConfiguration: Sendable {
     /// An entity type can declare the same with `hasTags`. An existing kind cannot get tags, except through a restore;
     /// see `RestoreOptions.taggedKinds`.
     public var taggedKinds: Set<String> = []
-    /// The kinds that get tags if this node creates them and the cluster's format allows it. They may exist without.
-    package var kindsTaggedByDefault: Set<String> = []
     /// Times and limits of the core.
     public var engine = EngineSettings()
     /// Gets the node's log lines.

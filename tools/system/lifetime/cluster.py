@@ -134,8 +134,7 @@ class Cluster:
         words += self.settings.retention_options(is_current_release=node.is_current_release)
         words += ["--zone", node.zone] if node.zone else []
         words += ["--kinds", "account,order,counter,ledger"] if node.is_current_release else []
-        if self.has_tags or node.is_current_release:
-            words += ["--tagged-kinds", "counter" if self.has_tags else "none"]
+        words += ["--tagged-kinds", "counter"] if self.has_tags else []
         if self.archive and self.archive.is_by_nodes and node.is_current_release:
             words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds

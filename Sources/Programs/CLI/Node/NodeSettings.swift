@@ -71,12 +71,6 @@ struct NodeSettings {
         list.split(separator: ",", omittingEmptySubsequences: false).map { $0.trimmingCharacters(in: .whitespaces) }
     }
 
-    /// The word `none` stands for no kinds, unless the program has a kind of that name.
-    static func taggedKinds(in list: String) -> Set<String> {
-        let isNone = list == "none" && !Program.current.allKinds.contains { $0.kind == list }
-        return isNone ? [] : Set(names(in: list))
-    }
-
     /// The kinds that the node runs.
     func chosenKinds() throws(CommandFailure) -> [any Entity.Type] {
         let program = Program.current
@@ -208,10 +202,6 @@ struct NodeSettings {
         if Program.current.isBuiltIn {
             configuration.engine.optionalKinds[Ledger.kind] =
                 "For the built-in ledgers, start the nodes with --kinds counter,ledger"
-        }
-        if taggedKinds == nil {
-            let builtIn = try chosenKinds().filter { $0 == Counter.self || $0 == Ledger.self }
-            configuration.kindsTaggedByDefault = Set(builtIn.map { $0.kind })
         }
         configuration.engine.retainedEntriesByKind = try retainedEntriesByKind()
         configuration.tls = try tls()

@@ -155,10 +155,9 @@ extension Setting {
             """
             The kinds to create with tags enabled, separated by commas. A tag is a part of an ID, such as @acme in \
             credit:@acme. Entities with the same tag are stored in the same shard, so one atomic request can \
-            change them together. By default, counters and ledgers are created with tags; `none` turns that off. To \
-            enable tags for an existing kind, use `journal restore --tagged-kinds`.
+            change them together. To enable tags for an existing kind, use `journal restore --tagged-kinds`.
             """
-        ) { $0.node.taggedKinds = NodeSettings.taggedKinds(in: $1) },
+        ) { $0.node.taggedKinds = Set(NodeSettings.names(in: $1)) },
         Setting(
             "shards", \.shards, .number(1...Limits.shardsPerKindMax), "n",
             defaultText: "what the cluster has, or \(NodeRun.shardsByDefault)",
