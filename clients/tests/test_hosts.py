@@ -133,7 +133,7 @@ def test_a_stream_is_charged_once_while_nodes_and_server_are_killed(shell: Shell
     report = shell.run(
         f"holdfast crash-test --serve 'uvicorn stream:app --port {port} --no-access-log'"
         f" --test '{reading} read {port} {seed}' --check '{reading} check' --setting shards=1 --seed {seed}"
-        " --pace 10"
+        " --setting tagged-kinds=ledger --pace 10"
     )
     assert report["passed"], report
     print(report["faults"], report["workload"]["check"]["output"])
