@@ -114,6 +114,16 @@ import Testing
         }
     #endif
 
+    @Test func `a shortened queue of connections grows back within seconds`() {
+        let queue = AcceptQueue()
+        queue.shorten()
+        let lengths = (0..<6).map { _ in
+            queue.tick()
+            return queue.length
+        }
+        #expect(lengths == [64, 128, 256, 512, 1_024, 1_024])
+    }
+
     @Test func `a shard's refusal is retried during a burst, and goes to the caller during an overload`() {
         let admission = Admission(timeout: hangLimit, ScriptedBackend { _ in .document([]) })
         #expect(admission.mayRetry(since: .now, isGone: false))

@@ -76,11 +76,13 @@ public final class Gateway: Service {
         listening.continuation.yield(
             NetworkAddress(host: httpPort.listen.host, port: listeners[0].localAddress?.port ?? 0).description)
         let (connections, streams) = (responder.connections, responder.streams)
+        responder.acceptQueue.watch(listeners)
         async let _ = responder.tick()
         // Throws if the group is cancelled; then the gateway does not wait for clients.
         let isGraceful = (try? await gracefulShutdown()) != nil
         // Before the port is closed, so that later answers carry `Connection: close`.
         connections.quiesce()
+        responder.acceptQueue.watch([])
         for listener in listeners { try? await listener.close() }
         streams.end()
         await connections.waitForLast(within: isGraceful ? responder.configuration.drainTimeout : .zero)

@@ -22,6 +22,7 @@ final class Responder: Sendable {
     let connections = OpenConnections()
     /// Watches whether this process can accept more connections.
     let accepting = AcceptWatch()
+    let acceptQueue = AcceptQueue()
     let requests: Quota
     let batched: BatchQuota
     let admission: Admission
@@ -72,6 +73,7 @@ final class Responder: Sendable {
             // Streams check whether their tokens are still valid.
             streams.tick()
             date.tick()
+            acceptQueue.tick()
         }
     }
 

@@ -77,7 +77,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         guard responder.connections.add(context.channel) else { return context.close(promise: nil) }
         self.context = context
         channel = ObjectIdentifier(context.channel)
-        isLate = context.channel.acceptDelay > Self.acceptDelayMax
+        isLate = responder.acceptQueue.noteAccepted(context.channel)
         loop.add(self)
     }
 
@@ -233,7 +233,9 @@ final class ConnectionHandler: ChannelDuplexHandler {
         guard isLate, responder.isLimited(head.method, head.target) || head.target.hasPrefix("/v1/atomic") else {
             return nil
         }
-        return responder.admission.refusalOfLateRequest()
+        let refusal = responder.admission.refusalOfLateRequest()
+        if refusal != nil { responder.acceptQueue.shorten() }
+        return refusal
     }
 
     /// The error to answer with if there are too many requests.
@@ -427,8 +429,6 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// The limit for a request that keeps arriving but never ends.
     private static let requestMax = TimeAmount.minutes(10)
-    /// A request that has waited longer for its connection to be accepted is late.
-    private static let acceptDelayMax = TimeAmount.milliseconds(500)
     /// How long the client may read the last answer before the connection closes.
     private static let lingering = TimeAmount.seconds(5)
 
