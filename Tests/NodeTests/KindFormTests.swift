@@ -123,7 +123,7 @@ struct KindFormTests {
         ]
         for (kind, retained, refusal) in runs {
             let node = try await start(0, kind, retaining: retained)
-            try await node.register(kind.kind, shards: 1, isTagged: false)
+            try await node.register(kind, shards: 1)
             let basket = try await node.entities(Counting.self)["a"]
             if let refusal {
                 let failure = try await withGrowingTimeout { timeout in
