@@ -76,6 +76,21 @@ import Testing
         }
     }
 
+    @Test func `large batches and small requests do not wait for each other`() async throws {
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
+        let items = Array(repeating: #"{"kind":"counter","id":"a","query":"balance"}"#, count: 100)
+        let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+            _ = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(
+                    "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
+                        + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
+                #expect(try await reader.read(until: "it arrived"))
+            }
+        }
+    }
+
     #if os(Linux)
         @Test(arguments: [false, true])
         func `a request that has waited to be accepted is refused during an overload, and served in a burst`(

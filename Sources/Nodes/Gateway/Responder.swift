@@ -26,6 +26,8 @@ final class Responder: Sendable {
     let requests: Quota
     let batched: BatchQuota
     let admission: Admission
+    /// For requests with long bodies. In one queue, a single waiting batch would shut out many small requests.
+    private let bulkAdmission: Admission
     /// Requests that wait for the end of their commands' messages and effects.
     private let waiters: Quota
     /// The memory of bodies being received: a single one may be large, but not all at once.
@@ -53,6 +55,7 @@ final class Responder: Sendable {
         requests = Quota(configuration.requestsMax)
         batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
         admission = Admission(timeout: configuration.requestTimeout, backend)
+        bulkAdmission = Admission(timeout: configuration.requestTimeout, backend)
         waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
@@ -61,6 +64,9 @@ final class Responder: Sendable {
             origins: configuration.origins, methods: (HTTPOperation.all + application.operations).allowedMethods,
             checksHost: isLoopbackOnly)
     }
+
+    /// A batch with a longer body has about thirty commands or more.
+    private static let bulkBytes = 2_048
 
     /// How often the file of tokens is checked. A revoked token works for at most five seconds.
     private static let tokensSeconds = 4
@@ -94,7 +100,7 @@ final class Responder: Sendable {
             let slot = try shards.acquire(kind, id)
             request.routing.withLock { $0.slot = slot }
         } catch {
-            throw admission.refusing(error)
+            throw request.admission.refusing(error)
         }
     }
 
@@ -108,7 +114,10 @@ final class Responder: Sendable {
         _ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop,
         from connection: ConnectionHandler.Bound? = nil
     ) -> OpenRequest {
-        OpenRequest(head, body, id: requestID(head.fields), on: loop, from: connection, admission: admission)
+        let isBulk = if case .known(let bytes) = head.length { bytes > Self.bulkBytes } else { true }
+        return OpenRequest(
+            head, body, id: requestID(head.fields), on: loop, from: connection,
+            admission: isBulk ? bulkAdmission : admission)
     }
 
     func firstStep(of request: OpenRequest) -> AnswerStep {
@@ -128,7 +137,7 @@ final class Responder: Sendable {
     /// - Returns: when the wait ends; now, if there are too many waiters.
     func beginWait(of request: OpenRequest, seconds: UInt64, commands: Int = 1) -> ContinuousClock.Instant {
         if let ticket = request.routing.withLock({ $0.ticket.take() }) {
-            admission.finish(ticket, wasServed: request.wasServed)
+            request.admission.finish(ticket, wasServed: request.wasServed)
         }
         // A batch keeps all its results in memory.
         let weight = 1 + commands / 100
@@ -146,7 +155,7 @@ final class Responder: Sendable {
         let routing = request.routing.withLock { $0 }
         shards.release(routing.slot)
         if let ticket = routing.ticket {
-            admission.finish(ticket, wasServed: request.wasServed && answer.status.kind != .serverError)
+            request.admission.finish(ticket, wasServed: request.wasServed && answer.status.kind != .serverError)
         }
         if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
         durations.record(routing.label, answer.status, .now - request.begun)

@@ -71,7 +71,7 @@ private struct AtomicOperation: Sendable {
         let key = try idempotencyKey(http.fields)
         let wait = try http.number(.flowLimit)
         return try http.withBody { body in
-            try http.responder.admission.checkWait()
+            try http.open.admission.checkWait()
             let document = try AtomicDocument(json: body)
             let request = document.request
             try admit(document, of: http)

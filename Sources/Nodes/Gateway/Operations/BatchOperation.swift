@@ -53,7 +53,7 @@ struct Batch {
         }
         let wait = try http.number(.flowLimit)
         let body = try await http.body()
-        try http.responder.admission.checkWait()
+        try http.open.admission.checkWait()
         let items = try Self.items(in: body)
         var refusals: [Int: Answer] = [:]
         var admitted: [Admitted] = []
@@ -174,11 +174,11 @@ struct Batch {
         guard overloaded.isEmpty || !overloaded.contains(subject) else {
             let message =
                 "an earlier request for this entity found no room; nothing happened. Send both again a little later."
-            throw http.responder.admission.refusing(.overloaded(message))
+            throw http.open.admission.refusing(.overloaded(message))
         }
         do throws(GatewayError) { return try http.responder.batched.acquire(subject.kind, subject.id) } catch {
             overloaded.insert(subject)
-            throw http.responder.admission.refusing(error)
+            throw http.open.admission.refusing(error)
         }
     }
 

@@ -30,8 +30,8 @@ struct WorkQueue<Waiter> {
     /// does not hold during an overload, when a very slow node would need longer for it than its callers wait.
     static var sizeMin: Int { 128 }
 
-    /// A longer duration is a stall, and not a reason to run more.
-    private static var latencyMax: Span { .seconds(1) }
+    /// A longer duration is no reason to run more, because the load of other nodes can be its cause.
+    private static var latencyMax: Span { delayTarget * 2 }
 
     private struct Waiting {
         var waiter: Waiter

@@ -40,7 +40,7 @@ final class OpenRequest: RemoteCaller {
     let connection: ConnectionHandler.Bound?
     let begun = ContinuousClock.now
     let routing = Mutex(Routing())
-    private let admission: Admission
+    let admission: Admission
     private let hasLeft = Atomic(false)
     private let wasRefused = Atomic(false)
     private let queuedMilliseconds = Atomic(0)
