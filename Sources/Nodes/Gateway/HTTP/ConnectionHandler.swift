@@ -101,7 +101,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Called when the client has disconnected. Its request is dropped wherever it has to wait before it is decided.
     private func abandon() {
         current?.noteDisconnection()
-        if isLate, exchange?.isProbed == true { responder.admission.noteOverload() }
+        if isLate, isWorking { responder.admission.noteOverload() }
         guard let exchange = exchange.take() else { return }
         exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
