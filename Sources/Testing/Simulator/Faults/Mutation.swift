@@ -102,7 +102,7 @@ public struct Mutation: Sendable {
         Mutation("forget-reply-at-once", .forgetReplyAtOnce, 1, "a reply is kept until its client has acknowledged it"),
         Mutation("accept-any-epoch", .acceptAnyEpoch, 27, "a session's epoch comes from its shard"),
         Mutation(
-            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 3, "an installed checkpoint brings its request ids"),
+            "forget-ids-at-snapshot", .forgetIDsAtSnapshot, 17, "an installed checkpoint brings its request ids"),
     ]
 
     private static let engine: [Mutation] = [
@@ -167,7 +167,7 @@ public struct Mutation: Sendable {
 
     private static let recovery: [Mutation] = [
         Mutation(
-            "recover-with-majority", .recoverWithMajority, 22, "no recovery begins while every group has a majority",
+            "recover-with-majority", .recoverWithMajority, 87, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
             "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
@@ -232,7 +232,7 @@ public struct Mutation: Sendable {
             "serve-any-version", .serveAnyVersion, 3, "one version of a kind's code serves a shard at a time",
             load: .purses),
         Mutation(
-            "trust-states", .trustStates, 39, "replicas with different states are found and repaired",
+            "trust-states", .trustStates, 57, "replicas with different states are found and repaired",
             faults: [.wrongState], load: .purses),
         Mutation(
             "forget-rebuilt-states", .forgetRebuiltStates, 24, "a rebuilt state gets into the next checkpoint",
