@@ -138,8 +138,8 @@ let package = Package(
         .module(
             "Nodes/Gateway",
             core(
-                "HoldfastTransport", "HoldfastNode", "HoldfastLedger", "HoldfastSchemas", .coreMetrics, .dequeModule,
-                .httpTypes, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing),
+                "CHoldfastPlatform", "HoldfastTransport", "HoldfastNode", "HoldfastLedger", "HoldfastSchemas",
+                .coreMetrics, .dequeModule, .httpTypes, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing),
             resources: [.embedInCode("Dashboard/dashboard.html")]),
         .module("Nodes/OperationSupport", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses")),
         .module(

@@ -2,6 +2,7 @@
 #include "platform.h"
 
 #ifdef __linux__
+#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <sys/ioctl.h>
@@ -16,6 +17,12 @@ const int holdfast_tcp_user_timeout = TCP_USER_TIMEOUT;
 const int holdfast_spawn_closing_files = 0;
 
 bool holdfast_is_macos(void) { return false; }
+
+uint32_t holdfast_tcp_input_age(int socket) {
+  struct tcp_info info;
+  socklen_t length = sizeof info;
+  return getsockopt(socket, IPPROTO_TCP, TCP_INFO, &info, &length) == 0 ? info.tcpi_last_data_recv : 0;
+}
 
 bool holdfast_flush_file(int file) { return fsync(file) == 0; }
 bool holdfast_flush_data(int file) { return fdatasync(file) == 0; }

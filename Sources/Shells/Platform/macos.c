@@ -20,6 +20,11 @@ const int holdfast_spawn_closing_files = POSIX_SPAWN_CLOEXEC_DEFAULT;
 
 bool holdfast_is_macos(void) { return true; }
 
+uint32_t holdfast_tcp_input_age(int socket) {
+  (void)socket;
+  return 0;
+}
+
 // Here, fsync alone leaves data in the drive's cache.
 bool holdfast_flush_file(int file) { return fcntl(file, F_FULLFSYNC) == 0; }
 bool holdfast_flush_data(int file) { return holdfast_flush_file(file); }

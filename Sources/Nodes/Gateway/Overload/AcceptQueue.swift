@@ -1,3 +1,4 @@
+internal import CHoldfastPlatform
 internal import NIOCore
 internal import Synchronization
 
@@ -36,14 +37,11 @@ final class AcceptQueue: Sendable {
     /// Call it on the event loop of a connection that has just been accepted.
     /// - Returns: whether its first request is late. Only Linux reports that.
     func noteAccepted(_ channel: any Channel) -> Bool {
-        var delay = TimeAmount.zero
-        #if os(Linux)
-            // On the event loop, the future is already complete.
-            (channel as? any SocketOptionProvider)?.getTCPInfo().assumeIsolated().whenSuccess {
-                delay = .milliseconds(Int64($0.tcpi_last_data_recv))
-            }
-        #endif
-        state.withLock { [delay] in $0.delay = max($0.delay, delay) }
+        let age = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+            holdfast_tcp_input_age($0)
+        }
+        let delay = TimeAmount.milliseconds(Int64(age ?? 0))
+        state.withLock { $0.delay = max($0.delay, delay) }
         return delay > Self.delayMax
     }
 

@@ -38,6 +38,8 @@ int holdfast_datagram_socket(int family);
 extern const int holdfast_tcp_keep_idle;
 /// The TCP option that limits how long sent data may stay unacknowledged; 0 if there is none.
 extern const int holdfast_tcp_user_timeout;
+/// How many milliseconds ago a TCP socket last received data, or was connected; 0 if the system does not report that.
+uint32_t holdfast_tcp_input_age(int socket);
 /// The flag of `send` that suppresses SIGPIPE.
 extern const int holdfast_send_without_signal;
 
