@@ -127,7 +127,7 @@ def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list
         (f"--serve 'sleep 600' --test '{until_after('kill')}'", ["server"], "it sent no request"),
         (f"--serve 'sleep 600' --test '{NATIVE_UNTIL_KILL}'", ["server"], "it sent no request"),
         (f"--serve '{ADD} -m 600; touch sent; sleep 600' --test '{AFTER_SERVER}'", ["coverage"], "of the server took"),
-        (f"--serve '{ENDLESS}' --test '{until_after('kill')}; {UNTIL_NEXT}'", [], "passed: test, server and journals<"),
+        (f"--serve '{ENDLESS}' --test '{until_after('kill')}; {UNTIL_NEXT}'", [], "passed: test, server and journals"),
         (f"--test '{after_fixture(READ)}'", [], "not tested, as no command took effect: kill"),
         (f"--test '{after_fixture(REFUSED)}'", [], "not tested, as no command took effect: kill"),
         (f"--test '{after_fixture(MALFORMED)}'", ["coverage"], "kill: no command took effect"),
@@ -140,7 +140,8 @@ def test_a_fault_counts_only_with_a_command_that_took_effect(
     (shell.folder / "malformed.json").write_text("{")
     report = shell.run(f"{ONE_NODE} --faults kill {options} --report page.html 2>progress.log")
     assert report["failed"] == failed, report
-    assert words in (shell.folder / "page.html").read_text()
+    [verdict] = re.findall(r"<h1[^<]*", (shell.folder / "page.html").read_text())
+    assert words in verdict and ("not tested" in verdict) == ("not tested" in words), verdict
 
 
 def test_a_run_without_any_request_says_so_with_the_output_of_its_commands(shell: Shell) -> None:
