@@ -266,14 +266,14 @@ def test_calls_pass_through_a_proxy_with_tls(proxied: str, certificate: Path, mo
     monkeypatch.setenv("NODE_EXTRA_CA_CERTS", str(certificate))
 
     def test(driver: Driver) -> None:
-        id = f"{proxied} {driver.name}"
+        id = f"{proxied} {driver.name}".ljust(250, ".")
         driver.call(client(proxied))
         assert [driver.call(add(id=id, key=NO_KEY)) for _ in range(5)] == [1, 2, 3, 4, 5]
         assert [driver.call(add(id=id, key="once")) for _ in range(2)] == [6, "replayed 6"]
         assert driver.call(add({"by": 1, "max": 6}, id)) == "Refused 422 6"
         # Too large for one read, and for nginx to take at once. A busy node may change the order within a batch.
-        assert sorted(driver.call(batch(*[add(id=id)] * 700))) == list(range(7, 707))
-        assert driver.call(entity("history", id)) == list(range(1, 707))
+        assert sorted(driver.call(batch(*[add(id=id)] * 200))) == list(range(7, 207))
+        assert driver.call(entity("history", id)) == list(range(1, 207))
         assert len(driver.call(kind("follow"))) == 2
 
     with Clients.started() as clients:
