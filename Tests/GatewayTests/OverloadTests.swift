@@ -100,22 +100,28 @@ import Testing
             try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
                 let admission = gateway.responder.admission
                 let isBlocked = Atomic(true)
-                var loops: [any EventLoop] = []
+                let blockedLoops = Atomic(0)
+                var loops: [ObjectIdentifier: any EventLoop] = [:]
                 // The gateway has at most four threads, and gives connections to them in turn.
                 for _ in 0..<4 {
                     try await HTTPConnection.with(address) { _, _ in
                         try await wait("the connection") { gateway.responder.connections.count == 1 }
-                        loops.append(gateway.responder.connections.channels[0].eventLoop)
+                        let loop = gateway.responder.connections.channels[0].eventLoop
+                        loops[ObjectIdentifier(loop)] = loop
                     }
                     try await wait("the connection's end") { gateway.responder.connections.count == 0 }
                 }
-                for loop in loops {
+                for loop in loops.values {
                     loop.execute {
+                        blockedLoops.add(1, ordering: .relaxed)
                         while isBlocked.load(ordering: .relaxed) { usleep(1_000) }
                         if isOverloaded { admission.noteOverload() }
                     }
                 }
                 defer { isBlocked.store(false, ordering: .relaxed) }
+                try await wait("the blocked threads") { [count = loops.count] in
+                    blockedLoops.load(ordering: .relaxed) == count
+                }
                 try await HTTPConnection.with(address) { reader, writer in
                     try await writer.send(Self.increment)
                     try await writer.channel.close(mode: .output)
