@@ -99,10 +99,8 @@ nav:
           - docs/operate/archive-drill.md
       - Change and repair:
           - docs/operate/upgrade.md
-          - docs/operate/add-a-node.md
-          - docs/operate/add-shards.md
-          - docs/operate/move-to-new-machines.md
           - docs/operate/replace-a-node.md
+          - docs/operate/add-shards.md
           - docs/operate/recover.md
   - Reference:
       - Interfaces:
