@@ -109,6 +109,7 @@ nav:
           - docs/reference/http.md
           - docs/reference/errors.md
           - docs/reference/metrics.md
+          - docs/reference/loader.md
           - Swift package: Sources/API/Holdfast/Holdfast.docc/Holdfast.md
           - Python package: clients/python/README.md
           - TypeScript package: clients/typescript/README.md
