@@ -10,8 +10,10 @@ public import HoldfastShards
 /// It does no I/O and reads no clock: a shell feeds it frames, requests, ticks and completed writes, then calls `flush`
 /// and performs the outputs. Confined to one thread. The simulator drives the same code.
 ///
-/// This file has the groups' life cycle and the order of a tick; `Turn.swift` has the order of a turn. Every other file
-/// has one part: a type that keeps its state private and decides, and the engine's calls that carry the decision out.
+/// This file has the groups' life cycle and the order of a tick; `Turn.swift` has the order of a turn. The other files
+/// have one subject each. Most have a type that owns the subject's state and decides, and the engine's methods that
+/// carry the decision out. Some, such as `Requests.swift` and `Answers.swift`, have no type of their own, and work
+/// directly on the state of the engine and its replicas.
 ///
 /// Order: what a step wants on disk joins the next batch. Messages that rest on it are kept until that batch is durable
 /// (hazard durable-first); everything else leaves with the next `flush`.
