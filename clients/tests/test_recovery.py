@@ -44,15 +44,19 @@ def until_after(fault: str) -> str:
 
 
 def after_fixture(request: str) -> str:
-    """A test that writes once, before any fault can begin, and then repeats a request until the node is back."""
-    return f'{ADD} -m 600; until grep -q "Z kill" progress.log && {request}; do {request}; sleep 0.1; done'
+    """A test that writes once, before any fault can begin, and then repeats a request until the node is back.
+
+    The faults begin with the commit. The write bypasses the proxy, where its response could count as after a fault.
+    """
+    return "holdfast counter increment a; " + until_after("kill").replace(ADD, request)
 
 
 READ = f"{POST} {LAST_URL}/v1/entities/counter/a"
 REFUSED = ADD.replace("-sf", "-s").replace("one.json", "refused.json") + " | grep refused"
 MALFORMED = ADD.replace("-sf", "-s").replace("one.json", "malformed.json") + " | grep malformed"
 NATIVE_UNTIL_KILL = until_after("kill").replace(ADD, "holdfast counter increment a")
-AFTER_SERVER = f"until [ -e sent ]; do sleep 0.1; done; {until_after('kill')}"
+# The server's only response may arrive during the first fault, so this waits for a second one.
+AFTER_SERVER = f"--faults killall,kill --test 'until [ -e sent ]; do sleep 0.1; done; {until_after('kill node')}'"
 UNTIL_NEXT = 'n=$(holdfast counter get a); while [ "$(holdfast counter get a)" = "$n" ]; do sleep 0.1; done'
 # With a timeout, it gives up during the first fault, and repeats the call under a new key.
 SHORT_TEST = """
@@ -126,7 +130,11 @@ def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list
         # The test's own commands say nothing about its server, over HTTP or not.
         (f"--serve 'sleep 600' --test '{until_after('kill')}'", ["server"], "it sent no request"),
         (f"--serve 'sleep 600' --test '{NATIVE_UNTIL_KILL}'", ["server"], "it sent no request"),
-        (f"--serve '{ADD} -m 600; touch sent; sleep 600' --test '{AFTER_SERVER}'", ["coverage"], "of the server took"),
+        (
+            f"--serve '{ADD} -m 600; touch sent; sleep 600' {AFTER_SERVER}",
+            ["coverage"],
+            "kill: no command of the server took effect",
+        ),
         (f"--serve '{ENDLESS}' --test '{until_after('kill')}; {UNTIL_NEXT}'", [], "passed: test, server and journals"),
         (f"--test '{after_fixture(READ)}'", [], "not tested, as no command took effect: kill"),
         (f"--test '{after_fixture(REFUSED)}'", [], "not tested, as no command took effect: kill"),
@@ -253,7 +261,9 @@ def test_the_relay_really_cuts_a_node_off(shell: Shell) -> None:
 def test_the_check_sees_all_that_follows_an_answered_command(shell: Shell) -> None:
     add = {"kind": "ledger", "id": "from", "command": "add", "payload": {"by": -1, "also": [{"id": "to", "by": 1}]}}
     (shell.folder / "batch.json").write_text(json.dumps({"requests": [add | {"key": f"k{n}"} for n in range(300)]}))
-    test = f"{until_after('reader')}; until {POST} -o /dev/null $HOLDFAST_URLS/v1/batch -d @batch.json; do :; done"
+    # A batch gets the status 200 even if an overloaded node has refused some of its commands.
+    receipts = f"{POST} $HOLDFAST_URLS/v1/batch -d @batch.json | grep -o receipt | wc -l"
+    test = f"{until_after('reader')}; until [ $({receipts}) -eq 300 ]; do :; done"
     check = 'holdfast ledger balance to | grep "balance 300,"'
     report = shell.run(f"{ONE_NODE} --faults reader --test '{test}' --check '{check}' 2>progress.log")
     assert report["passed"], report
@@ -304,7 +314,8 @@ def test_expiries_are_neither_a_sign_of_life_nor_a_fault_of_the_journals(shell: 
     shell.require_faults(1)
     report = shell.run(f"holdfast crash-test --seconds 8 --grace 4 --faults pause --run '{load}'")
     assert "workload" in report["failed"] and "journals" not in report["failed"], report
-    assert report["workload"]["commands"] == 60
+    # During a pause, some commands of the batch may fail. Each that was acknowledged counts, and no expiry does.
+    assert max(1, report["workload"]["receipts"]) <= report["workload"]["commands"] <= 60, report
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount small disks")
@@ -327,7 +338,9 @@ def test_the_nodes_of_a_fixture_end_with_their_tests(shell: Shell) -> None:
     [("--run", signal.SIGINT), ("--serve 'sleep 600' --test", signal.SIGINT), ("--test", signal.SIGHUP)],
 )
 def test_a_signal_keeps_logs_and_report_and_leaves_nothing_running(shell: Shell, option: str, number: int) -> None:
-    process = shell.start(f"{ONE_NODE} --report page.html {option} 'setsid sleep 600 & touch started; sleep 600'")
+    # If the tests run under `nohup`, the crash test would inherit that SIGHUP is ignored.
+    line = f"env --default-signal=HUP {ONE_NODE} --report page.html"
+    process = shell.start(f"{line} {option} 'setsid sleep 600 & touch started; sleep 600'")
     assert eventually((shell.folder / "started").exists)
     process.send_signal(number)
     report = json.loads(process.communicate(timeout=UNTIL_IT_ENDS)[0])
