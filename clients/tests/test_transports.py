@@ -189,6 +189,8 @@ def test_node_http_leads_past_a_paused_address() -> None:
         const lookup = dns.lookup;
         const both = ["127.0.0.2", "127.0.0.1"].map((address) => ({ address, family: 4 }));
         dns.lookup = (host, options, done) => (host === "nodes.test" ? done(null, both) : lookup(host, options, done));
+        // If this process stalled while it connects, Node.js would go on to the second address by itself.
+        process.getBuiltinModule("node:net").setDefaultAutoSelectFamilyAttemptTimeout(2 ** 30);
         const named = new Client(url.replace("127.0.0.1", "nodes.test"), { transport: "node:http" });
         // Spares the test the 12 s of a first attempt.
         named._caller.timeout = 0;
@@ -271,8 +273,10 @@ def test_calls_pass_through_a_proxy_with_tls(proxied: str, certificate: Path, mo
         assert [driver.call(add(id=id, key=NO_KEY)) for _ in range(5)] == [1, 2, 3, 4, 5]
         assert [driver.call(add(id=id, key="once")) for _ in range(2)] == [6, "replayed 6"]
         assert driver.call(add({"by": 1, "max": 6}, id)) == "Refused 422 6"
-        # Too large for one read, and for nginx to take at once. A busy node may change the order within a batch.
-        assert sorted(driver.call(batch(*[add(id=id)] * 200))) == list(range(7, 207))
+        # Too large for one read, and for nginx to take at once. With a busy node, retries may change the order within
+        # a batch, and get replayed responses.
+        replies = [str(each).removeprefix("replayed ") for each in driver.call(batch(*[add(id=id)] * 200))]
+        assert sorted(replies) == sorted(map(str, range(7, 207)))
         assert driver.call(entity("history", id)) == list(range(1, 207))
         assert len(driver.call(kind("follow"))) == 2
 
