@@ -126,19 +126,20 @@ import Testing
         async throws
     {
         try await GatewayStage.runNode { address in
-            for _ in 0..<20 {
+            // One at a time, because a command that waits behind others is dropped if its client is gone.
+            for count: Int64 in 1...20 {
                 try await HTTPConnection.with(address) { _, writer in
                     try await writer.send(
                         "POST /v1/entities/counter/gone/increment HTTP/1.1\r\nHost: h\r\n"
                             + "Content-Type: application/json\r\nContent-Length: 8\r\n\r\n{\"by\":1}")
                 }
+                let state = try await eventually {
+                    try await HTTPAnswer.to("GET", "/v1/entities/counter/gone", at: address)
+                } until: {
+                    $0.json["revision"]?.integer == count
+                }
+                try #require(state.json["state"]?["balance"]?.integer == count)
             }
-            let state = try await eventually {
-                try await HTTPAnswer.to("GET", "/v1/entities/counter/gone", at: address)
-            } until: {
-                $0.json["revision"]?.integer == 20
-            }
-            #expect(state.json["state"]?["balance"]?.integer == 20)
         }
     }
 }
