@@ -79,11 +79,29 @@ private struct Model {
         model.run(seconds: 2, load: 0.5, size: cluster.size, timeout: timeout)
         #expect(model.run(seconds: 20, load: 3, size: cluster.size, timeout: timeout) > 0.8)
         #expect(model.run(seconds: 5, load: 3, size: cluster.size, timeout: timeout) > 0.9)
-        #expect(model.longestWait < 1_000 && model.refused > 0)
+        #expect(model.refused > 0)
         model.run(seconds: 1, load: 0.3, size: cluster.size, timeout: timeout)
         let refused = model.refused
         #expect(model.run(seconds: 5, load: 0.3, size: cluster.size, timeout: timeout) > 0.2)
         #expect(model.refused == refused)
+    }
+
+    @Test(arguments: [4, 100], [Int64(1_000), 2_000])
+    func `the requests that were taken for a burst do not stop the service when their callers give up`(
+        size: Int, timeout: Int64
+    ) {
+        var model = Model(capacity: 1_200)
+        model.latency = 300
+        model.run(seconds: 2, load: 0.3, size: size, timeout: timeout)
+        #expect(model.run(seconds: 8, load: 3, size: size, timeout: timeout) > 0.7)
+        #expect(model.run(seconds: 8, load: 3, size: size, timeout: timeout) > 0.9 && model.longestWait < 1_000)
+    }
+
+    @Test func `a long burst does not shut out the requests that follow it`() {
+        var model = Model(capacity: 1_200)
+        for _ in 0..<80 { model.send(size: 100, timeout: 10_000) }
+        model.run(seconds: 10, load: 0.05, size: 4, timeout: 10_000)
+        #expect(model.succeeded > 8_000 && model.refused == 0)
     }
 
     /// A fast node whose requests become slower than they were when it was idle, and a very slow one.
@@ -157,7 +175,8 @@ private struct Model {
             let now = Instant.zero + .milliseconds(time)
             if isOverloaded { queue.noteOverload(now: now) }
             queue.add(time, time.isMultiple(of: 200) ? [silent: 70, healthy: 130] : [healthy: 3], now: now)
-            #expect(queue.review(now: now) { _ in false }.isEmpty)
+            let refused = queue.review(now: now) { _ in false }
+            #expect(refused.allSatisfy { isOverloaded && $0 <= 2_500 })
             while let (arrived, ticket) = queue.next(now: now) {
                 if arrived > 2_500 { waits.append(time - arrived) }
                 queue.finish(ticket, in: healthy, now: now)

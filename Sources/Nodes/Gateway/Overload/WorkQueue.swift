@@ -7,13 +7,16 @@ typealias RequestSizes = [ShardKey: Int]
 /// Decides when batches and atomic requests start, and which ones are refused, by how long they would wait.
 ///
 /// Work that has started can hardly be stopped, because it is on its way to other nodes. So only as much *runs* as the
-/// cluster has recently finished in `delayTarget`. The rest *waits* here in the order of arrival, where it costs nothing
-/// and can be dropped. Sizes are numbers of commands and queries.
+/// cluster has recently finished in `delayTarget`. The rest *waits* here, where it costs nothing and can be dropped.
+/// Sizes are numbers of commands and queries.
 ///
 /// A burst and an overload begin in the same way, and the node does not know its callers' timeouts. So it assumes a
-/// burst, and lets requests wait for most of its own timeout, until there is evidence to the contrary: a caller gives
-/// up, a request waits too long, or a limit is reached. It is then *overloaded*, and refuses each new request that would
-/// wait longer than `delayTarget`. That ends `overloadMemory` after the last refusal.
+/// burst, and lets requests wait in the order of arrival for most of its own timeout, until there is evidence to the
+/// contrary: a caller gives up, a request has waited for half of that time, or a limit is reached.
+///
+/// The node is then *overloaded*. It starts the newest request first, because the callers of the oldest are the next to
+/// give up. A request that arrives now is refused unless it can start within `delayTarget`. That ends `overloadMemory`
+/// after the last refusal.
 ///
 /// Work for a shard that does not respond takes no CPU time, so it does not count as running, and leaves its room to
 /// the other shards. `ShardQuota` limits it.
@@ -38,6 +41,7 @@ struct WorkQueue<Waiter> {
         var sizes: RequestSizes
         var size: Int
         var since: Instant
+        var deadline: Instant
     }
 
     private struct Running {
@@ -62,7 +66,6 @@ struct WorkQueue<Waiter> {
     /// After this long in the queue, too little of the timeout is left to start.
     private let waitMax: Span
     private var waiting: Deque<Waiting> = []
-    private var waitingSize = 0
     private var running: [Ticket: Running] = [:]
     private var shards: [ShardKey: BusyShard] = [:]
     private var runningSize = 0
@@ -92,11 +95,11 @@ struct WorkQueue<Waiter> {
 
     mutating func noteOverload(now: Instant) { overloadedUntil = now + Self.overloadMemory }
 
-    /// Whether a request that arrives now would wait too long.
+    /// Whether an overload has already brought as many requests as can start within `delayTarget`.
     func isFull(now: Instant) -> Bool {
-        guard let oldest = waiting.first else { return false }
-        guard isOverloaded(now: now) else { return now - oldest.since > waitMax / 2 }
-        return waitingSize >= Int(throughput)
+        guard isOverloaded(now: now) else { return false }
+        let recent = waiting.reversed().prefix { now - $0.since <= Self.delayTarget }
+        return recent.reduce(0) { $0 + $1.size } > Int(throughput)
     }
 
     // MARK: Requests
@@ -108,15 +111,16 @@ struct WorkQueue<Waiter> {
 
     mutating func add(_ waiter: Waiter, _ sizes: RequestSizes, now: Instant) {
         let size = sizes.values.reduce(0, +)
-        waiting.append(Waiting(waiter: waiter, sizes: sizes, size: size, since: now))
-        waitingSize += size
+        let deadline = now + (isOverloaded(now: now) ? min(Self.delayTarget, waitMax) : waitMax)
+        waiting.append(Waiting(waiter: waiter, sizes: sizes, size: size, since: now, deadline: deadline))
     }
 
-    /// Starts the oldest waiting request, if there is room.
+    /// Starts a waiting request, if there is room.
     mutating func next(now: Instant) -> (waiter: Waiter, ticket: Ticket)? {
-        guard hasRoom(now: now), let first = waiting.popFirst() else { return nil }
-        waitingSize -= first.size
-        return (first.waiter, start(first.sizes, now))
+        guard hasRoom(now: now), let request = isOverloaded(now: now) ? waiting.popLast() : waiting.popFirst() else {
+            return nil
+        }
+        return (request.waiter, start(request.sizes, now))
     }
 
     /// Ends a request's part for one shard, or with nil all its remaining parts.
@@ -164,15 +168,14 @@ struct WorkQueue<Waiter> {
                 change(key, now) { $0.isStalled = true }
             }
         }
-        var removed: [Waiting] = []
+        var removed: [Waiter] = []
         waiting.removeAll { request in
-            guard isGone(request.waiter) || now - request.since > waitMax else { return false }
-            removed.append(request)
+            guard isGone(request.waiter) || now > request.deadline else { return false }
+            removed.append(request.waiter)
             return true
         }
-        for request in removed { waitingSize -= request.size }
-        if !removed.isEmpty { noteOverload(now: now) }
-        return removed.map(\.waiter)
+        if !removed.isEmpty || now - (waiting.first?.since ?? now) > waitMax / 2 { noteOverload(now: now) }
+        return removed
     }
 
     // MARK: Capacity
