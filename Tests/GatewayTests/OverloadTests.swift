@@ -61,14 +61,14 @@ import Testing
         try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
             // Running work that never counts as stalled during the test.
             let ticket = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
-            try await HTTPConnection.with(address) { _, writer in
-                try await writer.send(batch(of: 3, to: "gone"))
-                try await wait("the batch's arrival") { gateway.responder.requests.used == 1 }
-            }
-            try await wait("the batch's end") { gateway.responder.connections.count == 0 }
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(batch(of: 3, to: "patient"))
-                try await wait("the batch's arrival") { gateway.responder.requests.used == 1 }
+                try await wait("the first batch's arrival") { gateway.responder.requests.used == 1 }
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send(batch(of: 3, to: "gone"))
+                    try await wait("the second batch's arrival") { gateway.responder.requests.used == 2 }
+                }
+                try await wait("the second batch's end") { gateway.responder.connections.count == 1 }
                 gateway.responder.admission.finish(ticket)
                 #expect(try await reader.read(until: "at last"))
             }
@@ -98,7 +98,7 @@ import Testing
         ) async throws {
             let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
             try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
-                let admission = gateway.responder.admission
+                let queue = gateway.responder.acceptQueue
                 let isBlocked = Atomic(true)
                 let blockedLoops = Atomic(0)
                 var loops: [ObjectIdentifier: any EventLoop] = [:]
@@ -115,7 +115,7 @@ import Testing
                     loop.execute {
                         blockedLoops.add(1, ordering: .relaxed)
                         while isBlocked.load(ordering: .relaxed) { usleep(1_000) }
-                        if isOverloaded { admission.noteOverload() }
+                        if isOverloaded { queue.shorten() }
                     }
                 }
                 defer { isBlocked.store(false, ordering: .relaxed) }
@@ -123,14 +123,16 @@ import Testing
                     blockedLoops.load(ordering: .relaxed) == count
                 }
                 try await HTTPConnection.with(address) { reader, writer in
-                    try await writer.send(Self.increment)
-                    try await writer.channel.close(mode: .output)
+                    try await writer.send(Self.increment.replacing("Host: h", with: "Host: h\r\nConnection: close"))
                     try await Task.sleep(for: .milliseconds(700))
                     isBlocked.store(false, ordering: .relaxed)
                     try await reader.readToEnd()
                     let answer = try HTTPAnswer(reader.received)
                     #expect(answer.errorCode == (isOverloaded ? "overloaded" : "unavailable"), "\(answer)")
                 }
+                try await wait("the connection's end") { gateway.responder.connections.count == 0 }
+                // A connection that ends after its response is no sign of an overload.
+                if !isOverloaded { #expect(!queue.isShortened) }
             }
         }
     #endif
@@ -138,11 +140,11 @@ import Testing
     @Test func `a shortened queue of connections grows back within seconds`() {
         let queue = AcceptQueue()
         queue.shorten()
-        let lengths = (0..<6).map { _ in
+        let lengths = (0..<4).map { _ in
             queue.tick()
             return queue.length
         }
-        #expect(lengths == [64, 128, 256, 512, 1_024, 1_024])
+        #expect(lengths == [256, 512, 1_024, 1_024])
     }
 
     @Test func `a shard's refusal is retried during a burst, and goes to the caller during an overload`() {

@@ -98,11 +98,12 @@ final class ConnectionHandler: ChannelDuplexHandler {
         context.fireChannelInactive()
     }
 
-    /// Called when the client has disconnected. Its request is dropped wherever it has to wait before it is decided.
+    /// Called when the connection has ended. Its request is dropped wherever it has to wait before it is decided.
     private func abandon() {
         current?.noteDisconnection()
-        if isLate, isWorking { responder.admission.noteOverload() }
         guard let exchange = exchange.take() else { return }
+        // Only a caller that has got no response has given up.
+        if isLate, case .working = exchange.stage { responder.acceptQueue.shorten() }
         exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
         exchange.closeStream()
@@ -115,7 +116,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             if state == .closing { return context.close(promise: nil) }
             guard let exchange else { return advance() }
             if !exchange.hasArrived { failBody(.incomplete) }
-            if isLate { probe(exchange) }
+            if isLate || loop.now - waitingSince > Self.probeDelay { probe(exchange) }
             exchange.closeStream()
         case is ChannelShouldQuiesceEvent:
             state = max(state, .draining)
@@ -230,12 +231,11 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// The system's queue of new connections is part of the load. Callers that time out reconnect, so that queue can
     /// fill with requests that nobody waits for. If the node executed them all, it would never reach the others.
     private func refusalIfLate(_ head: RequestHead) -> GatewayError? {
-        guard isLate, responder.isLimited(head.method, head.target) || head.target.hasPrefix("/v1/atomic") else {
-            return nil
-        }
-        let refusal = responder.admission.refusalOfLateRequest()
-        if refusal != nil { responder.acceptQueue.shorten() }
-        return refusal
+        guard isLate, responder.acceptQueue.isShortened,
+            responder.isLimited(head.method, head.target) || head.target.hasPrefix("/v1/atomic")
+        else { return nil }
+        responder.acceptQueue.shorten()
+        return responder.admission.refusing(Admission.refusal)
     }
 
     /// The error to answer with if there are too many requests.

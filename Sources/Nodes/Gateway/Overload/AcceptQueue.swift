@@ -10,14 +10,14 @@ internal import Synchronization
     internal import Musl
 #endif
 
-/// Shortens the system's queue of new connections while an overload keeps it full.
+/// Shortens the system's queue of new connections once a caller has given up after a long wait in it.
 ///
 /// Callers that time out reconnect. A node that is short of CPU can need longer than their timeout just to accept a full
 /// queue, and would then reach only callers that have left. With a short queue, the system ignores the excess, which
 /// costs the node nothing, and those clients try to connect again.
 final class AcceptQueue: Sendable {
-    /// The upper bound is the length with which `Sockets.listen` begins.
-    static let lengths = 32...1_024
+    /// From the connections that one Python or TypeScript client opens at once, to the length that `Sockets.listen` sets.
+    static let lengths = 128...1_024
     /// A request that has waited longer for its connection to be accepted is late.
     private static let delayMax = TimeAmount.milliseconds(500)
 
@@ -32,6 +32,9 @@ final class AcceptQueue: Sendable {
 
     var length: Int { state.withLock { $0.length } }
 
+    /// Whether late requests are refused, because their callers have probably left.
+    var isShortened: Bool { length < Self.lengths.upperBound }
+
     func watch(_ listeners: [any Channel]) { state.withLock { $0.listeners = listeners } }
 
     /// Call it on the event loop of a connection that has just been accepted.
@@ -45,7 +48,7 @@ final class AcceptQueue: Sendable {
         return delay > Self.delayMax
     }
 
-    /// A late request has arrived during an overload.
+    /// Call it when the caller of a late request has given up, and when such a request is refused.
     func shorten() { state.withLock { Self.set(Self.lengths.lowerBound, &$0) } }
 
     /// Doubles the length if twice the delay would not be late either. Call it once a second.

@@ -24,7 +24,7 @@ final class Admission: Sendable {
     private let state: Mutex<State>
 
     private static let reviewInterval = Duration.milliseconds(50)
-    private static let refusal = GatewayError.overloaded(
+    static let refusal = GatewayError.overloaded(
         "the node has more requests than it can finish in time; nothing happened. Send it again a little later.")
 
     init(timeout: Duration, _ backend: any GatewayBackend) {
@@ -42,16 +42,9 @@ final class Admission: Sendable {
         if state.withLock({ $0.queue.isFull(now: clock.now) }) { throw refusing(Self.refusal) }
     }
 
-    /// The refusal of a request that has already waited long for its connection to be accepted; nil during a burst.
-    func refusalOfLateRequest() -> GatewayError? {
-        state.withLock { $0.queue.isOverloaded(now: clock.now) } ? refusing(Self.refusal) : nil
-    }
-
-    func noteOverload() { state.withLock { $0.queue.noteOverload(now: clock.now) } }
-
     /// Records that a request is refused because a limit is reached.
     func refusing(_ error: GatewayError) -> GatewayError {
-        noteOverload()
+        state.withLock { $0.queue.noteOverload(now: clock.now) }
         backend.countRefusal()
         return error
     }
