@@ -35,9 +35,9 @@ import Testing
         await node.stop()
     }
 
-    private func backUp(_ node: Node, as name: String = "backup") async throws {
+    private func backUp(_ node: Node) async throws {
         let cluster = try await Cluster.connect(to: [node.address])
-        try await Backups.take(of: cluster, to: "\(folder)/\(name)")
+        try await Backups.take(of: cluster, to: "\(folder)/backup")
         await cluster.close()
     }
 
@@ -102,22 +102,16 @@ import Testing
         #expect(failure?.message.contains("ends inside an atomic request") == true)
     }
 
-    @Test func `a kind gets tags only through a restore, and only if no stored id has one`() async throws {
+    @Test func `a kind gets tags only through a restore`() async throws {
         try await withCounters(in: "one", isTagged: false) { counters, node in
             try await counters["ann@example.org"].send(Counter.Increment(by: 7))
             try await backUp(node)
-            try await counters["user:@ann"].send(Counter.Increment(by: 1))
-            try await backUp(node, as: "later")
         }
         let failure = await #expect(throws: Failure.self) { try await withCounters(in: "one") { _, _ in } }
         #expect(failure?.code == .kindNotTagged)
 
         var options = RestoreOptions()
         options.taggedKinds = ["counter"]
-        let refusal = #expect(throws: OperationFailure.self) {
-            try Backups.restore("\(folder)/later", to: "\(folder)/two", options: options)
-        }
-        #expect(refusal?.code == "tag-in-use")
         try Backups.restore("\(folder)/backup", to: "\(folder)/two", options: options)
         try await withCounters(in: "two") { (counters, _) async throws in
             #expect(try await counters["ann@example.org"].ask(Counter.Balance()) == 7)

@@ -110,8 +110,8 @@ extension Failure {
         Failure(
             .kindNotTagged,
             "the kind “\(kind)” was created without tags, which atomic requests need; nothing happened. Restore a "
-                + "backup with `journal restore --tagged-kinds \(kind)`. If the kind already stores ids with a tag, "
-                + "which `holdfast doctor` reports, move to a new cluster as the manual's page “Older clusters” shows")
+                + "backup with `journal restore --tagged-kinds \(kind)`, "
+                + "as the manual's page “Older clusters” shows")
     }
 
     /// The same failure, with the entity of an atomic request that caused it.

@@ -262,8 +262,8 @@ package struct ErrorCode: Sendable {
         ErrorCode(
             "tag-in-use", nil, [65],
             """
-            The restore cannot enable tags for a kind, because an existing entity ID already contains a tag such \
-            as `@acme`.
+            The restore cannot enable tags for a kind, because an entity whose ID has a tag cannot be moved to that \
+            tag's shard. The message says why, and what to do.
             """),
         ErrorCode("timed-out", 503, [69], "No response arrived before the timeout."),
         ErrorCode("tls-required", 400, [], "This port accepts only HTTPS. Use an `https://` URL."),

@@ -13,7 +13,8 @@ import HoldfastShards
 /// Writes a new journal from another one: the same shards, entries, indexes, terms and times, with a single member.
 ///
 /// Entries that changed a shard's members are replaced by ones with the new node, so all later checksums are
-/// recomputed. Of the old directory only the kinds are kept. A kind may get more shards; see `ShardSplitter`.
+/// recomputed. Of the old directory only the kinds are kept. A kind may get more shards or tags; see `ShardSplitter`
+/// and `Regrouping`.
 package struct Restoration {
     private let source: JournalReader
     private let old: DirectoryState
@@ -31,6 +32,8 @@ package struct Restoration {
     /// As they are in the new cluster.
     private var kinds: [KindRecord]
     private var splitter: ShardSplitter
+    /// The kinds that get tags, and have entities which therefore move.
+    private var regroupings: [String: Regrouping] = [:]
     private var entriesRead: Int64 = 0
     private let surveying: OperationProgress
 
@@ -155,17 +158,66 @@ package struct Restoration {
     }
 
     /// Gives these kinds tags in the new cluster.
-    /// - Throws: `.refused` if a stored id has a tag, as it would then belong to another shard.
+    /// - Throws: `.refused` if an entity must move to the shard of its tag, and cannot be moved exactly.
     package mutating func addTags(to names: Set<String>) throws {
         for name in names.sorted() {
             let position = try old.position(ofKindToChange: name)
             guard !kinds[position].isTagged else { continue }
-            for shard in old.shards where shard.kind == name {
-                if let replica = replicas[shard.name] { try source.requireNoTags(in: replica, of: name) }
+            let shards = old.shards.filter { $0.kind == name }.sorted { $0.number < $1.number }
+            let sharding = Sharding(shards: shards.count, isTagged: true)
+            for shard in shards {
+                guard let replica = replicas[shard.name],
+                    let id = try source.movingID(in: replica, number: shard.number, by: sharding)
+                else { continue }
+                try requireMovable(id, of: name, shards, by: sharding)
+                try regroup(name, shards)
+                break
             }
             kinds[position].isTagged = true
         }
         splitter.taggedKinds.formUnion(names)
+    }
+
+    /// - Parameter id: one of the entities that move, for the error.
+    private func requireMovable(_ id: [UInt8], of kind: String, _ shards: [ShardRecord], by sharding: Sharding) throws {
+        if shards.contains(where: { replicas[$0.name].map { $0.firstIndex > LogIndex(1) } ?? false }) {
+            throw OperationFailure.cannotMove(
+                id, of: kind, because: "the kind's log is trimmed (--retain or --retain-kind)",
+                OperationFailure.loadBalancesAdvice)
+        }
+        if summary.multiplied != nil {
+            throw OperationFailure.cannotMove(
+                id, of: kind, because: "one restore cannot both move entities and add shards",
+                "Restore without --shards, and then restore the new journal.db with --shards.")
+        }
+        var cut = MessageCut(source)
+        for shard in replicas.values {
+            let base = shard.firstIndex > LogIndex(1) ? shard.checkpointIndex : .zero
+            let end = ends[shard.group] ?? shard.lastIndex
+            cut.add(shard.group, name: shard.shard, base: base, end: end, last: end)
+        }
+        let open = try cut.openMessages()
+        for shard in shards {
+            for message in open[shard.group] ?? []
+            where sharding.newHome(of: message.receiver, from: shard.number) != nil {
+                throw OperationFailure.cannotMove(
+                    message.receiver, of: kind, because: "a message to it is pending",
+                    "Wait until `outbox list` shows no such message, and take another backup.")
+            }
+        }
+    }
+
+    private mutating func regroup(_ kind: String, _ shards: [ShardRecord]) throws {
+        let logs = try shards.map { shard -> CopiedLog? in
+            guard let replica = replicas[shard.name] else { return nil }
+            let eraser = try eraser(of: replica, shard.id, from: nil)
+            return CopiedLog(
+                replica, through: ends[replica.group] ?? replica.lastIndex, eraser,
+                open: openMessages[replica.group] ?? [])
+        }
+        let regrouping = try Regrouping(of: kind, logs, in: source)
+        regroupings[kind] = regrouping
+        note("Entities of “\(kind)” that move to the shards of their tags: \(regrouping.moved).")
     }
 
     /// - Throws: `.refused` if the source lacks shards, or entries without which a message is lost or doubled.
@@ -225,7 +277,8 @@ package struct Restoration {
             summary.cluster = cluster.description
             let new = try NewCluster.write(
                 to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: isImport ? nil : old)
-            for shard in old.shards {
+            for kind in regroupings.keys.sorted() { try writeRegrouped(kind, in: new, to: file, progress) }
+            for shard in old.shards where regroupings[shard.kind] == nil {
                 var copies = try splitter.shards(from: shard.id).map { Copy(try new.shard(named: "\($0)")) }
                 // The states of several copies might not fit in memory together.
                 if copies.count == 1, replicas[shard.name]?.checkpointIndex == .zero,
@@ -237,6 +290,20 @@ package struct Restoration {
                 try write(shard, as: copies, to: file, progress)
             }
         }
+    }
+
+    private mutating func writeRegrouped(
+        _ kind: String, in new: DirectoryState, to file: JournalFile, _ progress: (Int64) -> Void
+    ) throws {
+        guard var regrouping = regroupings[kind] else { return }
+        let before = entriesRead
+        let shards = new.shards.filter { $0.kind == kind }.sorted { $0.number < $1.number }
+        try regrouping.write(as: shards, from: source, to: file) {
+            entriesRead = before + $0
+            progress(entriesRead)
+        }
+        summary.entries += regrouping.entries
+        summary.erased? += regrouping.erased
     }
 
     /// The kinds whose logs are replayed while they are copied, which saves reading them again.
@@ -367,9 +434,13 @@ package struct Restoration {
     {
         // The list may be from before or after a multiplication. All numbers of shards are multiples of the first.
         let first = old.kind(shard.kind).map { $0.formerShards?.first ?? $0.shards } ?? 1
-        let lists = (erasures?.shards ?? []).filter { list in
-            ShardID(list.shard).map { $0.kind == shard.kind && $0.number % first == shard.number % first } ?? false
+        let ofKind = (erasures?.shards ?? []).filter { ShardID($0.shard)?.kind == shard.kind }
+        func isRelated(_ list: ErasureList.Shard) -> Bool {
+            ShardID(list.shard).map { $0.number % first == shard.number % first } ?? false
         }
+        var lists = ofKind.filter(isRelated)
+        // A restore between the two clusters may have added tags, and so have moved an entity to any other shard.
+        if erasures?.cluster != old.cluster.description { lists += ofKind.filter { !isRelated($0) } }
         var eraser = LogEraser([], pepper: nil)
         for list in lists { eraser.add(list.erased, pepper: list.pepper) }
         if let start { try eraser.survey(start.state) }
@@ -467,7 +538,7 @@ extension ShardRecord {
 
 extension Entry {
     /// Keeps the checksum, which the new log replaces.
-    fileprivate func with(payload: [UInt8]) -> Entry {
+    func with(payload: [UInt8]) -> Entry {
         Entry(term: term, index: index, type: type, payload: payload, checksum: checksum)
     }
 }

@@ -6,8 +6,8 @@ public struct RestoreOptions: Sendable {
     public var until: Moment?
     /// New numbers of shards by kind, each a multiple of the old one: `["counter": 40]`.
     public var shards: [String: Int] = [:]
-    /// The kinds that get tags, for atomic requests. None of their stored ids may have a tag yet. A kind that already
-    /// has tags keeps them.
+    /// The kinds that get tags, for atomic requests. Entities whose IDs already have a tag move to that tag's shard. A
+    /// kind that already has tags keeps them.
     public var taggedKinds: Set<String> = []
     /// Their states are checked against their events, and made now. For other kinds the first start makes them, with
     /// all entries in memory.

@@ -185,8 +185,8 @@ struct JournalRestore: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             """
-            Enable tags, which atomic requests need, for these kinds, as in counter,ledger. None of their existing \
-            IDs may contain a tag.
+            Enable tags, which atomic requests need, for these kinds, as in counter,ledger. Entities whose IDs \
+            already have a tag move to that tag's shard.
             """,
             valueName: "names"))
     var taggedKinds: String?

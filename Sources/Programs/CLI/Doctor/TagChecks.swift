@@ -47,8 +47,8 @@ struct TagChecks {
         return found.map { id in
             .ok(
                 .kinds, "“\(questions.kind)” has no tags, but stores IDs that look tagged, such as “\(id)”",
-                "Atomic requests fail for this kind, and a restore cannot add tags. If you need them, the manual's "
-                    + "page “Older clusters” shows how to move to a new cluster and keep the events.")
+                "Atomic requests fail for this kind. If you need them, restore a backup with `journal restore "
+                    + "--tagged-kinds \(questions.kind)`, as the manual's page “Older clusters” shows.")
         }
     }
 
