@@ -35,9 +35,10 @@ import Testing
     private let directory = NSTemporaryDirectory() + "/holdfast-\(UUID().uuidString)"
     private let log = InMemoryLogHandler()
 
-    private func start(_ kind: any Entity.Type) async throws -> Node {
+    private func start(_ kind: any Entity.Type, taggedKinds: Set<String> = []) async throws -> Node {
         var configuration = NodeConfiguration(dataDirectory: directory)
         configuration.listenAddress = "127.0.0.1:0"
+        configuration.taggedKinds = taggedKinds
         configuration.logger = Logger(label: "test") { _ in log }
         let node = try await Node.start(configuration, kinds: [kind])
         try await node.waitUntilReady()
@@ -58,6 +59,26 @@ import Testing
         #expect(try await new.entities(Renamed.self)["a"].state().state.cents == 300)
         await new.stop()
         #expect(warnings("field") == ["deposited.tip"])
+    }
+
+    @Test func `a node warns about the names in taggedKinds that have no effect`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: directory) }
+        func tagWarnings() -> [String] {
+            log.entries.filter { $0.level == .warning && $0.message.description.contains("tag") }.map {
+                "\($0.metadata["kind"] ?? ""): \($0.message)"
+            }
+        }
+        let old = try await start(Purse.self)
+        _ = try await old.entities(Purse.self, shards: 1)
+        await old.stop()
+        let new = try await start(Customer.self, taggedKinds: ["customer", "purse", "wallet"])
+        try await wait("the warning about the last name") { tagWarnings().contains { $0.hasPrefix("wallet") } }
+        await new.stop()
+        #expect(
+            tagWarnings() == [
+                "purse: the kind exists without tags, so atomic requests fail; only a restore can add tags",
+                "wallet: taggedKinds names a kind that neither this node nor the cluster has; check its spelling",
+            ])
     }
 
     @Test func `a node warns about an initial state that differs between two calls`() async throws {
