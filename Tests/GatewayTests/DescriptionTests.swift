@@ -73,6 +73,25 @@ import Testing
         #expect(parameters.map { $0["required"]?.bool } == [nil, true, false, false])
     }
 
+    @Test(arguments: [
+        ("/v1/entities/counter", "get", "tag", ["where", "select", "prefix", "order-by", "limit", "after"]),
+        ("/v1/entities/counter", "delete", "tag", ["where", "prefix", "count", "Idempotency-Key"]),
+        ("/v1/aggregates/counter", "get", "tag", ["sum", "min", "max", "group-by", "where", "prefix"]),
+        ("/v1/atomic", "post", "Settlement-Key", ["wait", "Idempotency-Key"]),
+    ])
+    func `a new parameter is described without changing the signatures of generated clients`(
+        path: String, method: String, added: String, released: [String]
+    ) throws {
+        let operation = try #require(document["paths"]?[path]?[method])
+        #expect(operation["parameters"]?.array?.compactMap { $0["name"]?.string } == released)
+        #expect(operation["description"]?.string?.contains("`\(added)`") == true)
+    }
+
+    @Test func `the refusal of an atomic request keeps its released name`() throws {
+        #expect(try fields(of: "AtomicFailureError")["refusal"] != nil)
+        #expect(document["components"]?["schemas"]?["AtomicFailure2"] == nil)
+    }
+
     @Test func `different schemas never share a name`() {
         var components = SchemaComponents()
         let references = [("a-b", "x"), ("ab", "y"), ("a_b", "x")].map {

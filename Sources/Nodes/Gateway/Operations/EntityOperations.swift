@@ -75,7 +75,7 @@ extension Parameter {
         if aggregatedValues.contains(parameter) { schema["minLength"] = 1 }
         if ![.prefix, .tag].contains(parameter) { schema["maxLength"] = 1_024 }
         if parameter == .tag { schema["pattern"] = "^@[^:]*$" }
-        self.init(parameter.rawValue, parameter.summary, .object(schema))
+        self.init(parameter.rawValue, parameter.summary, .object(schema), isDeclared: parameter != .tag)
     }
 
     fileprivate static let after = Parameter("after", "The value of `next` on the previous page.")

@@ -32,7 +32,7 @@ extension Parameter {
         For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. The field \
         `payment` of a reservation's response, or of an error, then says whether another attempt has paid for the call.
         """,
-        Parameter.idempotencyKey.schema)
+        Parameter.idempotencyKey.schema, isDeclared: false)
 }
 
 /// Decides from the replies that are stored under a settlement's key whether an attempt of a call is a retry.

@@ -52,9 +52,13 @@ struct APIDescription {
             "operationId": .string(id),
             "summary": .string(placeholders.fill(text: operation.summary)),
         ]
+        let mentions = operation.parameters.filter { !$0.isDeclared }.map {
+            "Optional \($0.location == .header ? "header" : "query parameter") `\($0.name)`: \($0.description)"
+        }
+        if !mentions.isEmpty { entry["description"] = .string(mentions.joined(separator: "\n\n")) }
         if !operation.parameters.isEmpty {
             let named = operation.parameters.filter { $0.location != .restOfQuery }
-            var parameters = named.map { describe($0, of: id) }
+            var parameters = named.filter(\.isDeclared).map { describe($0, of: id) }
             if named.count < operation.parameters.count, let query = placeholders.message?.body {
                 parameters += describeFields(of: query, except: named.map(\.name), of: id)
             }

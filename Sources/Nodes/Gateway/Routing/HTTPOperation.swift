@@ -120,8 +120,15 @@ struct Parameter: Sendable {
     let location: Location
     let description: String
     let schema: JSONValue
+    /// False for a parameter that was added to an operation after its release. The OpenAPI document mentions it only in
+    /// the operation's description, because a generated Java client would otherwise get another positional argument.
+    let isDeclared: Bool
 
-    init(_ name: String, in location: Location = .query, _ description: String, _ schema: JSONValue = .text) {
+    init(
+        _ name: String, in location: Location = .query, _ description: String, _ schema: JSONValue = .text,
+        isDeclared: Bool = true
+    ) {
+        self.isDeclared = isDeclared
         self.name = name
         self.location = location
         self.description = description
