@@ -103,7 +103,10 @@ final class ConnectionHandler: ChannelDuplexHandler {
         current?.noteDisconnection()
         guard let exchange = exchange.take() else { return }
         // Only a caller that has got no response has given up.
-        if isLate, case .working = exchange.stage { responder.acceptQueue.shorten() }
+        if case .working = exchange.stage {
+            current?.noteGivingUp()
+            if isLate { responder.acceptQueue.shorten() }
+        }
         exchange.releaseSlot(in: responder.requests)
         exchange.body.fail(.incomplete)
         exchange.closeStream()

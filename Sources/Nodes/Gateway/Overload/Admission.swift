@@ -42,9 +42,11 @@ final class Admission: Sendable {
         if state.withLock({ $0.queue.isFull(now: clock.now) }) { throw refusing(Self.refusal) }
     }
 
+    func noteOverload() { state.withLock { $0.queue.noteOverload(now: clock.now) } }
+
     /// Records that a request is refused because a limit is reached.
     func refusing(_ error: GatewayError) -> GatewayError {
-        state.withLock { $0.queue.noteOverload(now: clock.now) }
+        noteOverload()
         backend.countRefusal()
         return error
     }

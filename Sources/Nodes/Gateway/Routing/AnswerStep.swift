@@ -82,6 +82,12 @@ final class OpenRequest: RemoteCaller {
 
     func noteDisconnection() { hasLeft.store(true, ordering: .relaxed) }
 
+    /// If the request has spent its caller's time in the queue, the requests behind it will meet the same end.
+    func noteGivingUp() {
+        let hasWaited = queuedMilliseconds.load(ordering: .relaxed) > 0
+        if hasWaited, routing.withLock({ $0.ticket != nil }) { admission.noteOverload() }
+    }
+
     /// Whether the cluster has kept up with this request so far.
     var wasServed: Bool { !isGone && !wasRefused.load(ordering: .relaxed) }
 
