@@ -1,5 +1,4 @@
 import HoldfastDirectory
-import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -8,8 +7,9 @@ import TestSupport
 import Testing
 
 @testable import HoldfastEngine
+@testable import HoldfastEntities
 
-/// Messages, timers and follow-ups whose commands the serving code cannot decode.
+/// Messages, timers and follow-ups whose commands, replies or refusals the serving code cannot decode.
 @Suite(.queued) struct UnreadableCommandTests {
     protocol Code: Sendable { static var readsAll: Bool { get } }
     enum Strict: Code { static let readsAll = false }
@@ -17,7 +17,9 @@ import Testing
 
     struct Log<Version: Code>: Entity {
         static var kind: String { "log" }
-        static var commands: Commands<Self> { ["begin": Begin.self, "note": Note.self] }
+        static var commands: Commands<Self> {
+            ["begin": Begin.self, "note": Note.self, "echo": Echo.self, "heard": Heard.self]
+        }
         static var timersBeforeCommands: [String] { ["bell"] }
 
         var notes: [Int] = []
@@ -25,7 +27,7 @@ import Testing
         mutating func apply(_ event: Event) { if case .noted(let number) = event { notes.append(number) } }
 
         enum Begin: Command {
-            case messages, timer, followUps
+            case messages, timer, followUps, replies, refusals, effect
 
             func decide(_: Log) -> Decision<Event, Done> {
                 let decision = Decision<Event, Done>.reply(Done())
@@ -35,12 +37,40 @@ import Testing
                 case .followUps:
                     decision.tell(Log.self, "b", Note(1), replied: Note(-1))
                         .tell(Log.self, "b", Note(2), replied: Note(2))
+                case .replies, .refusals:
+                    [-1, 2].reduce(decision) {
+                        $0.tell(
+                            Log.self, "b", Echo(number: $1, refuses: self == .refusals), replied: Heard(),
+                            refused: Heard())
+                    }
+                case .effect: decision.perform(Ring(), done: Note(-1), failed: Note(0))
                 }
             }
         }
 
+        struct Ring: Effect { static var name: String { "ring" } }
+
+        struct Echo: Command {
+            var number: Int
+            var refuses: Bool
+
+            func decide(_: Log) throws(Note) -> Decision<Event, Note> {
+                if refuses { throw Note(number) }
+                return .reply(Note(number))
+            }
+        }
+
+        /// It asks for both answers, so one of them is always nil. Without either, it refuses or notes a 0.
+        struct Heard: Command {
+            func decide(_: Log, in context: Context) throws(Note) -> Decision<Event, Done> {
+                let answer = context.reply(to: Echo.self) ?? context.refusal(of: Echo.self)
+                if answer == nil, context.refusalMessage != nil { throw Note(0) }
+                return Decision(.noted(answer?.number ?? 0))
+            }
+        }
+
         /// The strict code cannot read a negative number.
-        struct Note: Command {
+        struct Note: Command, Error {
             var number: Int
 
             init(_ number: Int) { self.number = number }
@@ -66,27 +96,32 @@ import Testing
                     load.group, load.requests, load.requests.map { _ in LoadResult() }, isCheckpoint: load.isCheckpoint)
             }
             for run in outputs.trials { engine.tried(run, .survived) }
-            return !outputs.loads.isEmpty || !outputs.trials.isEmpty
+            for run in outputs.effects { engine.effectEnded(run.group, run.work, .done) }
+            return !outputs.loads.isEmpty || !outputs.trials.isEmpty || !outputs.effects.isEmpty
         }
         try cluster.send(begin)
         try cluster.pass(.seconds(8))
         return cluster
     }
 
-    @Test(arguments: [(Log<Strict>.Begin.messages, "b", [-1, 2]), (.timer, "a", [-1]), (.followUps, "a", [-1, 2])])
+    @Test(arguments: [
+        (Log<Strict>.Begin.messages, "b", [-1, 2], "note"), (.timer, "a", [-1], "note"),
+        (.followUps, "a", [-1, 2], "note"), (.replies, "a", [-1, 2], "the reply to echo"),
+        (.refusals, "a", [-1, 2], "the refusal of echo"), (.effect, "a", [-1], "its follow-up note"),
+    ])
     func `it is reported, and takes effect in order once a leader can read it`(
-        begin: Log<Strict>.Begin, receiver: String, expected: [Int]
+        begin: Log<Strict>.Begin, receiver: String, expected: [Int], subject: String
     ) throws {
         let cluster = try cluster(after: begin)
         #expect(try cluster.notes(of: receiver) == [])
         let outbox = try cluster.outbox()
         #expect(outbox.count == expected.count && outbox.allSatisfy { $0.parked == nil && $0.isInOutbox })
-        #expect(outbox.first?.problem?.hasPrefix("note cannot be read") == true)
+        #expect(outbox.first?.problem?.hasPrefix("\(subject) cannot be read") == true)
         let problems = cluster.running.flatMap { engine in
             engine.findProblems(adding: [])
             return engine.problems
         }
-        #expect(problems.contains { $0.type == .workFailing && $0.message.contains("note cannot be read") })
+        #expect(problems.contains { $0.type == .workFailing && $0.message.contains("\(subject) cannot be read") })
 
         try cluster.join(running: KindRuntime(Log<Lenient>.self))
         try cluster.pass(.seconds(3))
@@ -94,6 +129,22 @@ import Testing
         try cluster.pass(.seconds(15))
         #expect(try cluster.notes(of: receiver) == expected)
         #expect(try cluster.outbox().isEmpty)
+    }
+
+    @Test(
+        arguments: [
+            ("log", "echo", #"{"number":1}"#, 1, true), ("log", "echo", #"{"number":-1}"#, nil, false),
+            ("log", "renamed", #"{"number":1}"#, nil, false), ("log", "echo", "null", nil, true),
+            ("log", "echo", "", nil, true), ("log", "note", "{}", nil, true), ("other", "renamed", "{}", nil, true),
+        ] as [(String, String, String, Int?, Bool)])
+    func `a reply is nil without an error only if there is none of that type`(
+        kind: String, command: String, json: String, number: Int?, isRead: Bool
+    ) {
+        let message = EntityMessage(kind: kind, id: "b", command: command, payload: JSONText(checked: Array("{}".utf8)))
+        var context = Context(id: "a")
+        context.answer = WorkAnswer(to: .tell(message), json: Array(json.utf8))
+        #expect(context.reply(to: Log<Strict>.Echo.self)?.number == number)
+        #expect(((try? context.answer?.checkRead()) != nil) == isRead)
     }
 
     @Test func `dropping the message lets the next one arrive`() throws {

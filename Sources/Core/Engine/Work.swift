@@ -47,12 +47,24 @@ extension Engine {
         case .timer(let order):
             decide(FollowUp(EncodedMessage(name: order.command, payload: order.payload.bytes)), for: item, in: replica)
         case .perform(let order):
+            if let problem = problemWithFollowUp(of: order, in: replica) {
+                return replica.shard!.giveBack(
+                    item.id, because: problem, at: now, first: settings.effectPause, longest: settings.effectPauseMax)
+            }
             outputs.effects.append(
                 EngineOutputs.EffectRun(
                     group: replica.group, work: item.id, effect: order.effect, payload: order.payload.bytes,
                     entity: item.entity, key: key(of: item, order, in: replica)))
         default: break
         }
+    }
+
+    /// An effect waits for code that can read its `done` command. Otherwise its success could not be recorded, and it
+    /// would have to be performed again.
+    private func problemWithFollowUp(of order: EffectOrder, in replica: Replica) -> String? {
+        guard let done = order.done, let entity = replica.shard?.runtime.entity else { return nil }
+        return entity.problem(reading: done.payload.bytes, named: done.command, isOwn: true)
+            .map { "its follow-up \(done.command) cannot be read: \($0)" }
     }
 
     /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3

@@ -323,8 +323,12 @@ public struct Context: Sendable {
 extension Context {
     /// In the `replied` command of a message: the receiver's reply.
     ///
-    /// Nil if this command follows no message of that type, if the reply cannot be read as its `Reply`, or if the
-    /// receiver was erased before its reply got through.
+    /// Nil if this command follows no message of that type, or if the receiver refused it, or was erased before its
+    /// reply got through.
+    ///
+    /// If this code cannot decode the reply, or does not know the message's command name, the result is nil too. But
+    /// Holdfast then discards the decision, and keeps the follow-up pending until a version can read the reply. So do
+    /// not force-unwrap the result.
     public func reply<C: Command>(to _: C.Type) -> C.Reply? { answer?.value(of: C.self, isRefusal: false) }
 
     /// In the `refused` command of a message: the error that the receiver threw.
@@ -344,6 +348,8 @@ package final class WorkAnswer: Sendable {
     private let json: [UInt8]
     /// Nil if the receiver accepted the message, or the handler succeeded.
     fileprivate let refusalMessage: String?
+    /// Why `decide` could not read the answer. Only the thread that decides the follow-up uses it, during that call.
+    nonisolated(unsafe) private var problem: String?
 
     package init(to order: Action, json: [UInt8] = [], refusalMessage: String? = nil) {
         self.order = order
@@ -361,9 +367,28 @@ package final class WorkAnswer: Sendable {
     }
 
     fileprivate func value<C: Command, Value: Decodable>(of _: C.Type, isRefusal: Bool) -> Value? {
-        guard isRefusal == (refusalMessage != nil), case .tell(let message) = order, message.kind == C.Target.kind,
-            C.Target.commands.listed.contains(where: { $0.name == message.command && $0.type == C.self })
+        guard isRefusal == (refusalMessage != nil), case .tell(let message) = order, message.kind == C.Target.kind
         else { return nil }
-        return try? JSON.decode(Value.self, from: json)
+        func note(_ reason: String) {
+            problem = "the \(isRefusal ? "refusal of" : "reply to") \(message.command) cannot be read: \(reason)"
+        }
+        guard let listed = C.Target.commands.listed.first(where: { $0.name == message.command }) else {
+            note("in this program, \(message.kind) has no command of that name")
+            return nil
+        }
+        guard listed.type == C.self else { return nil }
+        do throws(JSONError) { return try JSON.decode(Value.self, from: json) } catch {
+            // There is no value if the receiver was erased, or failed in another way than by its own refusal.
+            if !json.isEmpty, !json.elementsEqual("null".utf8) { note("\(error)") }
+            return nil
+        }
+    }
+
+    /// Call it after the follow-up's `decide`, whose result must not count if this throws.
+    /// - Throws: `.malformed` if `decide` has asked for a reply or refusal that its code cannot read.
+    package func checkRead() throws(Failure) {
+        guard let reason = problem else { return }
+        problem = nil
+        throw Failure(.malformed, reason)
     }
 }

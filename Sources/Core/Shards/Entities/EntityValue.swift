@@ -121,7 +121,7 @@ extension TypedKind {
     func decision(of name: String, _ payload: [UInt8], on entity: E, in context: Context) throws(Failure)
         -> UnappliedDecision
     {
-        guard let command = commands?.find(name) else { throw unknownCommand(name) }
+        guard let command = commands?.find(name) else { throw unknownCommand(name, in: context) }
         return try command.body(payload, entity, context)
     }
 
@@ -315,8 +315,8 @@ final class TypedKind<E: Entity>: Sendable {
         self.queries = queries
     }
 
-    func unknownCommand(_ name: String) -> Failure {
-        let known = E.commands.offered.map(\.name).joined(separator: ", ")
+    func unknownCommand(_ name: String, in context: Context) -> Failure {
+        let known = (context.isWork ? E.commands.listed : E.commands.offered).map(\.name).joined(separator: ", ")
         return Failure(
             .unknownCommand, "\(E.kind) has no command \"\(name)\"; it has: \(known.isEmpty ? "none" : known)")
     }
@@ -349,13 +349,14 @@ final class TypedKind<E: Entity>: Sendable {
             do throws(C.Refusal) {
                 decision = try command.decide(entity, in: context)
             } catch {
+                try context.answer?.checkRead()
                 return try refuse(command, with: error, in: context)
             }
+            try context.answer?.checkRead()
             if let problem = decision.problem {
                 // For a shard's own work, `.malformed` would mean that `decide` has not seen the command.
-                let isWork = context.isOwn || context.request?.isFromShard == true
                 throw Failure(
-                    isWork && problem.code == .malformed ? .unstorable : problem.code,
+                    context.isWork && problem.code == .malformed ? .unstorable : problem.code,
                     "the messages, timers or effects of \(name) cannot be recorded: \(problem.message)")
             }
             let reply = try write(decision.reply, replies, as: "the reply of \(name)")
@@ -374,6 +375,11 @@ final class TypedKind<E: Entity>: Sendable {
             return try write(query.answer(entity), replies, as: "the reply of \(name)")
         }
     }
+}
+
+extension Context {
+    /// Whether the command is a message, timer or follow-up, and not a client's.
+    fileprivate var isWork: Bool { isOwn || request?.isFromShard == true }
 }
 
 /// As `Decided`, before the events are applied.

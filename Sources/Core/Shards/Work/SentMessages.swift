@@ -40,8 +40,8 @@ package struct SentMessages {
         }
     }
 
-    /// The messages, timers and effects that are neither completed nor parked.
-    package var pending: [WorkItem] { work.items().filter { $0.parked == nil } }
+    /// The messages, timers and effects that are not completed. That includes parked ones, which an operator may retry.
+    package var pending: [WorkItem] { work.items() }
 
     package mutating func follow(_ entry: Entry) { follow(entry) { _, _, _ in } }
 

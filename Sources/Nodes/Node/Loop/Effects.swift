@@ -22,6 +22,7 @@ internal import Synchronization
 /// | throws | is retried after a delay that doubles from a second to five minutes |
 /// | throws ``EffectFailure/later(_:)`` | is retried after exactly that time |
 /// | throws ``EffectFailure/givenUp(_:)`` | waits for an operator; if the entity gave a `failed` command, that follows instead |
+/// | is missing, or its type cannot decode the effect | is retried like after an error, until a version can handle it |
 /// | does not return within 60 seconds | is retried, and the handler's task is cancelled. If the handler returns after all, the effect is done |
 /// | is still running when a stopping node's `handOverTimeout` ends | is retried by the shard's next leader, and the handler's task is cancelled |
 /// | crashes the process | is retried by the shard's next owner, five seconds after it takes over. `effects pause` stops that until the handler is repaired |
@@ -47,7 +48,8 @@ public struct EffectHandlers: Sendable {
 
     /// The same for a handler that reads or changes entities, through the node that runs it.
     ///
-    /// Send commands with `requestID: run.key`, so that a repeated attempt does not repeat them.
+    /// Send commands with `requestID: run.key`, so that a repeated attempt does not repeat them. Use
+    /// `matchingKeyOnly()` for that, as the next attempt may run a version in which the command has other fields.
     public mutating func handle<E: Effect>(
         _: E.Type, _ body: @escaping @Sendable (_ effect: E, _ run: EffectCall, _ node: Node) async throws -> Void
     ) {
@@ -55,7 +57,8 @@ public struct EffectHandlers: Sendable {
         handlers[E.name] = { payload, run, node in
             let effect: E
             do throws(JSONError) { effect = try JSON.decode(E.self, from: payload) } catch {
-                throw EffectFailure.givenUp("\(E.name) cannot be read: \(error)")
+                // The effect is retried and not given up, as no handler has seen it, and another version may read it.
+                throw Failure(.malformed, "\(E.name) cannot be read: \(error)")
             }
             try await body(effect, run, node)
         }
