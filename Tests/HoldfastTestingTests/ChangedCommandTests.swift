@@ -55,8 +55,43 @@ import Testing
         #expect(flaw(of: First.self) == "none")
         var forms = try StoredForms(path: path)
         forms.commands = nil
+        forms.responses = nil
         try forms.write(to: path)
         #expect(flaw(of: BothNames.self, isRecording: false) == "none")
+    }
+
+    @Test func `replies and refusals may only get optional fields`() {
+        struct Before: Codable, Error { var taken: Int, note: String? }
+        struct Required: Codable, Error { var taken: Int, note: String?, total: Int }
+        struct Renamed: Codable, Error { var taken: Int, remark: String? }
+        struct Extended: Codable, Error { var taken: Int, note: String?, total: Int? }
+        func flaw<Reply: Codable & Sendable, Refusal: Codable & Error>(_: Reply.Type, _: Refusal.Type) -> String {
+            try? FileManager.default.removeItem(atPath: path)
+            do {
+                try EntityTester<Till<Before, Before>>.checkSchema(at: path, isRecording: true)
+                try EntityTester<Till<Reply, Refusal>>.checkSchema(at: path, isRecording: true)
+            } catch {
+                return "\(error)"
+            }
+            return "none"
+        }
+        for changed in [Required.self, Renamed.self] as [any (Codable & Error).Type] {
+            #expect(flaw(changed, Before.self).contains("“take” of “till” with the reply"), "\(changed)")
+            #expect(flaw(Before.self, changed).contains("“take” of “till” with the refusal"), "\(changed)")
+        }
+        #expect(flaw(Extended.self, Extended.self) == "none")
+    }
+
+    private struct Till<Reply: Codable & Sendable, Refusal: Codable & Error>: Entity {
+        static var kind: String { "till" }
+        static var commands: Commands<Self> { ["take": Take.self] }
+
+        enum Event: Codable, Sendable { case taken }
+        func apply(_: Event) {}
+
+        struct Take: Command {
+            func decide(_: Till) throws(Refusal) -> Decision<Event, Reply> { fatalError("only its types are used") }
+        }
     }
 
     private struct First: Codable { var hour: Int, meeting: String }

@@ -61,11 +61,11 @@ struct RecordedCommands {
     }
 
     /// The two extra integers reveal a change to an unsigned or a 32-bit type.
-    private static func samples(of type: (some Decodable).Type) -> [JSONValue] {
+    static func samples(of type: (some Decodable).Type) -> [JSONValue] {
         let all = SchemaSamples.all(of: Schema.detailed(type), integers: [-1, 4_294_967_296])
         return all.filter(SchemaSamples.isWellTyped)
     }
 
     /// The order of a type's fields must not matter.
-    private static func canonical(_ payload: JSONValue) -> [UInt8]? { try? JSON.canonical(payload.serialized()) }
+    static func canonical(_ payload: JSONValue) -> [UInt8]? { try? JSON.canonical(payload.serialized()) }
 }

@@ -20,8 +20,9 @@ extension EntityTester {
     /// longer hold what it could before, such as an enum without one of its cases or a narrower number, and if an
     /// enum's integer raw values have moved to other cases.
     ///
-    /// The file also keeps examples of every command, and the current code must read them all, because a message or
-    /// timer can outlive the code that sent it. A file of a release before 0.8 has none until you record it again.
+    /// The file also keeps examples of every command, reply and refusal, and the current code must read them all,
+    /// because they can outlive the code that wrote them. A file of a release before 0.8 has none until you record it
+    /// again.
     ///
     /// Changes are not noticed in types that check or encode their values themselves.
     /// - Parameter file: of the test.
@@ -50,6 +51,8 @@ extension EntityTester {
             forms[E.version]?.checksValues = checksValues
             if forms.commands == nil { forms.commands = RecordedCommands() }
             forms.commands?.add(E.self)
+            if forms.responses == nil { forms.responses = RecordedResponses() }
+            forms.responses?.add(E.self)
             try forms.write(to: path)
         }
         let record = "run `HOLDFAST_RECORD_SCHEMAS=1 swift test`, and check the file in"
@@ -79,7 +82,8 @@ extension EntityTester {
                     + "\(E.version) does not read, so its value would be ignored. \(field.advice(for: E.version))")
         }
         try forms.commands?.check(E.self, path: path)
-        if let name = forms.commands?.add(E.self).first {
+        try forms.responses?.check(E.self, path: path)
+        if let name = forms.commands?.add(E.self).first ?? forms.responses?.add(E.self).first {
             throw EntityFlaw(.schema, "the command “\(name)” of “\(E.kind)” is new or has changed: \(record)")
         }
     }

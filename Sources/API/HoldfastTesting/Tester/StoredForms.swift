@@ -8,6 +8,8 @@ struct StoredForms {
     private var versions: [UInt32: Form] = [:]
     /// Nil if a release before 0.8 recorded the file.
     var commands: RecordedCommands?
+    /// Nil in a file without them, which stays valid.
+    var responses: RecordedResponses?
 
     /// The form of what a version of a kind stores.
     struct Form {
@@ -85,6 +87,7 @@ struct StoredForms {
             versions[version] = form
         }
         commands = try json["commands"].map { try RecordedCommands($0, path: path) }
+        responses = try json["responses"].map { try RecordedResponses($0, path: path) }
     }
 
     subscript(version: UInt32) -> Form? {
@@ -105,6 +108,7 @@ struct StoredForms {
         let members = all.map { ("\($0.key)", $0.value.json) }
         var fields: JSONObject = ["versions": .object(JSONObject(members))]
         if let commands { fields["commands"] = commands.json }
+        if let responses { fields["responses"] = responses.json }
         try Data(JSONValue.object(fields).serializedForPeople() + [UInt8(ascii: "\n")]).write(
             to: URL(fileURLWithPath: path), options: .atomic)
     }
