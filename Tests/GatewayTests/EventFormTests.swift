@@ -111,7 +111,8 @@ import Testing
         try await run { _, address in
             for (query, expected) in [
                 ("type=itemAdded", ["itemAdded", "itemAdded", "itemAdded"]), ("type=sent", ["sent"]),
-                ("type=added,viewed,paidAndSent", []), ("", ["itemAdded", "paid", "sent", "itemAdded", "itemAdded"]),
+                ("type=added", ["itemAdded", "itemAdded", "itemAdded"]),
+                ("type=viewed,paidAndSent", []), ("", ["itemAdded", "paid", "sent", "itemAdded", "itemAdded"]),
             ] {
                 for limit in [1, 2, 100] {
                     var (found, more, position) = ([String](), true, "")

@@ -60,6 +60,27 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
         return stored
     }
 
+    /// The names under which a reader's events may appear in `version`, if it knows them by these earlier names.
+    /// - Parameters:
+    ///   - reader: the version of the reader's code, if it has one.
+    ///   - current: the names in `version`. Without `reader`, such a name is taken to have its current meaning.
+    /// - Returns: nil for any name, because a part of a split event may have any. Only a reader with a version gets
+    ///   that, as only it can tell that an event is newer than its code.
+    fileprivate func successors(of names: Set<String>, knownTo reader: UInt32?, in version: UInt32, current: [String])
+        -> Set<String>?
+    {
+        var names = names
+        for step in steps where step.version <= version && names.contains(step.name) {
+            guard reader.map({ step.version > $0 }) ?? !current.contains(step.name) else { continue }
+            switch step.body {
+            case .rename(let name): names.insert(name)
+            case .split: if reader != nil { return nil }
+            case .change, .drop, .renameField, .dropField: break
+            }
+        }
+        return names
+    }
+
     /// Descriptions of the changes that none of these events uses.
     package func unused(by events: [(event: JSONValue, version: UInt32)]) -> [String] {
         // The events may lack an optional field. A misspelt path is found anyway, because its field stays unread.
@@ -108,12 +129,14 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
 package struct EventUpcaster: Sendable {
     private let upcasts: Upcasts
     package let version: UInt32
+    private let eventNames: @Sendable () -> [String]
 
     /// Nil if no version has changed any event.
-    package init?(_ upcasts: Upcasts, version: UInt32) {
+    package init?(_ upcasts: Upcasts, version: UInt32, eventNames: @escaping @Sendable () -> [String]) {
         guard !upcasts.isEmpty else { return nil }
         self.upcasts = upcasts
         self.version = version
+        self.eventNames = eventNames
     }
 
     /// See `Upcasts.upcast`.
@@ -123,6 +146,11 @@ package struct EventUpcaster: Sendable {
 
     /// See `Upcasts.stored`.
     package func stored(as names: Set<String>) -> Set<String> { upcasts.stored(as: names) }
+
+    /// See `Upcasts.successors`.
+    package func successors(of names: Set<String>, knownTo reader: UInt32?) -> Set<String>? {
+        names.isEmpty ? names : upcasts.successors(of: names, knownTo: reader, in: version, current: eventNames())
+    }
 }
 
 /// One change of an event. `in` is the first version that no longer writes the old event.

@@ -30,7 +30,7 @@ public struct EventSelection: Hashable, Sendable {
     public var start: Start
     /// The most events; a page may have fewer. The parts of a split event are never separated, even if they are more.
     public var limit: UInt32
-    /// Names of events in the code that serves the shard; empty for all.
+    /// Names of events; empty for all. An earlier name of an event selects it too.
     public var types: [String]
 
     public init(start: Start, limit: UInt32, types: [String] = []) {
@@ -186,7 +186,23 @@ extension FeedPage {
     }
 }
 
+extension FeedEvent {
+    /// The event type that a reader asks for to get erasures as well. They have no id: a reader that keeps data of the
+    /// entity finds it by its entries, or by the hash of its id.
+    public static let erased = "holdfast-erased"
+}
+
 extension EventSelection {
+    private static let versionPrefix = "?version="
+
+    /// An entry for `types` that says in which version of the kind the other entries are event names. No event has such
+    /// a name, so nodes of release 0.7 and earlier ignore it.
+    package static func type(forReaderOf version: UInt32) -> String { "\(versionPrefix)\(version)" }
+
+    package var readerVersion: UInt32? {
+        types.last { $0.hasPrefix(Self.versionPrefix) }.flatMap { UInt32($0.dropFirst(Self.versionPrefix.count)) }
+    }
+
     /// Refuses a type that is a misspelling of an event's name: a reader would silently pass over all those events.
     /// Other unknown types may belong to another version of the kind.
     package static func check(types: [String], against names: [String]) throws(Failure) {

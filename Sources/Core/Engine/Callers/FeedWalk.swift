@@ -7,6 +7,7 @@ internal import HoldfastShards
 /// A walk over a shard's committed entries: the events to look for, in the form of the code that serves the shard, and
 /// the page of those found.
 public struct FeedWalk {
+    /// The names of the wanted events in `form`; empty for all.
     private let types: Set<String>
     private let hasErasures: Bool
     private let form: EventUpcaster?
@@ -27,7 +28,9 @@ public struct FeedWalk {
     /// - Parameter form: nil to show events as they are stored.
     package init(_ selection: EventSelection, from cursor: LogCursor, as form: EventUpcaster?) {
         self.form = form
-        types = Set(selection.types).subtracting([FeedEvent.erased])
+        let named = Set(selection.types).subtracting([FeedEvent.erased])
+        // A reader that is older than `form` must not miss the events that have been renamed since.
+        types = form.map { $0.successors(of: named, knownTo: selection.readerVersion) ?? [] } ?? named
         hasErasures = selection.types.contains(FeedEvent.erased)
         limit = Int(min(selection.limit, EventSelection.limitMax))
         self.cursor = cursor
@@ -140,10 +143,6 @@ extension UnsafeRawBufferPointer {
 }
 
 extension FeedEvent {
-    /// The event type that a reader asks for to get erasures as well. They have no id: a reader that keeps data of the
-    /// entity finds it by its entries, or by the hash of its id.
-    public static let erased = "holdfast-erased"
-
     /// `{"holdfast-erased":{"entity":…,"pepper":…,"entries":[…]}}`
     fileprivate static func erasures(in entry: Entry) -> [[UInt8]] {
         guard let record = try? EntryRecord(encoded: entry.payload) else { return [] }

@@ -141,8 +141,9 @@ extension Engine {
 
     /// The form in which to show the shard's events: that of the code that serves it, so that all nodes show the same.
     private func form(of replica: Replica) -> EventUpcaster? {
-        guard let shard = replica.shard else { return nil }
-        return EventUpcaster(shard.runtime.upcasts, version: min(shard.version, shard.runtime.version))
+        guard let shard = replica.shard, !shard.runtime.upcasts.isEmpty else { return nil }
+        let runtime = shard.runtime
+        return EventUpcaster(runtime.upcasts, version: min(shard.version, runtime.version)) { runtime.eventNames }
     }
 
     /// Whether this program has that form. Otherwise the owner must answer.

@@ -173,6 +173,8 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
 
 /// A filter by the names that events have in the reader's program. They may be stored under older names, and the nodes
 /// may run an older program. So the request has all possible names, and the answer is filtered again.
+///
+/// Nodes that run a newer program also send the events that it has renamed or split, and the reader stops at those.
 package struct WantedEvents<E: Entity>: Sendable {
     /// The names for the request; all if empty.
     let stored: [String]
@@ -184,13 +186,26 @@ package struct WantedEvents<E: Entity>: Sendable {
         given = names
         let wanted = Set(names)
         let all = wanted.isEmpty ? [] : E.upcasts.stored(as: wanted)
+        // The name of erasures alone selects all events.
+        let version = wanted.isSubset(of: [FeedEvent.erased]) ? [] : [EventSelection.type(forReaderOf: E.version)]
         if all == wanted {
-            stored = names
+            stored = names + version
             self.names = nil
         } else {
-            stored = all.count > EventSelection.typesMax ? [] : all.sorted()
+            stored = all.sorted() + version
             self.names = wanted
         }
+    }
+
+    /// - Throws: for an event of a newer version that was sent in place of a requested one.
+    func checkRequested(_ event: FeedEvent) throws(JSONError) {
+        guard event.version > E.version, stored.contains(where: { $0 != FeedEvent.erased }),
+            let name = JSONText(checked: event.event).onlyMember?.key, !stored.contains(name)
+        else { return }
+        throw JSONError(
+            .invalidValue,
+            "it is named “\(name)” in version \(event.version), which has renamed or split one of the requested "
+                + "types. Update this program")
     }
 
     /// - Throws: `.malformed` for a name that no event has, if it is close to one.
@@ -248,6 +263,7 @@ extension Change {
                     requestID: read.requestKey.map { String(decoding: $0, as: UTF8.self) }))
         }
         do throws(JSONError) {
+            try wanted.checkRequested(read)
             guard read.version < E.version || wanted.mayHaveOthers else {
                 return emit(try coder.decode(event: read.event, of: item.newerForm))
             }
