@@ -44,7 +44,7 @@ import Testing
         effects.handle(Purchase.SendReceipt.self) { receipt, run, node in
             guard run.entity != "19" else { throw EffectFailure.givenUp("no address") }
             let accounts = try await node.entities(Account.self)
-            try await accounts["postage"].send(Account.Deposit(cents: 1), requestID: run.key)
+            try await accounts["postage"].matchingKeyOnly().send(Account.Deposit(cents: 1), requestID: run.key)
         }
         try await TestCluster.run(nodes: 1, kinds: [Account.self, Purchase.self], effects: effects) { cluster in
             let (accounts, purchases) = try await (cluster.entities(Account.self), cluster.entities(Purchase.self))

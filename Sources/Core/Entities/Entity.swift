@@ -223,6 +223,13 @@ extension Entity {
         return read(listed.type)
     }
 
+    /// The other names under which `commands` lists the type that has this name.
+    package static func otherNames(ofCommand name: String) -> [String] {
+        let listed = commands.listed
+        guard let type = listed.first(where: { $0.name == name })?.type else { return [] }
+        return listed.filter { $0.type == type && $0.name != name }.map(\.name)
+    }
+
     /// How two initial states differ, as a message for the kind's author; nil if they are equal.
     package static var flawOfInitialState: String? {
         let coder = JSONCoder<Self>()

@@ -18,6 +18,8 @@ public struct EntityCollection<E: Entity>: Sendable {
     var flowLimit: Duration?
     /// Set by `withCancellation()`.
     var isCancellable = false
+    /// Set by `matchingKeyOnly()`.
+    var matchesKeyOnly = false
 
     package init(channel: any ClusterAccess, timeout: Duration) {
         self.channel = channel
@@ -28,13 +30,14 @@ public struct EntityCollection<E: Entity>: Sendable {
     public subscript(id: String) -> EntityReference<E> {
         EntityReference(
             bytes: Array(id.utf8), channel: channel, timeout: timeout, flowLimit: flowLimit,
-            isCancellable: isCancellable)
+            isCancellable: isCancellable, matchesKeyOnly: matchesKeyOnly)
     }
 
     /// One entity, by an id that was checked before.
     public subscript(id: EntityID) -> EntityReference<E> {
         EntityReference(
-            bytes: id.bytes, channel: channel, timeout: timeout, flowLimit: flowLimit, isCancellable: isCancellable)
+            bytes: id.bytes, channel: channel, timeout: timeout, flowLimit: flowLimit, isCancellable: isCancellable,
+            matchesKeyOnly: matchesKeyOnly)
     }
 
     /// A collection whose commands and atomic requests stop waiting when their task is cancelled, as described for
@@ -83,6 +86,8 @@ public struct EntityReference<E: Entity>: Sendable {
     var flowLimit: Duration?
     /// Set by `withCancellation()`.
     var isCancellable = false
+    /// Set by `matchingKeyOnly()`.
+    var matchesKeyOnly = false
 
     /// A reference whose commands stop waiting when their task is cancelled.
     ///
@@ -118,20 +123,22 @@ public struct EntityReference<E: Entity>: Sendable {
     public func send<C: Command<E>>(
         _ command: C, requestID: String? = nil, ifRevision revision: UInt64? = nil
     ) async throws(CommandError<C.Refusal>) -> Receipt<C.Reply> {
-        let request: Request
+        var encoded: EntityCommand
         do throws(Failure) {
             try EntityID.validate(bytes)
             let message = try command.encodedMessage(as: .codable)
-            var encoded = EntityCommand(
+            encoded = EntityCommand(
                 kind: E.kind, entity: bytes, name: message.name, payload: message.payload,
                 request: try requestID.map(RequestID.init(key:)), expectedRevision: revision)
             if isCancellable, Task.isCancelled { throw Failure.cancelled }
             encoded.isCancellable = isCancellable
-            request = .command(encoded)
         } catch {
             throw .notCommitted(error)
         }
-        let response = await channel.perform(request, timeout: timeout)
+        var response = await channel.perform(.command(encoded), timeout: timeout)
+        if matchesKeyOnly, response.isKeyConflict {
+            response = await channel.storedResponse(of: bytes, underKeyOf: encoded, timeout: timeout) ?? response
+        }
         do throws(CommandError<C.Refusal>) {
             let receipt = try C.receipt(from: CommandResponse(response, kind: E.kind))
             // A command without a log entry has no messages or effects to wait for.

@@ -20,9 +20,7 @@ extension ShardMachine {
         case .session(let request):
             try earlierAttempt(of: request, fingerprint, mayBegin: mayBegin(request.opened))
         case .key(let key):
-            try earlierAttempt(
-                of: KeyTable.Key(entity: command.entity, key: key), fingerprint, after: command.firstSentAfter,
-                floor: floor)
+            try earlierAttempt(of: command, KeyTable.Key(entity: command.entity, key: key), fingerprint, floor: floor)
         }
     }
 
@@ -100,14 +98,15 @@ extension ShardMachine {
     }
 
     private mutating func earlierAttempt(
-        of key: KeyTable.Key, _ fingerprint: CommandFingerprint, after first: LogIndex?, floor: UInt32
+        of command: CommandRequest, _ key: KeyTable.Key, _ fingerprint: CommandFingerprint, floor: UInt32
     ) throws(Failure) -> Earlier {
         guard Limits.requestKeyBytes.contains(key.key.count), isUTF8(key.key) else {
             throw Failure(
                 .malformed, "a request id is 1 to \(Limits.requestKeyBytes.upperBound) bytes of UTF-8")
         }
         if !settings.broken.contains(.decideRetryAgain), let pending = proposals.pending(key) {
-            return .answered(.attach(try matching(pending.fingerprint, fingerprint, pending.index)))
+            try checkRetry(command, fingerprint, of: pending.fingerprint)
+            return .answered(.attach(pending.index))
         }
         var erasure = LogIndex.zero
         if let pepper = tombstones.pepper {
@@ -122,11 +121,12 @@ extension ShardMachine {
         if case .recorded(let reply) = found {
             // An erasure may not list all keys, and their rows are deleted a moment later.
             guard reply.index > erasure else { throw Self.erased }
-            return .answered(.done(try matching(reply.fingerprint, fingerprint, reply)))
+            try checkRetry(command, fingerprint, of: reply.fingerprint)
+            return .answered(.done(reply))
         }
         // A retry gets its answer also from a shard without room.
         if case .unknown = found { return .keyUnknown(key.key) }
-        if let first, first < keys.forgottenThrough { throw Self.forgotten }
+        if let first = command.firstSentAfter, first < keys.forgottenThrough { throw Self.forgotten }
         if fingerprint.isLookup { return .none }
         guard keys.count + proposals.keyCount < settings.keysMax(floor: floor) else { throw tooManyKeys() }
         return .none
@@ -149,6 +149,19 @@ extension ShardMachine {
             throw Self.conflict
         }
         return found
+    }
+
+    /// A retry under a key may come from another version of the caller, which has another name for the same command.
+    private func checkRetry(_ command: CommandRequest, _ fingerprint: CommandFingerprint, of recorded: UInt64)
+        throws(Failure)
+    {
+        if fingerprint.isSame(as: recorded) || settings.broken.contains(.acceptOtherPayload) { return }
+        for name in runtime.entity.otherNames(ofCommand: command.name) {
+            var renamed = command
+            renamed.name = name
+            if CommandFingerprint(renamed, like: fingerprint).isSame(as: recorded) { return }
+        }
+        throw Self.conflict
     }
 
     static let conflict = Failure(
@@ -197,6 +210,8 @@ struct CommandFingerprint {
     private let literal: UInt64
     /// Whether it asks for the answer under its key, whichever command has got that.
     private(set) var isLookup = false
+    /// The number of commands in its atomic request; nil for a single command.
+    private var count: Int?
 
     init(_ command: borrowing CommandRequest) {
         guard let request = command.request else {
@@ -218,6 +233,12 @@ struct CommandFingerprint {
     init(_ command: borrowing CommandRequest, among count: Int) {
         recorded = CommandFingerprint(command).recorded &+ UInt64(count - 1)
         literal = recorded
+        self.count = count
+    }
+
+    /// For another command in the same request as `other`.
+    init(_ command: borrowing CommandRequest, like other: CommandFingerprint) {
+        if let count = other.count { self.init(command, among: count) } else { self.init(command) }
     }
 
     /// Whether a record has the same command, whichever program wrote it.

@@ -82,7 +82,11 @@ extension EntityCollection {
         var command = request.command(key: key)
         command.isCancellable = isCancellable
         let response = await channel.perform(.command(command), timeout: timeout)
-        switch AtomicResponse(key == nil ? response.replayed(false) : response, to: request) {
+        var outcome = AtomicResponse(key == nil ? response.replayed(false) : response, to: request)
+        if matchesKeyOnly, response.isKeyConflict {
+            outcome = await channel.storedResponse(to: request, underKeyOf: command, timeout: timeout) ?? outcome
+        }
+        switch outcome {
         case .succeeded(let responses):
             do throws(Failure) { try await waitForFlows(of: request, responses) } catch {
                 throw CommandError<AtomicRefusal>.outcomeUnknown(error).sent(under: requestID)

@@ -16,6 +16,9 @@ public import ServiceLifecycle
 /// A change is acknowledged when the handler returns, and is delivered at least once. If the handler throws or the
 /// feed fails, the service logs the error, gives up the name, and tries again after a pause. It never skips a change.
 /// A graceful shutdown cancels the handler.
+///
+/// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
+/// effect once, even if another version of the handler gets the change again.
 public struct ConsumerService<E: Entity>: Service {
     private let consumer: Consumer<E>
     private let logger: Logger
@@ -103,6 +106,10 @@ public struct ConsumerService<E: Entity>: Service {
         var change: Change<E>
         var cause: any Error
 
-        var description: String { "the handler threw at revision \(change.revision) of “\(change.id)”: \(cause)" }
+        var description: String {
+            let text = "the handler threw at revision \(change.revision) of “\(change.id)”: \(cause)"
+            guard (cause as? any AnyCommandError)?.notCommitted?.code == .conflict else { return text }
+            return text + ". If a rollout has changed the command's fields, send it with `matchingKeyOnly()`"
+        }
     }
 }

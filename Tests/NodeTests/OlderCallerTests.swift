@@ -1,0 +1,164 @@
+import Holdfast
+import TestSupport
+import Testing
+
+@testable import HoldfastClient
+@testable import HoldfastNode
+
+/// Readers and retries of two versions of a program, against a node that runs the newer one.
+@Suite(.queued, .endsIfHung) struct OlderCallerTests {
+    private struct Old: Entity {
+        static let kind = "points"
+        static let hasTags = true
+        static let commands: Commands<Self> = ["award": Award.self]
+
+        enum Event: Codable, Sendable { case awarded, opened, closedAndPaid }
+        func apply(_: Event) {}
+
+        struct Award: Command {
+            var points: Int
+            func decide(_: Old) throws(Negative) -> Decision<Event, Int> { .reply(0) }
+        }
+    }
+
+    private struct New: Entity {
+        static let kind = "points"
+        static let hasTags = true
+        static let version: UInt32 = 2
+        static let upcasts: Upcasts = [
+            .rename("awarded", to: "granted", in: 2),
+            .split("closedAndPaid", in: 2) { [("closed", $0), ("paid", $0)] },
+        ]
+        static let commands: Commands<Self> = [
+            "grant": Award.self, "award": Award.self, "fine": Fine.self, "record": Record.self,
+        ]
+
+        enum Event: Codable, Sendable { case granted, opened, closed, paid }
+        func apply(_: Event) {}
+
+        struct Award: Command {
+            var points: Int
+            var channel: String?
+
+            func decide(_: New) throws(Negative) -> Decision<Event, Int> {
+                guard points >= 0 else { throw Negative() }
+                return Decision(.granted, reply: points)
+            }
+        }
+
+        struct Fine: Command {
+            var points: Int
+            func decide(_: New) -> Decision<Event, Int> { Decision(.paid, reply: points) }
+        }
+
+        struct Record: Command {
+            var events: [Event]
+            func decide(_: New) -> Decision<Event, Int> { Decision(events: events, reply: 0) }
+        }
+    }
+
+    private struct Negative: Error, Codable {}
+
+    private func run(_ body: (EntityCollection<Old>, EntityCollection<New>) async throws -> Void) async throws {
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration(), kinds: [New.self]) { node in
+            var new = try await node.entities(New.self, shards: 1)
+            new.timeout = hangLimit
+            try await body(EntityCollection(channel: node, timeout: hangLimit), new)
+        }
+    }
+
+    private func error(of send: () async throws -> Void) async -> (any AnyCommandError)? {
+        do { try await send() } catch { return error as? any AnyCommandError }
+        return nil
+    }
+
+    @Test func `a retry may rename its command, and change its fields if it matches the key only`() async throws {
+        try await run { old, new in
+            try await old["a"].send(Old.Award(points: 5), requestID: "k")
+            #expect(try await new["a"].send(New.Award(points: 5), requestID: "k").isReplayed)
+            let changed = New.Award(points: 6, channel: "web")
+            let conflicts = [
+                await error { try await new["a"].send(changed, requestID: "k") },
+                await error { try await new["a"].send(New.Fine(points: 5), requestID: "k") },
+            ]
+            #expect(conflicts.allSatisfy { $0?.notCommitted?.code == .conflict })
+            let receipt = try await new["a"].matchingKeyOnly().send(changed, requestID: "k")
+            #expect(receipt.reply == 5 && receipt.isReplayed)
+
+            try await new.matchingKeyOnly()["a"].send(changed, requestID: "rollback")
+            #expect(try await old.matchingKeyOnly()["a"].send(Old.Award(points: 1), requestID: "rollback").reply == 6)
+
+            _ = await error { try await old["a"].send(Old.Award(points: -1), requestID: "no") }
+            let refused = await error { try await new["a"].matchingKeyOnly().send(changed, requestID: "no") }
+            #expect(refused?.anyRefusal is Negative)
+            #expect(try await new["a"].state().revision == 2)
+        }
+    }
+
+    @Test func `the same holds for an atomic request`() async throws {
+        try await run { old, new in
+            func send(_ award: New.Award, to ids: [String], by points: EntityCollection<New>, key: String = "k")
+                async throws -> [Int]
+            {
+                try await points.atomically(ids.map { .send(award, to: $0) }, requestID: key).map(\.reply)
+            }
+            let ids = ["a:@t", "b:@t"]
+            try await old.atomically(ids.map { .send(Old.Award(points: 5), to: $0) }, requestID: "k")
+            #expect(try await send(New.Award(points: 5), to: ids, by: new) == [5, 5])
+            let (changed, lenient) = (New.Award(points: 6, channel: "web"), new.matchingKeyOnly())
+            #expect(try await send(changed, to: ids, by: lenient) == [5, 5])
+            let conflicts = [
+                await error { _ = try await send(changed, to: ids, by: new) },
+                await error { _ = try await send(changed, to: ids + ["c:@t"], by: lenient) },
+            ]
+            #expect(conflicts.allSatisfy { $0?.notCommitted?.code == .conflict })
+
+            _ = await error {
+                try await old.atomically(
+                    .send(Old.Award(points: 1), to: ids[0]), .send(Old.Award(points: -1), to: ids[1]), requestID: "no")
+            }
+            let refused = await error { _ = try await send(changed, to: ids, by: lenient, key: "no") }
+            #expect((refused?.anyRefusal as? AtomicRefusal)?.id == ids[1])
+            #expect(try await new[ids[0]].state().revision == 1)
+        }
+    }
+
+    @Test(
+        arguments: [
+            (["opened"], [1, 4]), (["opened", "awarded"], [1, nil]), (["awarded"], [nil]), (["closedAndPaid"], [nil]),
+        ] as [([String], [UInt64?])])
+    func `an older reader stops at a renamed or split event only if it has asked for it`(
+        types: [String], expected: [UInt64?]
+    ) async throws {
+        try await run { old, new in
+            try await new["a"].send(New.Record(events: [.opened, .closed, .granted, .opened]))
+            var seen: [UInt64?] = []
+            var changes = old.changes(types: types).makeAsyncIterator()
+            do {
+                while seen.count < expected.count { seen.append(try await changes.next()?.revision) }
+            } catch let failure as Failure where failure.code == .unreadableReply {
+                seen.append(nil)
+            }
+            #expect(seen == expected)
+            #expect(try await new.changes(types: ["granted"]).first { _ in true }?.revision == 3)
+        }
+    }
+
+    @Test func `an effect that its handler cannot decode is not given up`() async throws {
+        struct Mail: Effect {
+            static let name = "mail"
+            var to: String
+        }
+        var effects = EffectHandlers()
+        effects.handle(Mail.self) { _, _ in }
+        let handler = try #require(effects.handlers[Mail.name])
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration()) { node in
+            let failure = await #expect(throws: Failure.self) {
+                try await handler(Array("{}".utf8), EffectCall(key: "k", entity: "a"), node)
+            }
+            #expect(failure?.message.hasPrefix("mail cannot be read") == true)
+        }
+    }
+}
