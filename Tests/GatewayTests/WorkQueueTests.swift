@@ -16,7 +16,7 @@ private struct Model {
     let capacity: Int
     /// The time that a request takes in addition to its CPU time.
     var latency: Int64 = 5
-    private(set) var queue = WorkQueue<Caller>(timeout: .seconds(10), now: .zero)
+    private(set) var queue = WorkQueue<Caller>(timeout: .seconds(10))
     private(set) var time: Int64 = 0
     private(set) var succeeded = 0
     private(set) var refused = 0
@@ -135,7 +135,7 @@ private struct Model {
 
     @Test(arguments: [true, false])
     func `only requests that were served raise the amount that may run`(wasServed: Bool) {
-        var queue = WorkQueue<String>(timeout: .seconds(10), now: .zero)
+        var queue = WorkQueue<String>(timeout: .seconds(10))
         for _ in 0..<10 {
             if let ticket = queue.startAtOnce([.unknown: 200], now: .zero) {
                 queue.finish(ticket, wasServed: wasServed, now: .zero)
@@ -143,6 +143,19 @@ private struct Model {
         }
         let started = (0..<2).compactMap { _ in queue.startAtOnce([.unknown: 200], now: .zero) }
         #expect(started.count == (wasServed ? 2 : 1))
+    }
+
+    @Test func `requests that finish together do not let far more run than before`() {
+        var queue = WorkQueue<String>(timeout: .seconds(10))
+        var sizes: [Int] = []
+        // Each round takes the target's time, and its requests finish in one flush.
+        for round in Int64(0)..<8 {
+            let start = Instant.zero + .milliseconds(500 * round)
+            let tickets = (0..<1_000).compactMap { _ in queue.startAtOnce([.unknown: 10], now: start) }
+            for ticket in tickets { queue.finish(ticket, now: start + .milliseconds(500)) }
+            sizes.append(10 * tickets.count)
+        }
+        #expect(sizes.allSatisfy { $0 == 130 }, "\(sizes)")
     }
 
     @Test func `a slow disk or network does not limit the rate`() {
@@ -154,11 +167,11 @@ private struct Model {
     }
 
     @Test func `requests for a shard that does not respond make room for others`() {
-        var queue = WorkQueue<String>(timeout: .seconds(10), now: .zero)
+        var queue = WorkQueue<String>(timeout: .seconds(10))
         for _ in 0..<32 { #expect(queue.startAtOnce([.unknown: 4], now: .zero) != nil) }
         #expect(queue.startAtOnce([.unknown: 4], now: .zero) == nil)
         queue.add("other", [ShardKey(value: 1): 4], now: .zero)
-        let started = [Int64(450), 550].map { milliseconds -> String? in
+        let started = [Int64(950), 1_050].map { milliseconds -> String? in
             let now = Instant.zero + .milliseconds(milliseconds)
             #expect(queue.review(now: now) { _ in false }.isEmpty)
             return queue.next(now: now)?.waiter
@@ -169,7 +182,7 @@ private struct Model {
     @Test(arguments: [false, true])
     func `batches that keep arriving for a shard that does not respond delay others only at first`(isOverloaded: Bool) {
         let (silent, healthy) = (ShardKey(value: 1), ShardKey(value: 2))
-        var queue = WorkQueue<Int64>(timeout: .seconds(10), now: .zero)
+        var queue = WorkQueue<Int64>(timeout: .seconds(10))
         var waits: [Int64] = []
         for time in stride(from: Int64(0), to: 9_000, by: 50) {
             let now = Instant.zero + .milliseconds(time)

@@ -20,7 +20,7 @@ final class Admission: Sendable {
     /// The time limit of a request, including its wait.
     let timeout: Duration
     private let backend: any GatewayBackend
-    private let clock: MonotonicClock
+    private let clock = MonotonicClock()
     private let state: Mutex<State>
 
     private static let reviewInterval = Duration.milliseconds(50)
@@ -30,9 +30,7 @@ final class Admission: Sendable {
     init(timeout: Duration, _ backend: any GatewayBackend) {
         self.timeout = timeout
         self.backend = backend
-        let clock = MonotonicClock()
-        self.clock = clock
-        state = Mutex(State(queue: WorkQueue(timeout: timeout.span, now: clock.now)))
+        state = Mutex(State(queue: WorkQueue(timeout: timeout.span)))
     }
 
     // MARK: Refusals

@@ -6,16 +6,16 @@ typealias RequestSizes = [ShardKey: Int]
 
 /// Decides when batches and atomic requests start, and which ones are refused, by how long they would wait.
 ///
-/// Work that has started can hardly be stopped, because it is on its way to other nodes. So only as much *runs* as the
-/// cluster has recently finished in `delayTarget`. The rest *waits* here, where it costs nothing and can be dropped.
-/// Sizes are numbers of commands and queries.
+/// Work that has started can hardly be stopped, because it is on its way to other nodes. So the work that *runs* is
+/// limited to a *window*, which grows while requests take less than `latencyTarget`, and shrinks while they take more.
+/// The rest *waits* here, where it costs nothing and can be dropped. Sizes are numbers of commands and queries.
 ///
 /// A burst and an overload begin in the same way, and the node does not know its callers' timeouts. So it assumes a
 /// burst, and lets requests wait in the order of arrival for most of its own timeout, until there is evidence to the
 /// contrary: a caller gives up, a request has waited for half of that time, or a limit is reached.
 ///
 /// The node is then *overloaded*. It starts the newest request first, because the callers of the oldest are the next to
-/// give up. A request that arrives now is refused unless it can start within `delayTarget`. That ends `overloadMemory`
+/// give up. A request that arrives now is refused unless it can start within `delayMax`. That ends `overloadMemory`
 /// after the last refusal.
 ///
 /// Work for a shard that does not respond takes no CPU time, so it does not count as running, and leaves its room to
@@ -25,16 +25,15 @@ typealias RequestSizes = [ShardKey: Int]
 struct WorkQueue<Waiter> {
     typealias Ticket = UInt64
 
-    /// How long requests may wait inside the cluster, and also here while the node is overloaded.
-    static var delayTarget: Span { .milliseconds(250) }
+    /// How long a request should run. If commits take longer even without load, the window stays at its minimum.
+    static var latencyTarget: Span { .milliseconds(500) }
+    /// How long a request may wait if it arrives during an overload.
+    static var delayMax: Span { latencyTarget / 2 }
     /// Longer than the pause that `Retry-After` asks for, so that the returning callers do not count as a new burst.
     static var overloadMemory: Span { .seconds(2) }
-    /// So much may run however low the rate is, as the rate is unknown at first and falls to zero in a failover. That
-    /// does not hold during an overload, when a very slow node would need longer for it than its callers wait.
+    /// So much may run however small the window is, as it closes in a failover. That does not hold during an overload,
+    /// when a very slow node would need longer for it than its callers wait.
     static var sizeMin: Int { 128 }
-
-    /// A longer duration is no reason to run more, because the load of other nodes can be its cause.
-    private static var latencyMax: Span { delayTarget * 2 }
 
     private struct Waiting {
         var waiter: Waiter
@@ -47,9 +46,10 @@ struct WorkQueue<Waiter> {
     private struct Running {
         /// The parts that have not finished.
         var sizes: RequestSizes
+        var size: Int
         var since: Instant
-        /// Whether so little else was running when it started that its duration is not due to the load.
-        var measuresLatency: Bool
+        /// Whether all parts that have finished were served.
+        var wasServed = true
     }
 
     /// A shard with unfinished work.
@@ -71,21 +71,12 @@ struct WorkQueue<Waiter> {
     private var runningSize = 0
     private var nextTicket: Ticket = 0
     private var overloadedUntil = Instant.zero
-
-    /// The size that is finished in `delayTarget`, as a moving average.
-    private var throughput = 0.0
-    private var period: (start: Instant, finished: Int)
-    /// The duration of a request that does not wait for others. With a slow disk or network, more must run to reach the
-    /// same rate. If this is too short, the rate falls and less runs, until it is measured again.
-    private var idleLatency = Span.zero
+    private var window = Double(Self.sizeMin)
     private var lastFinish = Instant.zero
     /// The newest request that has been served.
     private var newestServed: Ticket = 0
 
-    init(timeout: Span, now: Instant) {
-        waitMax = timeout / 10 * 9
-        period = (now, 0)
-    }
+    init(timeout: Span) { waitMax = timeout / 10 * 9 }
 
     var isEmpty: Bool { waiting.isEmpty }
 
@@ -95,11 +86,11 @@ struct WorkQueue<Waiter> {
 
     mutating func noteOverload(now: Instant) { overloadedUntil = now + Self.overloadMemory }
 
-    /// Whether an overload has already brought as many requests as can start within `delayTarget`.
+    /// Whether an overload has already brought as many requests as can start within `delayMax`.
     func isFull(now: Instant) -> Bool {
         guard isOverloaded(now: now) else { return false }
-        let recent = waiting.reversed().prefix { now - $0.since <= Self.delayTarget }
-        return recent.reduce(0) { $0 + $1.size } > Int(throughput)
+        let recent = waiting.reversed().prefix { now - $0.since <= Self.delayMax }
+        return recent.reduce(0) { $0 + $1.size } > Int(window / 2)
     }
 
     // MARK: Requests
@@ -111,7 +102,7 @@ struct WorkQueue<Waiter> {
 
     mutating func add(_ waiter: Waiter, _ sizes: RequestSizes, now: Instant) {
         let size = sizes.values.reduce(0, +)
-        let deadline = now + (isOverloaded(now: now) ? min(Self.delayTarget, waitMax) : waitMax)
+        let deadline = now + (isOverloaded(now: now) ? min(Self.delayMax, waitMax) : waitMax)
         waiting.append(Waiting(waiter: waiter, sizes: sizes, size: size, since: now, deadline: deadline))
     }
 
@@ -125,33 +116,19 @@ struct WorkQueue<Waiter> {
 
     /// Ends a request's part for one shard, or with nil all its remaining parts.
     /// - Parameter wasServed: false if it was refused, has timed out, or its caller has left. Such requests may end
-    ///   quickly, and would pass for a high rate.
+    ///   quickly, and must not widen the window.
     mutating func finish(_ ticket: Ticket, in shard: ShardKey? = nil, wasServed: Bool = true, now: Instant) {
         guard var request = running.removeValue(forKey: ticket) else { return }
-        var size = 0
         for key in shard.map({ [$0] }) ?? Array(request.sizes.keys) {
             guard let part = request.sizes.removeValue(forKey: key) else { continue }
-            size += part
             change(key, now) { [nextTicket] shard in
                 shard.size -= part
                 if wasServed { (shard.silentSince, shard.isStalled) = ((now, nextTicket), false) }
             }
         }
-        if !request.sizes.isEmpty { running[ticket] = request }
         lastFinish = now
-        if wasServed {
-            if request.measuresLatency { idleLatency = min(now - request.since, Self.latencyMax) }
-            period.finished += size
-            newestServed = max(newestServed, ticket)
-        }
-        let periods = Self.periods(in: now - period.start)
-        if periods >= 1 {
-            throughput = (throughput + Double(period.finished) / periods) / 2
-            period = (now, 0)
-        } else if now - request.since < Self.delayTarget + idleLatency {
-            // Slower requests may finish together in one flush, which says nothing about the rate.
-            throughput = max(throughput, Double(period.finished))
-        }
+        if wasServed { newestServed = max(newestServed, ticket) } else { request.wasServed = false }
+        if request.sizes.isEmpty { adjustWindow(after: request, now: now) } else { running[ticket] = request }
     }
 
     /// Makes room that stalled shards hold, and removes waiting requests that must not start any more. Call it several
@@ -161,10 +138,11 @@ struct WorkQueue<Waiter> {
         // A shard is stalled if it is silent for twice as long as expected, and either another has overtaken it or
         // nothing finishes. Otherwise it waits for CPU time, and starting more would make that worse. During an
         // overload that is more likely.
-        let limit = max(2 * expectedPeriods, isOverloaded(now: now) ? Self.periods(in: Self.overloadMemory) : 0)
+        let expected = max(1, Double(runningSize) / max(window, Double(Self.sizeMin)))
+        let limit = max(2 * expected, isOverloaded(now: now) ? Self.targets(in: Self.overloadMemory) : 0)
         for (key, shard) in shards where !shard.isStalled {
             let (time, ticket) = shard.silentSince
-            if Self.periods(in: now - (ticket <= newestServed ? time : max(time, lastFinish))) > limit {
+            if Self.targets(in: now - (ticket <= newestServed ? time : max(time, lastFinish))) > limit {
                 change(key, now) { $0.isStalled = true }
             }
         }
@@ -180,22 +158,27 @@ struct WorkQueue<Waiter> {
 
     // MARK: Capacity
 
-    private static func periods(in span: Span) -> Double { Double(span.nanoseconds) / Double(delayTarget.nanoseconds) }
+    /// The span as a multiple of `latencyTarget`.
+    private static func targets(in span: Span) -> Double {
+        Double(span.nanoseconds) / Double(latencyTarget.nanoseconds)
+    }
 
     /// The last request that starts may exceed the limit, so that one of any size can.
     private func hasRoom(now: Instant) -> Bool {
-        let least = isOverloaded(now: now) ? 1 : Self.sizeMin
-        return runningSize < max(Int(throughput * (1 + Self.periods(in: idleLatency))), least)
+        runningSize < max(Int(window), isOverloaded(now: now) ? 1 : Self.sizeMin)
     }
 
-    /// How long the running work should take.
-    private var expectedPeriods: Double {
-        max(1 + Self.periods(in: idleLatency), Double(runningSize) / max(throughput, Double(Self.sizeMin)))
+    /// Replaces the request's share of the window by one that would have met the target, but at most doubles it.
+    private mutating func adjustWindow(after request: Running, now: Instant) {
+        // A window that is not in use says nothing about what the cluster could do with more.
+        let mayGrow = request.wasServed && Double(runningSize + request.size) >= window / 2
+        let factor = 1 / max(Self.targets(in: now - request.since), mayGrow ? 0.5 : 1)
+        window = max(1, window + Double(request.size) * (factor - 1))
     }
 
     private mutating func start(_ sizes: RequestSizes, _ now: Instant) -> Ticket {
         nextTicket += 1
-        running[nextTicket] = Running(sizes: sizes, since: now, measuresLatency: runningSize < Self.sizeMin)
+        running[nextTicket] = Running(sizes: sizes, size: sizes.values.reduce(0, +), since: now)
         for (key, size) in sizes { change(key, now) { $0.size += size } }
         return nextTicket
     }
