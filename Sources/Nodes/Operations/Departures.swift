@@ -15,7 +15,6 @@ struct Departures {
     /// The log's terms, each with its last index, in ascending order.
     private(set) var terms: [(term: Term, through: LogIndex)] = []
 
-    private var parked: Set<UInt64> = []
     private var quarantined: Set<[UInt8]> = []
     private var version: UInt32 = 1
 
@@ -28,23 +27,19 @@ struct Departures {
         while let entry = try log.next(from: source) {
             if terms.last?.term == entry.term { terms.removeLast() }
             terms.append((entry.term, entry.index))
-            guard var record = entry.wholeRecord else {
+            guard let record = entry.wholeRecord else {
                 work.follow(entry)
                 continue
             }
             let first = work.next
-            let actions = try record.actionList()
-            follow(actions, version: record.details?.version ?? 1)
-            // `SentMessages` does not list parked items, so it must not learn that they are parked.
-            let hasParked = actions.contains { $0.parkedNumber != nil }
-            if hasParked { try record.setActions(actions.filter { $0.parkedNumber == nil }) }
-            work.follow(hasParked ? entry.with(payload: record.encoded()) : entry)
+            follow(try record.actionList(), version: record.details?.version ?? 1)
+            work.follow(entry)
             guard sharding.newHome(of: record.entity, from: shard.number) != nil else { continue }
             try add(record, of: shard.kind)
             workNumbers.insert(integersIn: Int(clamping: first)..<Int(clamping: max(first, work.next)))
         }
         for item in work.pending where entities[Array(item.entity.utf8)] != nil {
-            guard case .timer = item.order, !parked.contains(item.id) else {
+            guard case .timer = item.order, item.parked == nil else {
                 throw OperationFailure.cannotMove(
                     Array(item.entity.utf8), of: shard.kind,
                     because: "it has an unfinished message or effect, or a parked timer",
@@ -65,8 +60,6 @@ struct Departures {
         if newest > version { (version, quarantined) = (newest, []) }
         for action in actions {
             switch action {
-            case .park(let item): parked.insert(item.work)
-            case .retry(let number): parked.remove(number)
             case .quarantine(let id): quarantined.insert(Array(id.utf8))
             case .release(let id): quarantined.remove(Array(id.utf8))
             default: break
@@ -102,8 +95,4 @@ extension EntryRecord {
     mutating func setActions(_ actions: [Action]) throws {
         details?.actions = actions.isEmpty ? [] : try Action.json(of: actions)
     }
-}
-
-extension Action {
-    fileprivate var parkedNumber: UInt64? { if case .park(let item) = self { item.work } else { nil } }
 }
