@@ -1,4 +1,7 @@
 import Holdfast
+import InMemoryLogging
+import Logging
+import Synchronization
 import TestSupport
 import Testing
 
@@ -12,7 +15,7 @@ import Testing
         static let hasTags = true
         static let commands: Commands<Self> = ["award": Award.self]
 
-        enum Event: Codable, Sendable { case awarded, opened, closedAndPaid }
+        enum Event: Codable, Sendable { case awarded, opened, closedAndPaid, paid }
         func apply(_: Event) {}
 
         struct Award: Command {
@@ -33,7 +36,7 @@ import Testing
             "grant": Award.self, "award": Award.self, "fine": Fine.self, "record": Record.self,
         ]
 
-        enum Event: Codable, Sendable { case granted, opened, closed, paid }
+        enum Event: Codable, Sendable { case granted, opened, closed, paid, refunded }
         func apply(_: Event) {}
 
         struct Award: Command {
@@ -142,6 +145,32 @@ import Testing
             }
             #expect(seen == expected)
             #expect(try await new.changes(types: ["granted"]).first { _ in true }?.revision == 3)
+        }
+    }
+
+    @Test func `an older service leaves an added event to the newer one, whose filter may have it`() async throws {
+        try await run { old, new in
+            try await new["a"].send(New.Record(events: [.opened, .paid, .opened, .refunded, .opened]))
+            let log = InMemoryLogHandler()
+            let seen = Mutex<[UInt64]>([])
+            let older = ConsumerService(old.changes(as: "c", types: ["opened"]), logger: Logger(label: "") { _ in log })
+            {
+                change in seen.withLock { $0.append(change.revision) }
+            }
+            var task = Task { try await older.run() }
+            try await wait("the older service's end") { !log.entries.isEmpty || seen.withLock { $0.contains(5) } }
+            task.cancel()
+            _ = await task.result
+            #expect(seen.withLock { Set($0) } == [1, 3])
+
+            let newer = ConsumerService(new.changes(as: "c", types: ["opened", "refunded"])) { change in
+                seen.withLock { $0.append(change.revision) }
+            }
+            task = Task { try await newer.run() }
+            try await wait("the last change") { seen.withLock { $0.contains(5) } }
+            task.cancel()
+            _ = await task.result
+            #expect(seen.withLock { Set($0) } == [1, 3, 4, 5])
         }
     }
 

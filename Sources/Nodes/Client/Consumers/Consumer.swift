@@ -102,8 +102,10 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
         return try await retrying { try await table.join(name, feed: E.kind, from: start, isExclusive: !isShared) }
     }
 
-    func changes(of membership: ConsumerMembership) async throws -> AssignedChanges<E> {
-        AssignedChanges(membership, try await retrying { try await entities.questions() }, wanted)
+    /// - Parameter readsAll: see `WantedEvents`.
+    func changes(of membership: ConsumerMembership, readsAll: Bool = false) async throws -> AssignedChanges<E> {
+        let questions = try await retrying { try await entities.questions() }
+        return AssignedChanges(membership, questions, WantedEvents(wanted.given, readsAll: readsAll))
     }
 
     /// Returns when no reader of `open` has the name, or when that has acknowledged nothing for `silence`. Such a

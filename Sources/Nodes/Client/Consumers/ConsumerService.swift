@@ -17,6 +17,9 @@ public import ServiceLifecycle
 /// feed fails, the service logs the error, gives up the name, and tries again after a pause. It never skips a change.
 /// A graceful shutdown cancels the handler.
 ///
+/// The service stops at a newer version's event that its code cannot decode, even if `types` does not name it, because
+/// the newer code may have added it to `types`. It therefore receives all events of the kind, and filters them itself.
+///
 /// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
 /// effect once, even if another version of the handler gets the change again.
 public struct ConsumerService<E: Entity>: Service {
@@ -77,7 +80,7 @@ public struct ConsumerService<E: Entity>: Service {
     private func read(onProgress: () -> Void) async throws {
         let membership = try await consumer.makeMembership()
         do {
-            var changes = try await consumer.changes(of: membership)
+            var changes = try await consumer.changes(of: membership, readsAll: true)
             while let change = try await changes.next() {
                 do { try await handler(change) } catch { throw HandlerError(change: change, cause: error) }
                 if let position = change.position { try await retrying { try await membership.acknowledge(position) } }

@@ -180,15 +180,22 @@ package struct WantedEvents<E: Entity>: Sendable {
     let stored: [String]
     /// Nil if the answer needs no filter.
     private let names: Set<String>?
-    private let given: [String]
+    let given: [String]
+    let readsAll: Bool
 
-    package init(_ names: [String]) {
+    /// - Parameter readsAll: whether to request all events, and to stop at a newer one that this program cannot decode,
+    ///   even if its name is not wanted.
+    package init(_ names: [String], readsAll: Bool = false) {
         given = names
+        self.readsAll = readsAll
         let wanted = Set(names)
         let all = wanted.isEmpty ? [] : E.upcasts.stored(as: wanted)
         // The name of erasures alone selects all events.
         let version = wanted.isSubset(of: [FeedEvent.erased]) ? [] : [EventSelection.type(forReaderOf: E.version)]
-        if all == wanted {
+        if readsAll {
+            stored = []
+            self.names = version.isEmpty ? nil : wanted
+        } else if all == wanted {
             stored = names + version
             self.names = nil
         } else {
@@ -267,6 +274,7 @@ extension Change {
             guard read.version < E.version || wanted.mayHaveOthers else {
                 return emit(try coder.decode(event: read.event, of: item.newerForm))
             }
+            if wanted.readsAll, read.version > E.version { _ = try coder.decode(event: read.event, of: item.newerForm) }
             for event in try E.upcasts.upcast(read.event, of: read.version) where wanted.contains(event) {
                 emit(try coder.decode(event: event, of: item.newerForm))
             }
