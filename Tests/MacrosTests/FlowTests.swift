@@ -21,8 +21,10 @@ import Testing
             .after(.seconds(900), as: "reminder", send: Note(text: "reminded"))
     }
 
-    @OwnCommand func paid(context: Context) -> Decision<Event, Done> {
-        let balance = context.reply(to: Account.Withdraw.self) ?? 0
+    struct NoReply: Error, Codable {}
+
+    @OwnCommand func paid(context: Context) throws(NoReply) -> Decision<Event, Done> {
+        guard let balance = context.reply(to: Account.Withdraw.self) else { throw NoReply() }
         return Decision(.noted("paid, \(balance) left"))
             .perform(SendReceipt(), done: Note(text: "sent"), failed: Declined())
     }

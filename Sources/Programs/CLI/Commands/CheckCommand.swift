@@ -100,8 +100,8 @@ extension WorkReview.Finding {
     fileprivate var line: String {
         Printable.text(
             "\(kind): the command or effect “\(name)” (\(count) pending) cannot be "
-                + "read and would be stuck, for example for \(entity): \(reason). Keep the old type until none is "
-                + "pending"
+                + "read and would be stuck, for example for \(entity): \(reason). Keep its name, and make new "
+                + "fields optional, until none is pending"
         )
     }
 }
