@@ -158,12 +158,17 @@ private struct Model {
         #expect(sizes.allSatisfy { $0 == 130 }, "\(sizes)")
     }
 
-    @Test func `a slow disk or network does not limit the rate`() {
-        var model = Model(capacity: 10_000)
-        model.latency = 400
-        model.run(seconds: 1, load: 0.01)
-        model.run(seconds: 8, load: 0.5, timeout: 10_000)
-        #expect(model.run(seconds: 4, load: 0.5, timeout: 10_000) > 0.4 && model.refused == 0)
+    @Test(arguments: [3, 100], [Int64(400), 700, 1_000])
+    func `a slow disk or network does not limit the rate, nor loosen the limit afterwards`(size: Int, latency: Int64) {
+        var model = Model(capacity: 2_000)
+        model.run(seconds: 2, load: 0.3, size: size)
+        model.latency = latency
+        model.run(seconds: 10, load: 0.3, size: size)
+        let refused = model.refused
+        #expect(model.run(seconds: 6, load: 0.3, size: size) > 0.24 && model.refused == refused)
+        model.latency = 5
+        model.run(seconds: 2, load: 0.3, size: size)
+        #expect(model.run(seconds: 6, load: 3, size: size, timeout: 1_000) > 0.7)
     }
 
     @Test func `requests for a shard that does not respond make room for others`() {

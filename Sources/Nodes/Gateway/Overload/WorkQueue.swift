@@ -7,8 +7,12 @@ typealias RequestSizes = [ShardKey: Int]
 /// Decides when batches and atomic requests start, and which ones are refused, by how long they would wait.
 ///
 /// Work that has started can hardly be stopped, because it is on its way to other nodes. So the work that *runs* is
-/// limited to a *window*, which grows while requests take less than `latencyTarget`, and shrinks while they take more.
-/// The rest *waits* here, where it costs nothing and can be dropped. Sizes are numbers of commands and queries.
+/// limited to a *window*, which grows while requests take less than a *target*, and shrinks while they take more. The
+/// rest *waits* here, where it costs nothing and can be dropped. Sizes are numbers of commands and queries.
+///
+/// A slow disk or network delays a request however little runs, and a small window would only lower the rate. So the
+/// target rises if even the smallest window misses it. It falls again when requests become faster, or when a larger
+/// window makes them miss the new target too, which shows that the load is the cause.
 ///
 /// A burst and an overload begin in the same way, and the node does not know its callers' timeouts. So it assumes a
 /// burst, and lets requests wait in the order of arrival for most of its own timeout, until there is evidence to the
@@ -25,7 +29,7 @@ typealias RequestSizes = [ShardKey: Int]
 struct WorkQueue<Waiter> {
     typealias Ticket = UInt64
 
-    /// How long a request should run. If commits take longer even without load, the window stays at its minimum.
+    /// How long a request should run, unless it takes longer even without load.
     static var latencyTarget: Span { .milliseconds(500) }
     /// How long a request may wait if it arrives during an overload.
     static var delayMax: Span { latencyTarget / 2 }
@@ -34,6 +38,9 @@ struct WorkQueue<Waiter> {
     /// So much may run however small the window is, as it closes in a failover. That does not hold during an overload,
     /// when a very slow node would need longer for it than its callers wait.
     static var sizeMin: Int { 128 }
+
+    /// The highest target. It covers a commit on a disk that is almost slow enough to count as stalled.
+    private static var targetMax: Double { 4 }
 
     private struct Waiting {
         var waiter: Waiter
@@ -48,6 +55,8 @@ struct WorkQueue<Waiter> {
         var sizes: RequestSizes
         var size: Int
         var since: Instant
+        /// Whether the window could not have been smaller when it started.
+        var hadSmallestWindow: Bool
         /// Whether all parts that have finished were served.
         var wasServed = true
     }
@@ -72,6 +81,8 @@ struct WorkQueue<Waiter> {
     private var nextTicket: Ticket = 0
     private var overloadedUntil = Instant.zero
     private var window = Double(Self.sizeMin)
+    /// As a multiple of `latencyTarget`, from 1 to `targetMax`.
+    private var target = 1.0
     private var lastFinish = Instant.zero
     /// The newest request that has been served.
     private var newestServed: Ticket = 0
@@ -138,7 +149,7 @@ struct WorkQueue<Waiter> {
         // A shard is stalled if it is silent for twice as long as expected, and either another has overtaken it or
         // nothing finishes. Otherwise it waits for CPU time, and starting more would make that worse. During an
         // overload that is more likely.
-        let expected = max(1, Double(runningSize) / max(window, Double(Self.sizeMin)))
+        let expected = target * max(1, Double(runningSize) / max(window, Double(Self.sizeMin)))
         let limit = max(2 * expected, isOverloaded(now: now) ? Self.targets(in: Self.overloadMemory) : 0)
         for (key, shard) in shards where !shard.isStalled {
             let (time, ticket) = shard.silentSince
@@ -164,21 +175,33 @@ struct WorkQueue<Waiter> {
     }
 
     /// The last request that starts may exceed the limit, so that one of any size can.
-    private func hasRoom(now: Instant) -> Bool {
-        runningSize < max(Int(window), isOverloaded(now: now) ? 1 : Self.sizeMin)
-    }
+    private func hasRoom(now: Instant) -> Bool { runningSize < max(Int(window), smallestWindow(now: now)) }
 
-    /// Replaces the request's share of the window by one that would have met the target, but at most doubles it.
+    private func smallestWindow(now: Instant) -> Int { isOverloaded(now: now) ? 1 : Self.sizeMin }
+
+    /// Adjusts the target, and replaces the request's share of the window by one that would have met it. That at most
+    /// doubles the share.
     private mutating func adjustWindow(after request: Running, now: Instant) {
         // A window that is not in use says nothing about what the cluster could do with more.
         let mayGrow = request.wasServed && Double(runningSize + request.size) >= window / 2
-        let factor = 1 / max(Self.targets(in: now - request.since), mayGrow ? 0.5 : 1)
+        let duration = Self.targets(in: now - request.since)
+        if duration > target, request.hadSmallestWindow, request.wasServed {
+            target = min(duration + 0.5, Self.targetMax)
+        } else {
+            // The target moves halfway to the goal while all running requests finish once.
+            let goal = duration > target ? 1 : min(max(1, 2 * duration), target)
+            target += (goal - target) * Double(request.size) / Double(max(runningSize + request.size, 1)) / 2
+        }
+        // The time by which the target was raised is not due to the load.
+        let factor = 1 / max(duration - (target - 1), mayGrow ? 0.5 : 1)
         window = max(1, window + Double(request.size) * (factor - 1))
     }
 
     private mutating func start(_ sizes: RequestSizes, _ now: Instant) -> Ticket {
         nextTicket += 1
-        running[nextTicket] = Running(sizes: sizes, size: sizes.values.reduce(0, +), since: now)
+        running[nextTicket] = Running(
+            sizes: sizes, size: sizes.values.reduce(0, +), since: now,
+            hadSmallestWindow: Int(window) <= smallestWindow(now: now))
         for (key, size) in sizes { change(key, now) { $0.size += size } }
         return nextTicket
     }
