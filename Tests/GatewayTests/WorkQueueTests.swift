@@ -16,6 +16,8 @@ private struct Model {
     let capacity: Int
     /// The time that a request takes in addition to its CPU time.
     var latency: Int64 = 5
+    /// The duration of a flush. A request waits for the current one and its own, and sometimes for a third.
+    var flush: Int64 = 0
     private(set) var queue = WorkQueue<Caller>(timeout: .seconds(10))
     private(set) var time: Int64 = 0
     private(set) var succeeded = 0
@@ -54,10 +56,10 @@ private struct Model {
 
     private mutating func step() {
         time += 1
-        while let first = running.first, first.end <= time {
+        while let request = running.first, request.end <= time {
             running.removeFirst()
-            queue.finish(first.ticket, wasServed: first.caller.leaves > time, now: now)
-            if first.caller.leaves > time { succeeded += first.caller.size }
+            queue.finish(request.ticket, wasServed: request.caller.leaves > time, now: now)
+            if request.caller.leaves > time { succeeded += request.caller.size }
         }
         if time.isMultiple(of: 50) {
             for caller in queue.review(now: now, isGone: { [time] in $0.leaves <= time }) { refused += caller.size }
@@ -65,7 +67,9 @@ private struct Model {
         while let (caller, ticket) = queue.next(now: now) {
             longestWait = max(longestWait, time - caller.arrived)
             busyUntil = max(busyUntil, Double(time)) + Double(caller.size * 1_000) / Double(capacity)
-            running.append((caller, ticket, Int64(busyUntil) + latency))
+            var end = Int64(busyUntil) + latency
+            if flush > 0 { end = (end / flush + (Int.random(in: 0..<4, using: &generator) == 0 ? 3 : 2)) * flush }
+            running.insert((caller, ticket, end), at: running.lastIndex { $0.end <= end }.map { $0 + 1 } ?? 0)
         }
     }
 }
@@ -158,15 +162,15 @@ private struct Model {
         #expect(sizes.allSatisfy { $0 == 130 }, "\(sizes)")
     }
 
-    @Test(arguments: [3, 100], [Int64(400), 700, 1_000])
-    func `a slow disk or network does not limit the rate, nor loosen the limit afterwards`(size: Int, latency: Int64) {
+    @Test(arguments: [3, 100], [Int64(250), 300, 400, 500])
+    func `a slow disk or network does not limit the rate, nor loosen the limit afterwards`(size: Int, flush: Int64) {
         var model = Model(capacity: 2_000)
         model.run(seconds: 2, load: 0.3, size: size)
-        model.latency = latency
+        model.flush = flush
         model.run(seconds: 10, load: 0.3, size: size)
         let refused = model.refused
         #expect(model.run(seconds: 6, load: 0.3, size: size) > 0.24 && model.refused == refused)
-        model.latency = 5
+        model.flush = 0
         model.run(seconds: 2, load: 0.3, size: size)
         #expect(model.run(seconds: 6, load: 3, size: size, timeout: 1_000) > 0.7)
     }

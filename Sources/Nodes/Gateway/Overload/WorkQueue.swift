@@ -185,11 +185,12 @@ struct WorkQueue<Waiter> {
         // A window that is not in use says nothing about what the cluster could do with more.
         let mayGrow = request.wasServed && Double(runningSize + request.size) >= window / 2
         let duration = Self.targets(in: now - request.since)
-        if duration > target, request.hadSmallestWindow, request.wasServed {
-            target = min(duration + 0.5, Self.targetMax)
+        if duration > 1, request.hadSmallestWindow, request.wasServed {
+            target = min(max(target, duration + 1), Self.targetMax)
         } else {
-            // The target moves halfway to the goal while all running requests finish once.
-            let goal = duration > target ? 1 : min(max(1, 2 * duration), target)
+            // The target moves halfway to the goal while all running requests finish once. A commit takes from one to
+            // three flushes, so only a much faster request shows that the disk has recovered.
+            let goal = duration > target ? 1 : min(max(1, 3 * duration), target)
             target += (goal - target) * Double(request.size) / Double(max(runningSize + request.size, 1)) / 2
         }
         // The time by which the target was raised is not due to the load.
