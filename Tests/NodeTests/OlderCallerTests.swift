@@ -174,6 +174,17 @@ import Testing
         }
     }
 
+    @Test func `a change's position passes the events after it that the reader has skipped`() async throws {
+        try await run { _, new in
+            try await new["a"].send(New.Record(events: [.opened, .paid]))
+            try await new["b"].send(New.Record(events: [.opened]))
+            let wanted = WantedEvents<New>(["opened"], readsAll: true)
+            let first = try await Changes(entities: new, start: .oldest, wanted: wanted).first { _ in true }
+            let position = try #require(first?.position)
+            #expect(try await new.changes(.after(position)).first { _ in true }?.id == "b")
+        }
+    }
+
     @Test func `an effect that its handler cannot decode is not given up`() async throws {
         struct Mail: Effect {
             static let name = "mail"

@@ -17,8 +17,8 @@ public import ServiceLifecycle
 /// feed fails, the service logs the error, gives up the name, and tries again after a pause. It never skips a change.
 /// A graceful shutdown cancels the handler.
 ///
-/// The service stops at a newer version's event that its code cannot decode, even if `types` does not name it, because
-/// the newer code may have added it to `types`. It therefore receives all events of the kind, and filters them itself.
+/// The service stops at an event that its code cannot decode, even if `types` does not name it, because newer code may
+/// have added it to `types`. It therefore receives all events of the kind, and filters them itself.
 ///
 /// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
 /// effect once, even if another version of the handler gets the change again.

@@ -183,7 +183,7 @@ package struct WantedEvents<E: Entity>: Sendable {
     let given: [String]
     let readsAll: Bool
 
-    /// - Parameter readsAll: whether to request all events, and to stop at a newer one that this program cannot decode,
+    /// - Parameter readsAll: whether to request all events, and to stop at one that this program cannot decode,
     ///   even if its name is not wanted.
     package init(_ names: [String], readsAll: Bool = false) {
         given = names
@@ -243,10 +243,10 @@ extension Change {
             do throws(HoldfastEntities.Failure) { try read(item, by: coder, wanted) { changes.append($0) } } catch {
                 return (changes, error)
             }
-            // An event that upcasts have split is processed when its last part is.
-            for part in first..<changes.count {
-                changes[part].progress = (positions, part == changes.count - 1 ? offset + 1 : offset)
-            }
+            for part in first..<changes.count { changes[part].progress = (positions, offset) }
+            // An event is processed when its last part is. One that is skipped counts with the change before it, which
+            // may be of the same entry and could otherwise not be acknowledged.
+            if let last = changes.indices.last { changes[last].progress = (positions, offset + 1) }
         }
         return (changes, nil)
     }
@@ -274,7 +274,9 @@ extension Change {
             guard read.version < E.version || wanted.mayHaveOthers else {
                 return emit(try coder.decode(event: read.event, of: item.newerForm))
             }
-            if wanted.readsAll, read.version > E.version { _ = try coder.decode(event: read.event, of: item.newerForm) }
+            if wanted.readsAll, read.version >= E.version, !wanted.contains(read.event) {
+                _ = try coder.decode(event: read.event, of: item.newerForm)
+            }
             for event in try E.upcasts.upcast(read.event, of: read.version) where wanted.contains(event) {
                 emit(try coder.decode(event: event, of: item.newerForm))
             }
