@@ -348,7 +348,7 @@ package final class WorkAnswer: Sendable {
     private let json: [UInt8]
     /// Nil if the receiver accepted the message, or the handler succeeded.
     fileprivate let refusalMessage: String?
-    /// Why `decide` could not read the answer. Only the thread that decides the follow-up uses it, during that call.
+    /// Why `decide` could not read the reply or refusal. Only the deciding thread uses it, during that call.
     nonisolated(unsafe) private var problem: String?
 
     package init(to order: Action, json: [UInt8] = [], refusalMessage: String? = nil) {

@@ -62,10 +62,10 @@ struct RecordedResponses {
                     }
                     throw EntityFlaw(
                         .schema,
-                        "earlier code can answer the command “\(name)” of “\(E.kind)” with the \(part) \(example), and "
-                            + "this code cannot read that: \(problem). A follow-up, or a retry under an idempotency "
-                            + "key, would be stuck or lose a field. Keep the old fields readable, and make new ones "
-                            + "optional; once nothing reads such a \(part), delete “\(name)” from “responses” in "
+                        "earlier code can respond to the command “\(name)” of “\(E.kind)” with the \(part) "
+                            + "\(example), and this code cannot read that: \(problem). A follow-up, or a retry under an "
+                            + "idempotency key, would be stuck or lose a field. Keep the old fields readable, and make "
+                            + "new ones optional; once nothing reads such a \(part), delete “\(name)” from “responses” in "
                             + "\(path), and record it again")
                 }
             }
