@@ -12,6 +12,26 @@ import Testing
 
 /// Archivers that stop or meet, stores that lose objects, and clusters that lose entries.
 @Suite(.queued, .endsIfHung) struct ArchiveFaultTests {
+    /// On a busy or distant cluster, the time of a round is that of its longest chain of requests.
+    @Test func `the first copy does not wait for each shard in turn`() async throws {
+        try await ArchivedNode.run { test in
+            let shards = 40
+            _ = try await test.node.entities(Counter.self, shards: shards)
+            try await test.add()
+            let longestChain = Mutex(0)
+            let distant = WatchedCluster(node: test.node) { [node = test.node] request in
+                let before = longestChain.withLock { $0 }
+                try? await Task.sleep(for: .milliseconds(20))
+                let response = await node.perform(request, timeout: hangLimit)
+                longestChain.withLock { $0 = max($0, before + 1) }
+                return response
+            }
+            #expect(try await test.archiver(of: distant).round().problem == nil)
+            #expect(longestChain.withLock { $0 } < 2 * shards)
+            #expect(try await test.restored() == [1])
+        }
+    }
+
     /// Also a full store, and a put whose answer is lost.
     @Test func `an archiver that is killed at any step leaves an archive that the next one continues`() async throws {
         try await ArchivedNode.run(retaining: 20) { test in

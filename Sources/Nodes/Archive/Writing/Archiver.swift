@@ -433,14 +433,20 @@ package actor Archiver {
             moment.ends[.directory] = directory
             batch.hasBlanks = false
             for shard in logs.status.shards { batch.include(shard) }
-            for shard in logs.status.shards {
-                let last = shard.group == .directory ? directory : targets[shard.group]?.index
-                if last == nil || moment.ends[shard.group] == nil { problem = "\(shard.shard) has no owner" }
-                do {
-                    while let last, try await batch.extend(shard, through: last, from: &logs) {
-                        if batch.bytes >= settings.pieceBytes { try await put(&batch, at: time, to: archive, &head) }
-                    }
-                } catch let failure as Failure { problem = failure.message }
+            var lasts = targets.mapValues(\.index)
+            lasts[.directory] = directory
+            for set in logs.logSets {
+                await logs.readAhead(set, batch.ranges(of: set, through: lasts))
+                for shard in set {
+                    let last = lasts[shard.group]
+                    if last == nil || moment.ends[shard.group] == nil { problem = "\(shard.shard) has no owner" }
+                    do {
+                        while let last, try await batch.extend(shard, through: last, from: &logs) {
+                            guard batch.bytes >= settings.pieceBytes else { continue }
+                            try await put(&batch, at: time, to: archive, &head)
+                        }
+                    } catch let failure as Failure { problem = failure.message }
+                }
             }
             // An erasure after the targets may have overwritten entries. The round must include it, or a restore
             // would have a part of that entity's history.
@@ -536,6 +542,15 @@ private struct RoundBatch {
     mutating func include(_ shard: ClusterStatus.ShardState) {
         guard runs[shard.group] == nil else { return }
         runs[shard.group] = Run(shard.group, name: shard.shard, after: starts[shard.group] ?? LogPlace())
+    }
+
+    /// The entries that remain to be read of these logs.
+    func ranges(of set: [ClusterStatus.ShardState], through lasts: [GroupID: LogIndex])
+        -> [GroupID: (after: LogPlace, through: LogIndex)]
+    {
+        set.reduce(into: [:]) { ranges, shard in
+            if let run = runs[shard.group], let last = lasts[shard.group] { ranges[shard.group] = (run.end, last) }
+        }
     }
 
     /// - Returns: false if the log was read up to `last` already.

@@ -3,6 +3,7 @@ import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastRaft
 import HoldfastShards
 
 /// The newest history cannot be continued.
@@ -21,9 +22,13 @@ struct ClusterLogs {
     private let cluster: any ClusterAccess
     private(set) var status: ClusterStatus
     var replicas: ReplicaLogs
+    /// The pages of `readAhead` that `extend` has not taken yet.
+    private var pagesAhead: [GroupID: (after: LogPlace, entries: [Entry])] = [:]
 
     private static let timeLimit = Duration.seconds(2)
     private static let questionsAtOnce = 256
+    /// Each of them may send a whole page, which waits in memory until its turn.
+    private static let logsAtOnce = 16
 
     init(of cluster: any ClusterAccess) async throws(Failure) {
         self.cluster = cluster
@@ -65,6 +70,50 @@ struct ClusterLogs {
         return max(end.committed, known.index)
     }
 
+    /// The directory and the shards, in sets whose replicas are asked together. On a busy or distant cluster, asking for
+    /// one log after the other would take longer than an archive may be behind.
+    var logSets: [[ClusterStatus.ShardState]] {
+        stride(from: 0, to: status.shards.count, by: Self.logsAtOnce).map {
+            Array(status.shards[$0...].prefix(Self.logsAtOnce))
+        }
+    }
+
+    /// Reads the next page of several logs together. If one fails, `extend` asks for it alone, and reports the reason.
+    /// - Parameter ranges: the entries that are wanted of each log.
+    mutating func readAhead(
+        _ set: [ClusterStatus.ShardState], _ ranges: [GroupID: (after: LogPlace, through: LogIndex)]
+    ) async {
+        pagesAhead = await together(set) { shard, replicas in
+            guard let (place, last) = ranges[shard.group], place.index < last else { return nil }
+            let nodes = replicas.nodes(of: shard)
+            return try? (place, await replicas.page(of: shard.group, after: place, through: last, from: nodes))
+        }
+    }
+
+    /// For each of these logs, a node that has it from its first entry on, if one responds.
+    func completeReplicas(_ set: [ClusterStatus.ShardState]) async -> [GroupID: NodeID] {
+        await together(set) { shard, replicas in
+            await replicas.longestReplicas(of: shard).first { $0.first == LogIndex(1) }?.node
+        }
+    }
+
+    private func together<Value: Sendable>(
+        _ set: [ClusterStatus.ShardState],
+        _ ask: @escaping @Sendable (ClusterStatus.ShardState, inout ReplicaLogs) async -> Value?
+    ) async -> [GroupID: Value] {
+        await withTaskGroup(of: (GroupID, Value?).self) { [replicas] tasks in
+            for shard in set {
+                tasks.addTask {
+                    var replicas = replicas
+                    return (shard.group, await ask(shard, &replicas))
+                }
+            }
+            var values: [GroupID: Value] = [:]
+            for await (group, value) in tasks { values[group] = value }
+            return values
+        }
+    }
+
     /// Appends the next page of entries to a run.
     /// - Parameter source: the only node to ask; nil for any.
     /// - Throws: `BrokenHistory`, or a `Failure` if no replica sends them in time.
@@ -73,7 +122,12 @@ struct ClusterLogs {
     ) async throws {
         let (end, nodes) = (run.end, source.map { [$0] } ?? replicas.nodes(of: shard))
         do {
-            let page = try await replicas.page(of: shard.group, after: end, through: last, from: nodes)
+            let page =
+                if let ahead = pagesAhead.removeValue(forKey: shard.group), ahead.after == end {
+                    ahead.entries
+                } else {
+                    try await replicas.page(of: shard.group, after: end, through: last, from: nodes)
+                }
             guard page.allSatisfy({ run.append($0) }) else { throw ReplicaLogs.Gap.differs }
         } catch let gap as ReplicaLogs.Gap {
             let reason = gap.reason(at: end.index.next, of: shard.shard)

@@ -96,9 +96,17 @@ extension Archiver {
             name: SnapshotName(
                 history: head.history, id: id, round: head.round, from: .zero, parts: 0))
         var piece = Piece()
+        // A new history reads nothing of a log that is complete. Other logs choose their node when their turn comes.
+        var complete: [GroupID: NodeID] = [:]
+        for set in logs.logSets where head.ends.isEmpty {
+            complete.merge(await logs.completeReplicas(set)) { $1 }
+        }
         do {
             for shard in logs.status.shards {
-                let (node, first) = try await logs.longestReplica(of: shard)
+                let (node, first) =
+                    if let node = complete[shard.group] { (node, LogIndex(1)) } else {
+                        try await logs.longestReplica(of: shard)
+                    }
                 var run = Run(shard.group, name: shard.shard, after: LogPlace())
                 // The entries come from the same node, and later: only there are those blank that it has erased.
                 if first > LogIndex(1) { run = try await start(of: shard, on: node, logs, in: &copy.name, to: archive) }
