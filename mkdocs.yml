@@ -76,7 +76,6 @@ nav:
           - Sources/API/Holdfast/Holdfast.docc/DaysAndClocks.md
           - Sources/API/Holdfast/Holdfast.docc/ActingTogether.md
           - docs/guides/change-an-entity.md
-          - Sources/API/Holdfast/Holdfast.docc/ChangingAnEntity.md
           - docs/guides/stored-json.md
           - docs/guides/read-models.md
           - docs/guides/own-routes.md

@@ -11,7 +11,7 @@ import Testing
 @testable import Bank
 
 extension EndToEnd {
-    /// The tests that the tutorial's chapter on changing an entity shows.
+    /// The tests that the guide to changing an entity shows.
     @Suite(.crashTestMinimum(faults: 6, commands: 50)) struct ChangedAccountTests {
         @Test func `what is stored keeps its form, or has a new version`() throws {
             try EntityTester<BankAccount>.checkSchema()
