@@ -201,7 +201,7 @@ import Testing
                 guard case .shard(let question) = request, question.shard == silent else { return nil }
                 return .document([])
             }
-            #expect(try await test.archiver(of: cluster).round().problem == "wallet/\(silent) has no owner")
+            #expect(try await test.archiver(of: cluster).round().problem == "wallet/\(silent) has no leader")
             #expect(try await test.hasFetched(3))
             let notes = try await test.archive.writeJournal(in: test.folder + "/draft").notes
             #expect(notes.count == 1 && notes[0].hasPrefix("Left out: 2 later entries"))

@@ -32,7 +32,7 @@ import Testing
     @Test func `a silent node shows in the summary before it counts as a problem`() throws {
         var report = try report("[]")
         report.problems = []
-        #expect(report.summary.contains("settled      no: node 2 does not answer"))
+        #expect(report.summary.contains("settled      no: node 2 does not respond"))
         #expect(report.summary.contains("problems     none yet, but a node is silent"))
     }
 
@@ -46,12 +46,12 @@ import Testing
             """)
         #expect(
             report.shardTable.lines == [
-                "SHARD      OWNER  REPLICAS  COMMIT  TERM  BEHIND",
-                "directory      1  1 (2)          5     1",
-                "counter/0      1  1 -2 +3        9     3  node 3 by 12, node 10 by 1",
-                "counter/1   none  1              ?     ?",
+                "SHARD      LEADER  REPLICAS  COMMIT  TERM  BEHIND",
+                "directory       1  1 (2)          5     1",
+                "counter/0       1  1 -2 +3        9     3  node 3 by 12, node 10 by 1",
+                "counter/1    none  1              ?     ?",
             ])
-        #expect(report.summary.contains("shards       2, 1 with an owner"))
+        #expect(report.summary.contains("shards       2, 1 with a leader"))
         #expect(!report.settled)
     }
 
@@ -61,7 +61,7 @@ import Testing
             [{"shard": "counter/0", "group": 1, "owner": 1, "voters": [1], "learners": [], "wanted": [1], "copies": 1, "behind": []}]
             """
         ).summary
-        #expect(summary.contains("settled      no: node 2 does not answer"))
+        #expect(summary.contains("settled      no: node 2 does not respond"))
         #expect(summary.contains { $0.hasPrefix("copies       only 1") })
     }
 
@@ -70,7 +70,7 @@ import Testing
         #expect(report.summary.contains("members      2, 1 up"))
         #expect(
             report.problemLines == [
-                "", "node-unreachable", "  node 2 (node-2) at 127.0.0.1:7401 does not answer node 1",
+                "", "node-unreachable", "  node 2 (node-2) at 127.0.0.1:7401 does not respond to node 1",
                 "  " + ProblemType.nodeUnreachable.advice,
             ])
     }
@@ -78,9 +78,9 @@ import Testing
     @Test func `an unreachable member is shown as silent`() throws {
         #expect(
             try report("[]").memberTable.lines == [
-                "NODE  NAME    ADDRESS         STATUS      OWNS  REPLICAS",
-                "   1  node-1  127.0.0.1:7400  up             1         1",
-                "   2  node-2  127.0.0.1:7401  up, silent     0         1",
+                "NODE  NAME    ADDRESS         STATUS      LEADS  REPLICAS",
+                "   1  node-1  127.0.0.1:7400  up              1         1",
+                "   2  node-2  127.0.0.1:7401  up, silent      0         1",
             ])
     }
 }

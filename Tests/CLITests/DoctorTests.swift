@@ -211,7 +211,7 @@ import Testing
         }
         #expect(problems(two) == [.shards, .members, .members])
         #expect(text(two).contains("counter/0 has no majority") && text(two).contains("cannot reach nodes 2 and 3"))
-        #expect(try text(cluster { $0.shards[1].owner = nil }).contains("counter/0 has no owner"))
+        #expect(try text(cluster { $0.shards[1].owner = nil }).contains("counter/0 has no leader"))
     }
 
     @Test func `the node with a wrong clock is named; with two nodes, only the difference is reported`() throws {

@@ -103,7 +103,7 @@ import Testing
             (#""s3-path-style": true"#, "without the setting `archive`"),
             (#""archive": "a", "archive-erase-within": "soon""#, "with a unit"),
             (#""archive": "a", "archive-prune": true"#, "needs its reach"),
-            (#""archive": "a", "s3-region": "r""#, "is a folder"),
+            (#""archive": "a", "s3-region": "r""#, "is a directory"),
         ] {
             await refuses(word) { try await settings(#"{"data": "d", \#(members)}"#).check() }
         }

@@ -133,7 +133,7 @@ import Testing
         #expect(intervals.count <= Timeline.intervalsMax && intervals.map(\.answered).reduce(0, +) == 5_000)
         #expect(intervals[0].median == 1_024 && intervals[0].slowest == 1_030)
         #expect(report.longestGapMilliseconds == 18_000)
-        #expect(report.reservations == ["no HTTP request was answered in the last 18 s"])
+        #expect(report.reservations == ["no HTTP request was completed in the last 18 s"])
     }
 
     @Test func `the page has the longest gap, and shows the user's text as text`() {

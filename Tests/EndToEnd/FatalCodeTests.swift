@@ -22,7 +22,7 @@ extension EndToEnd {
                 // doing.
                 #expect(await waitUntil(within: hangLimit) { crashed(nodes).count == 1 })
                 let log = crashed(nodes).first?.endOfLog(lines: 400) ?? ""
-                #expect(log.contains("it was answering a query: fragile/cup ratio"), "\(log)")
+                #expect(log.contains("it was running a query: fragile/cup ratio"), "\(log)")
                 #expect(!log.contains("Backtracing from"), "\(log)")
                 // Other clients call every node, without knowing of the crash.
                 for node in nodes where node.process.exit == nil {
@@ -40,7 +40,7 @@ extension EndToEnd {
                 // After its restart the process knows which call crashed, and the entity continues to work.
                 let gone = try #require(crashed(nodes).first)
                 let back = try await stage.start(gone.launch)
-                #expect(back.endOfLog(lines: 400).contains("ended while it answered a query"))
+                #expect(back.endOfLog(lines: 400).contains("ended while it ran a query"))
                 for consistency in [ReadConsistency.linearizable, .local] {
                     let other = try await Cluster.connect(to: [back.address])
                     let again = await self.failure {
@@ -74,7 +74,7 @@ extension EndToEnd {
                 #expect(failure?.code == .fatal, "\(String(describing: failure))")
                 #expect(await waitUntil(within: hangLimit) { crashed(nodes).count == 1 })
                 #expect(
-                    crashed(nodes).first?.endOfLog(lines: 400).contains("it was answering a query: fragile/cup search")
+                    crashed(nodes).first?.endOfLog(lines: 400).contains("it was running a query: fragile/cup search")
                         ?? false)
                 #expect(try await cup.ask(Fragile.Sum()) == 1)
                 #expect(crashed(nodes).count == 1, "a second process has ended of one query")

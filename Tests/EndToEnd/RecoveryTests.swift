@@ -68,11 +68,11 @@ extension EndToEnd {
                     await kill([nodes[0]])
                     return Set(early + (await counters.incrementAll()))
                 }
-                try await stage.expect(recover + ["1"], at: nodes[1], 65, "counter/0: voters 1 2 3; answering 2 3")
+                try await stage.expect(recover + ["1"], at: nodes[1], 65, "counter/0: voters 1 2 3; responding 2 3")
                 await kill([nodes[1], nodes[2]])
 
                 var first = try await stage.listen(nodes[0])
-                try await stage.expect(recover + ["2"], at: first, 65, "no answer from node 3")
+                try await stage.expect(recover + ["2"], at: first, 65, "no response from node 3")
                 let report = try await stage.recover(["node2", "3"], at: first)
                 #expect(try await stage.recover(["2", "3", "--yes"], at: first) == report)
                 #expect(try await stage.recover(["2", "3", "--yes"], at: first) == report, "done before")

@@ -67,8 +67,8 @@ extension EndToEnd {
                 nodes[idle - 1].kill()
                 _ = await nodes[idle - 1].waitForExit()
                 let wait = try await stage.runToTimeout(
-                    ["cluster", "wait", "3", "--settled"], at: other, saying: "node \(idle) does not answer")
-                #expect(wait.exit == .code(69) && wait.errors.contains("node \(idle) does not answer"), "\(wait)")
+                    ["cluster", "wait", "3", "--settled"], at: other, saying: "node \(idle) does not respond")
+                #expect(wait.exit == .code(69) && wait.errors.contains("node \(idle) does not respond"), "\(wait)")
                 let move = try await stage.runToTimeout(
                     ["cluster", "move", "counter/0", "\(idle)"], at: other, saying: "The move continues")
                 #expect(move.exit == .code(75) && move.errors.contains("The move continues"), "\(move)")

@@ -40,7 +40,7 @@ import Testing
         cluster.kill(3)
         try cluster.pass(.seconds(2))
         let found = try #require(status(cluster))
-        #expect(found.unsettledReason == "node 3 does not answer")
+        #expect(found.unsettledReason == "node 3 does not respond")
         #expect(found.isSettled, "every shard has an owner and its replicas")
     }
 }

@@ -90,7 +90,7 @@ import Testing
     @Test func `an answer that is not the recorded one is noticed`() {
         #expect(
             finding([record("k1", 1, by: 3, reply: 3)], [increment("k1", by: 3, 1...2, reply(1, 4))]).contains(
-                "was answered 4"))
+                "got the reply 4"))
         #expect(
             finding([record("k1", 1, by: 3, reply: 3)], [increment("k1", by: 3, 1...2, reply(2, 3))]).contains(
                 "at revision 2"))
@@ -211,7 +211,7 @@ import Testing
         late.outcome = newReply(1, 3)
         #expect(mixed(records, [first, balance(3...4, 1, 3), late, second]) == "")
         #expect(
-            mixed(records, [first, second, balance(7...8, 2, 7)]).contains("was answered 7 at revision 2; it is [7]"))
+            mixed(records, [first, second, balance(7...8, 2, 7)]).contains("got the reply 7 at revision 2; it is [7]"))
         #expect(
             mixed([newRecord("k1", 1, by: 4, reply: 4)], [increment("k1", by: 3, 1...2, .unknown)]).contains(
                 "it decides"))
@@ -220,7 +220,7 @@ import Testing
     @Test func `lost commands and wrong or inconsistent answers of older code are noticed`() {
         let (records, first) = ([record("k1", 1, by: 3, reply: 3)], increment("k1", by: 3, 1...2, reply(1, 3)))
         #expect(mixed(records, [first, increment("k2", by: 3, 1...2, reply(1, 6))]).contains("is lost"))
-        #expect(mixed(records, [increment("k1", by: 3, 1...2, reply(1, 4))]).contains("was answered 4"))
+        #expect(mixed(records, [increment("k1", by: 3, 1...2, reply(1, 4))]).contains("got the reply 4"))
         #expect(
             mixed(records, [first, balance(3...4, 1, 3), balance(3...4, 1, 4)]).contains(
                 "got both 4 and 3 at revision 1"))

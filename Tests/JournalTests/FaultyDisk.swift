@@ -133,7 +133,7 @@ final class FaultyDisk: FileSystem, @unchecked Sendable {
     func makeFolder(_ path: String) throws(JournalError) { try LocalFileSystem().makeFolder(path) }
 
     func flushFolder(_ path: String) throws(JournalError) {
-        guard faulty_disk_sync_folder(disk) else { throw .failed(path, "fsync of the folder: it was to fail") }
+        guard faulty_disk_sync_folder(disk) else { throw .failed(path, "fsync of the directory: it was to fail") }
     }
 
     func rename(_ from: String, to: String) throws(JournalError) {

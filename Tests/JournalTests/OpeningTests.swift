@@ -237,7 +237,7 @@ import Testing
         let error = journalError { _ = try JournalFile.open(directory: folder.path + "/plain/data") }
         #expect(error?.code == .cannotWrite)
         #expect(
-            error?.message.contains("plain cannot be written: it is a file and not a folder") == true,
+            error?.message.contains("plain cannot be written: it is a file and not a directory") == true,
             "\(String(describing: error))")
     }
 

@@ -96,7 +96,7 @@ import Testing
         let history = [operation(1, 0, 1, 1), operation(1, 2, 3, 2), operation(nil, 4_000, 5_000, 1)]
         guard case .violated(let violation) = check.judge(history) else { return #expect(Bool(false), "not found") }
         #expect(Set(violation.operations) == [history[1], history[2]])
-        #expect(violation.description.contains("read of c by caller 0 from 0.004 to 0.005 ms: answered 1"))
+        #expect(violation.description.contains("read of c by caller 0 from 0.004 to 0.005 ms: returned 1"))
     }
 
     @Test(arguments: [UInt64(1), 2, 3])

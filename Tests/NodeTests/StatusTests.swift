@@ -91,7 +91,7 @@ struct StatusTests {
         #expect(watch.judge(status, askedAfter: .seconds(3)) == 1)
         status.shards[0].voters.append(lost.id)
         #expect(watch.judge(status, askedAfter: .seconds(4)) == nil)
-        #expect(watch.reason == "node 2 does not answer")
+        #expect(watch.reason == "node 2 does not respond")
     }
 
     @Test func `an older coordinator must show the same owners for three seconds`() throws {

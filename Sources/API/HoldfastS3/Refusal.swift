@@ -23,7 +23,7 @@ struct Refusal: Error {
 
     /// - Parameter action: such as `write s3://BUCKET/KEY`.
     func failure(to action: String, in bucket: Bucket, credentials: String) -> OperationFailure {
-        let answer = "cannot \(action): \(bucket.host) answered \(status)" + (code.map { " \($0)" } ?? "") + "."
+        let answer = "cannot \(action): \(bucket.host) responded with \(status)" + (code.map { " \($0)" } ?? "") + "."
         func denied(_ advice: String) -> OperationFailure {
             OperationFailure(.refused, "store-denied", "\(answer) \(advice)")
         }

@@ -145,7 +145,7 @@ final class S3Client: Sendable {
             return "\(bucket.host) has no trusted certificate for that name, or does not speak TLS. If it has a CA of "
                 + "its own, set AWS_CA_BUNDLE."
         case is MalformedList:
-            return "\(bucket.host) did not answer with a complete list. Check --s3-endpoint and --s3-path-style."
+            return "\(bucket.host) did not respond with a complete list. Check --s3-endpoint and --s3-path-style."
         case let error as NIOConnectionError where error.connectionErrors.isEmpty:
             let hint = bucket.host.hasPrefix(bucket.name + ".") ? " The server may need --s3-path-style." : ""
             return "the name \(error.host) cannot be resolved. Check --s3-endpoint and --s3-region.\(hint)"
@@ -159,7 +159,7 @@ final class S3Client: Sendable {
         case let error as IOError: errorText(error.errnoCode)
         case let error as NIOConnectionError:
             error.connectionErrors.prefix(1).map { reason($0.error) }.joined()
-        case is HTTPParserError: "the answer is cut short, or is not HTTP"
+        case is HTTPParserError: "the response is cut short, or is not HTTP"
         case let error as HTTPClientError where error == .remoteConnectionClosed: "the server closed it"
         default: "\(error)"
         }

@@ -99,9 +99,9 @@ public struct Webhook: Sendable {
     static func check(_ status: Int, retryAfter: String?, at now: Date, _ options: Options = []) throws {
         switch status {
         case 200..<300: return
-        case 410: throw EffectFailure.givenUp("the receiver answered 410 Gone")
+        case 410: throw EffectFailure.givenUp("the receiver responded with 410 Gone")
         case ..<500 where options.contains(.givesUpOnClientErrors) && ![408, 425, 429].contains(status):
-            throw EffectFailure.givenUp("the receiver answered \(status)")
+            throw EffectFailure.givenUp("the receiver responded with \(status)")
         default:
             if let pause = retryAfter.flatMap({ Self.pause($0, at: now) }) { throw EffectFailure.later(pause) }
             throw WebhookRefusal(status: status)
@@ -145,7 +145,7 @@ public struct WebhookRefusal: Error, Hashable, Sendable, CustomStringConvertible
     /// The answer's HTTP status.
     public var status: Int
 
-    public var description: String { "the receiver answered \(status)" }
+    public var description: String { "the receiver responded with \(status)" }
 }
 
 private struct MalformedSecret: Error, CustomStringConvertible {

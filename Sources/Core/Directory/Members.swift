@@ -130,13 +130,13 @@ extension DirectoryState {
         guard member.file == arrival.file else {
             throw DirectoryRefusal(
                 .otherFile,
-                "node \(node) has the journal \(member.file), not \(arrival.file); start with an empty folder to join as a new node"
+                "node \(node) has the journal \(member.file), not \(arrival.file); start with an empty data directory to join as a new node"
             )
         }
         guard member.status != .removed else {
             throw DirectoryRefusal(
                 .removedNode,
-                "node \(node) was removed from the cluster, and the cluster went on without it; start with an empty folder to join as a new node"
+                "node \(node) was removed from the cluster, and the cluster went on without it; start with an empty data directory to join as a new node"
             )
         }
         let isSameStart = member.startCounter == arrival.startCounter && member.process == arrival.process
@@ -144,7 +144,7 @@ extension DirectoryState {
         guard isSameStart || arrival.startCounter > member.startCounter else {
             throw DirectoryRefusal(
                 .staleJournal,
-                "node \(node) has started \(member.startCounter) times as far as the cluster knows, this journal counts \(arrival.startCounter): it is an older copy, or two processes run on copies of one folder. Start on the newest folder; if it is lost, `holdfast node repair`, with the node's options and a --seed, sets this one aside and joins again"
+                "node \(node) has started \(member.startCounter) times as far as the cluster knows, this journal counts \(arrival.startCounter): it is an older copy, or two processes run on copies of one data directory. Start on the newest copy; if it is lost, `holdfast node repair`, with the node's options and a --seed, sets this one aside and joins again"
             )
         }
         return [

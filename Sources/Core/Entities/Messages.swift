@@ -147,7 +147,7 @@ extension Query {
         do throws(JSONError) {
             return try JSON.decode(Reply.self, from: json)
         } catch {
-            throw Failure(.unreadableReply, "the answer is not a \(Reply.self): \(error)")
+            throw Failure(.unreadableReply, "the reply is not a \(Reply.self): \(error)")
         }
     }
 }

@@ -136,7 +136,7 @@ public struct ClusterStatus: Codable, Sendable {
         }
 
         fileprivate var unsettledReason: String? {
-            guard owner != nil else { return "\(shard) has no owner" }
+            guard owner != nil else { return "\(shard) has no leader" }
             let isComplete = voters == wanted && voters.count >= copies && (learners.isEmpty || group == .directory)
             return isComplete ? nil : "replicas of \(shard) are being created or moved"
         }
@@ -162,7 +162,7 @@ public struct ClusterStatus: Codable, Sendable {
         let present = members.filter { $0.status != .removed }
         let silent = present.filter { !$0.isReachable }.map(\.node)
         guard silent.isEmpty else {
-            return "\(Problem.list(nodes: silent)) \(silent.count == 1 ? "does" : "do") not answer"
+            return "\(Problem.list(nodes: silent)) \(silent.count == 1 ? "does" : "do") not respond"
         }
         if let member = present.first(where: { $0.status != .up }) {
             return "node \(member.node) is \(member.status == .down ? "coming back" : member.status.rawValue)"

@@ -65,7 +65,7 @@ extension ClusterStatus {
         }
         if let electing = ownerless[false] {
             let nodes = Set(electing.flatMap(\.voters)).sorted()
-            let message = "\(have(electing)) no owner, with replicas on \(Problem.list(nodes: nodes))"
+            let message = "\(have(electing)) no leader, with replicas on \(Problem.list(nodes: nodes))"
             found.append(Problem(.noOwner, nodes: nodes, message))
         }
         return found
@@ -74,7 +74,7 @@ extension ClusterStatus {
     private func memberProblems(_ member: MemberState) -> [Problem] {
         let node = member.node
         guard member.isReachable else {
-            let message = "node \(node) (\(member.name)) at \(member.address) does not answer node \(coordinator)"
+            let message = "node \(node) (\(member.name)) at \(member.address) does not respond to node \(coordinator)"
             return [Problem(.nodeUnreachable, nodes: [node], message)]
         }
         var found: [Problem] = []

@@ -264,7 +264,7 @@ extension ClusterAccess {
         orUntil isEnough: (ArchiveAnswer) -> Bool = { _ in false }
     ) async throws(Failure) -> ArchiveAnswer {
         let (request, end) = (RoundRequest(id: .random(), purpose: purpose), ContinuousClock.now + timeout)
-        var obstacle = "the coordinator does not answer"
+        var obstacle = "the coordinator does not respond"
         repeat {
             do throws(Failure) {
                 let answer = try await ask(.requestRound(request: request, groups: groups), min(timeout, .seconds(1)))

@@ -187,7 +187,7 @@ package struct SettlingWatch {
     /// - Returns: the number of members, if the wait is over.
     package mutating func judge(_ status: ClusterStatus?, askedAfter asked: Duration) -> Int? {
         let before = calm.take()
-        guard var status else { return wait("no coordinator answers") }
+        guard var status else { return wait("no coordinator responds") }
         let replaced = status.replacedMembers
         status.members.removeAll { replaced.contains($0.node) }
         if let reason = status.unsettledReason { return wait(reason) }
@@ -195,7 +195,9 @@ package struct SettlingWatch {
         guard up >= count else { return wait("it has \(counted(up, "member")), not \(count)") }
         if let silence = status.silenceMax {
             // A node that froze just before the wait began still counts as reachable.
-            guard .milliseconds(silence) <= asked else { return wait("a member has not answered since the wait began") }
+            guard .milliseconds(silence) <= asked else {
+                return wait("a member has not responded since the wait began")
+            }
             if replaced.isEmpty { return up }
         }
         let owners = status.shards.map(\.owner)
@@ -252,7 +254,7 @@ extension Failure.Code {
 }
 
 extension Failure {
-    package static let unexpectedAnswer = Failure(.unreadableReply, "the node answered something else")
+    package static let unexpectedAnswer = Failure(.unreadableReply, "the node sent an unexpected response")
 }
 
 extension Response {
@@ -275,7 +277,7 @@ extension Response {
     package func decoded<Value>(by decode: ([UInt8]) throws -> Value) throws(Failure) -> Value {
         let body = try body()
         do { return try decode(body) } catch {
-            throw Failure(.unreadableReply, "the node's answer is not a \(Value.self): \(error)")
+            throw Failure(.unreadableReply, "the node's response is not a \(Value.self): \(error)")
         }
     }
 }

@@ -327,7 +327,7 @@ final class ClusterLoop: CallCarrier {
                 calls.answered(correlation, response)
             }
         } catch {
-            logger.warning("a node sent a malformed answer", metadata: ["error": "\(error)"])
+            logger.warning("a node sent a malformed response", metadata: ["error": "\(error)"])
             link.connection?.close()
         }
     }

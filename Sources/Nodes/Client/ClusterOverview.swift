@@ -112,7 +112,7 @@ public struct ClusterOverview: Encodable, Sendable {
         )
         coordinator = 0
         settled = false
-        unsettledReason = "no coordinator answers"
+        unsettledReason = "no coordinator responds"
     }
 
     /// From the coordinator's answer.

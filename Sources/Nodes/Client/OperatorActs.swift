@@ -33,7 +33,7 @@ extension ClusterAccess {
     private func ask<D: Decodable>(_ request: OperatorLogRequest, _ timeout: Duration) async throws(Failure) -> D {
         let response = await perform(DirectoryRequest.operatorLog(request).request, timeout: timeout)
         if case .listActs = request, case .failed(let failed) = response, failed.outcome == .unknown {
-            throw Failure(.timedOut, "no coordinator answered before the deadline")
+            throw Failure(.timedOut, "no coordinator responded before the deadline")
         }
         // A coordinator of release 0.2 does not know the request.
         if case .failed(let failed) = response, failed.failure.code == .malformed {

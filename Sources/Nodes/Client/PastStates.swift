@@ -84,7 +84,7 @@ package struct PastState {
         let page = try await channel.perform(.shard(question), timeout: timeout).decoded(by: FeedPage.init(encoded:))
         let after = try await current()
         guard after.term == now.term, after.revision == now.revision else {
-            throw Failure(.unavailable, "the entity or its shard's owner has changed during the read; ask again")
+            throw Failure(.unavailable, "the entity or its shard's leader has changed during the read; ask again")
         }
         guard let oldest = page.events.first, Moment(oldest.recordedAt) <= time else { throw trimmed }
         return true

@@ -67,7 +67,7 @@ void holdfast_write_crash_report(const char *reason) {
   const unsigned char *page = holdfast_newest_page();
   if (page && page[0] != 0) {
     // Kind, entity and name, as `ExecutionFile` writes them.
-    add(&line, page[0] == 2 ? "; it was answering a query: " : page[0] == 3 ? "; it was loading an entity: " : "; it was deciding a command: ");
+    add(&line, page[0] == 2 ? "; it was running a query: " : page[0] == 3 ? "; it was loading an entity: " : "; it was deciding a command: ");
     size_t offset = add_field(&line, page, 16);
     add_byte(&line, '/');
     if (offset < 2048) offset = add_field(&line, page, offset);

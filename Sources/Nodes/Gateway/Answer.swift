@@ -106,7 +106,7 @@ struct GatewayError: Error, Sendable {
     }
 
     static func tooManyRequests(_ limit: Int) -> GatewayError {
-        .overloaded("the node answers \(limit) requests already; nothing happened. Send it again a little later.")
+        .overloaded("the node is already handling \(limit) requests; nothing happened. Send it again a little later.")
     }
 
     static func bodyTooLarge(_ bytesMax: Int) -> GatewayError {
@@ -125,7 +125,7 @@ struct GatewayError: Error, Sendable {
 
     static let tooManyStreams = overloaded("the node has reached its limit of event streams; try another node")
     static let unexpectedReply = GatewayError(
-        .internalServerError, "unreadable-reply", "the node's answer has an unexpected type")
+        .internalServerError, "unreadable-reply", "the node's response has an unexpected type")
 
     func closingConnection() -> GatewayError {
         var error = self

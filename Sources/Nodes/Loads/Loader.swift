@@ -99,7 +99,7 @@ struct Loader {
         if let line = repeatedKeys.first {
             report.notes.append(
                 "\(counted(repeatedKeys.count, "line has", "lines have")) a key that the same entity had before, in this "
-                    + "file, elsewhere, or in an attempt whose answer came too late, and did not count again. "
+                    + "file, elsewhere, or in an attempt whose response came too late, and did not count again. "
                     + "The first is \(line.key.shown) in line \(line.number)."
             )
         }

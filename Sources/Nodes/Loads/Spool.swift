@@ -24,7 +24,7 @@ final class Spool: Sendable {
     private func failure(_ code: Int32 = errno) -> OperationFailure {
         OperationFailure(
             .journal, DurableFile.name(code),
-            "the temporary copy of the lines in \(folder) failed: \(errorText(code)). Set TMPDIR to a folder with "
+            "the temporary copy of the lines in \(folder) failed: \(errorText(code)). Set TMPDIR to a directory with "
                 + "room for twice the file and 60 bytes a line.")
     }
 

@@ -79,7 +79,7 @@ package enum DurableFile {
 
     private static func notMade(_ path: String, _ error: any Error, _ remedy: String) -> OperationFailure {
         OperationFailure.cannotWrite(
-            "the folder \(path) cannot be created: \(reason(error)). Nothing was made. \(remedy)")
+            "the directory \(path) cannot be created: \(reason(error)). Nothing was made. \(remedy)")
     }
 
     /// The system's message for an error that Foundation throws.

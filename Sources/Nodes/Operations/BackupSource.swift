@@ -34,7 +34,7 @@ package struct BackupSource {
             FileManager.default.fileExists(atPath: folder + "/journal.db")
         {
             throw OperationFailure.usage(
-                "\(folder) is a node's folder, not a backup: make one with `holdfast journal backup --data "
+                "\(folder) is a node's data directory, not a backup: make one with `holdfast journal backup --data "
                     + "\(folder) --to FILE`, or, with the node stopped, name \(folder)/journal.db")
         }
         let manifest = try BackupManifest(folder: folder)

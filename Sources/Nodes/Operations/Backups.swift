@@ -212,7 +212,7 @@ public enum Backups {
 
     private static func requireNew(_ folder: String) throws(OperationFailure) {
         guard !FileManager.default.fileExists(atPath: folder) else {
-            throw .usage("\(folder) already exists: name a new folder")
+            throw .usage("\(folder) already exists: name a new directory")
         }
     }
 }

@@ -49,7 +49,7 @@ package struct ConsistentCut {
     static func retrying<Value>(within timeout: Duration, _ step: () async throws -> Value) async throws -> Value {
         let clock = ContinuousClock()
         let end = clock.now + timeout
-        var last = "no owner answered"
+        var last = "no leader responded"
         repeat {
             do {
                 return try await step()
@@ -61,7 +61,7 @@ package struct ConsistentCut {
         throw OperationFailure(
             .unavailable, "no-cut",
             "the shards could not all be paused at the same time: \(last). Nothing was made. `holdfast cluster "
-                + "status` shows whether every shard has an owner; try again when it has settled.")
+                + "status` shows whether every shard has a leader; try again when it has settled.")
     }
 
     private static func attempt(_ cluster: Cluster, _ pause: Duration) async throws -> ConsistentCut {
@@ -69,7 +69,7 @@ package struct ConsistentCut {
         let status = try await cluster.status()
         var shards: [ShardEnd] = []
         for shard in status.shards where shard.group != .directory {
-            guard let owner = shard.owner else { throw Failure(.unavailable, "\(shard.shard) has no owner") }
+            guard let owner = shard.owner else { throw Failure(.unavailable, "\(shard.shard) has no leader") }
             guard ShardID(shard.shard) != nil else {
                 throw Failure(.unreadableReply, "“\(shard.shard)” is not a shard")
             }
@@ -303,7 +303,7 @@ struct ClusterCopy {
             }
             if let checksum, checksum != log.end.checksum {
                 throw OperationFailure.corrupt(
-                    "\(log.name) on node \(node) differs from its owner's copy at entry \(end). Nothing was made. "
+                    "\(log.name) on node \(node) differs from its leader's copy at entry \(end). Nothing was made. "
                         + "`holdfast journal verify --connect` finds the first difference.")
             }
             if let states, !log.isTrimmed { log.batch.checkpoint(log.group, at: states.point, states.state) }

@@ -95,7 +95,7 @@ package struct ClusterRecovery: Sendable {
                 .refused, "recovery-refused", "node \(answer.node) refuses a step: \(failed.failure.message).")
         }
         guard case .document(let body) = answer.response else {
-            let reason = if case .failed(let failed) = answer.response { failed.failure.message } else { "no answer" }
+            let reason = if case .failed(let failed) = answer.response { failed.failure.message } else { "no response" }
             throw OperationFailure(
                 .unavailable, "unavailable",
                 "node \(answer.node) runs at \(address), but does not take part (\(reason)). If it runs release 0.2, "
@@ -110,22 +110,22 @@ package struct ClusterRecovery: Sendable {
         switch refusal {
         case .majorityAlive(let groups, let kinds):
             let proof = groups.map {
-                "\n  \(kinds.name(of: $0.group)): voters \($0.voters.listed); answering \($0.answering.listed)"
+                "\n  \(kinds.name(of: $0.group)): voters \($0.voters.listed); responding \($0.answering.listed)"
             }
             return OperationFailure(
                 .refused, "majority-alive",
                 "every shard and the directory have a majority, so there is nothing to recover. Nothing was changed. "
                     + "`holdfast cluster remove` takes out a lost node without any loss." + proof.joined())
         case .running(let node, let witness):
-            let proof = witness.map { "node \($0) hears it" } ?? "it answers"
+            let proof = witness.map { "node \($0) hears it" } ?? "it responds"
             return refused("\(describe(node)) is not lost: \(proof). Leave it out, or stop it for good.")
         case .givenUp(let node, let other):
             return refused(
-                "\(describe(node)) answers, but \(describe(other)) has given it up in a recovery, and the two can never "
+                "\(describe(node)) responds, but \(describe(other)) has given it up in a recovery, and the two can never "
                     + "work together again. Choose the side to keep, and stop the nodes of the other.")
         case .silent(let nodes):
             return refused(
-                "no answer from \(nodes.map(describe).joined(separator: ", ")). Start what can be started. Stop the "
+                "no response from \(nodes.map(describe).joined(separator: ", ")). Start what can be started. Stop the "
                     + "others for good, and name them: holdfast cluster recover \((lost + nodes).sorted().listed)")
         case .notMember(let node):
             return refused(

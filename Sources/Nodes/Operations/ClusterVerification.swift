@@ -53,7 +53,7 @@ package struct ClusterVerification: Sendable {
     private func verify(_ status: ClusterStatus) async throws -> Report {
         var report = Report(cluster: status.cluster.description, sound: true)
         let silent = Set(status.members.filter { $0.status != .removed && !$0.isReachable }.map(\.node))
-        for node in silent.sorted() { report.unchecked.append("node \(node) does not answer") }
+        for node in silent.sorted() { report.unchecked.append("node \(node) does not respond") }
         let total = status.shards.reduce(Int64(0)) { $0 &+ Int64(clamping: $1.commit?.rawValue ?? 0) }
         var done: Int64 = 0
         for shard in status.shards {

@@ -35,11 +35,11 @@ package final class NewFolder {
         let status = Paths.status(of: trimmed)
         isInside = status != nil
         if let status {
-            guard status.st_mode & S_IFMT == S_IFDIR else { throw .usage("\(path) is a file, not a folder") }
+            guard status.st_mode & S_IFMT == S_IFDIR else { throw .usage("\(path) is a file, not a directory") }
             draft = "\(trimmed)/.\(name)"
         } else {
             if (try? FileManager.default.destinationOfSymbolicLink(atPath: trimmed)) != nil {
-                throw .usage("\(path) is a broken link; name the folder itself, or create it first")
+                throw .usage("\(path) is a broken link; name the directory itself, or create it first")
             }
             draft = "\(trimmed).\(name)"
         }
@@ -49,7 +49,7 @@ package final class NewFolder {
         if isInside {
             try requireEmpty()
         } else {
-            try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another folder.")
+            try DurableFile.makeFolder(DurableFile.parent(of: trimmed), otherwise: "Name another directory.")
         }
         onDraft(draft)
         try createDraft()
@@ -65,9 +65,10 @@ package final class NewFolder {
             if content.contains(where: { DraftName.matches($0, prefix: ".", purpose: purpose) }) {
                 throw OperationFailure(
                     .unavailable, "in-use",
-                    "another \(purpose) is running in \(path). Nothing was made; wait for it, or name another folder.")
+                    "another \(purpose) is running in \(path). Nothing was made; "
+                        + "wait for it, or name another directory.")
             }
-            throw .usage("\(path) is not empty, and may be in use: name a new folder")
+            throw .usage("\(path) is not empty, and may be in use: name a new directory")
         }
     }
 
@@ -79,7 +80,7 @@ package final class NewFolder {
                 throw OperationFailure(
                     .journal, DurableFile.name(code),
                     "\(parent) cannot be written: \(errorText(code)). Nothing was made. Let this user write "
-                        + "there, or name an empty folder that is writable.")
+                        + "there, or name an empty directory that is writable.")
             }
             if lock >= 0 { close(lock) }
             lock = open(draft, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -100,7 +101,7 @@ package final class NewFolder {
         // Another process may have created the folder since. A rename would replace it, even if it is a mount point or
         // a working directory.
         guard !FileManager.default.fileExists(atPath: path) else {
-            throw .usage("\(path) was created meanwhile by another program: name a new folder")
+            throw .usage("\(path) was created meanwhile by another program: name a new directory")
         }
         try DurableFile.rename(draft, to: path)
     }
@@ -110,7 +111,7 @@ package final class NewFolder {
         for name in Paths.entries(in: draft).sorted(by: { (order($0), $0) < (order($1), $1) }) {
             if order(name) > 0 { try DurableFile.flushFolder(path) }
             guard !FileManager.default.fileExists(atPath: "\(path)/\(name)") else {
-                throw .usage("\(path)/\(name) was created meanwhile by another program: name a new folder")
+                throw .usage("\(path)/\(name) was created meanwhile by another program: name a new directory")
             }
             guard Foundation.rename("\(draft)/\(name)", "\(path)/\(name)") == 0 else { throw DurableFile.failed(path) }
         }
@@ -124,7 +125,7 @@ package final class NewFolder {
         return OperationFailure(
             .journal, "full",
             "The disk is full: \(path) could not be written, and nothing was kept. Free space there, or name "
-                + "another folder.")
+                + "another directory.")
     }
 
     /// Runs `body`, which writes the draft and moves it into place. Deletes the draft if it does not get that far.

@@ -190,8 +190,8 @@ private enum MemberLookup {
         } catch {
             throw OperationFailure(
                 .unavailable, "no-healthy-peer",
-                "no healthy peer answers: \(error.message) \(data) was left as it is. Without any peer, "
-                    + "restore a backup: holdfast journal restore --from BACKUP --data NEW-FOLDER")
+                "no healthy peer responds: \(error.message) \(data) was left as it is. Without any peer, "
+                    + "restore a backup: holdfast journal restore --from BACKUP --data NEW-DIRECTORY")
         }
         let address = configuration.advertisedAddress ?? configuration.listenAddress
         return try await cluster.closing { cluster in
@@ -215,7 +215,7 @@ private enum MemberLookup {
         if let identity, identity.node == nil {
             throw .usage(
                 "\(data) has not joined a cluster: there is nothing to repair. Start a node on it, or on an "
-                    + "empty folder.")
+                    + "empty data directory.")
         }
         let here = map.members.filter { $0.status != .removed && $0.address.description == address }
         if here.count == 1 { return here[0] }
@@ -236,8 +236,8 @@ private enum MemberLookup {
             guard !isRunning, clock.now < end else {
                 throw OperationFailure(
                     .refused, "running",
-                    "node \(member.id) runs at \(member.address): \(data) is a copy of a folder in use and "
-                        + "needs no repair. Nothing was changed. To add a node, start one on an empty folder.")
+                    "node \(member.id) runs at \(member.address): \(data) is a copy of a data directory in use and "
+                        + "needs no repair. Nothing was changed. To add a node, start one on an empty data directory.")
             }
             try await clock.sleep(for: .milliseconds(200))
             status = try await self.status(of: cluster)
@@ -252,10 +252,10 @@ private enum MemberLookup {
             let list = Problem.list(lost.map(\.shard))
             throw OperationFailure(
                 .unavailable, "no-majority",
-                "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace "
-                    + "it. \(data) was left as it is. Start the other nodes first; if they are lost as well, "
-                    + "`holdfast cluster recover NODE…` shows which answered commands may be lost by going on without "
-                    + "them.")
+                "without node \(member.id) no majority is left of \(list): its peers cannot agree to replace it. "
+                    + "\(data) was left as it is. Start the other nodes first; if they are lost as well, "
+                    + "`holdfast cluster recover NODE…` shows which acknowledged commands may be lost by going on "
+                    + "without them.")
         }
         return status
     }
@@ -266,7 +266,7 @@ private enum MemberLookup {
         } catch {
             throw OperationFailure(
                 .unavailable, "no-healthy-peer",
-                "the peers answer, but have no coordinator: a majority of the directory's voters must be up. "
+                "the peers respond, but have no coordinator: a majority of the cluster directory's voters must be up. "
                     + "Nothing was changed. (\((error as Failure).message))")
         }
     }

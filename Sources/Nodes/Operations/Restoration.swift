@@ -113,7 +113,7 @@ package struct Restoration {
             note(
                 "Left out, so that no message between entities is lost or doubled: \(counted(count, "record")) of "
                     + "\(counted(short.count, "shard")), recorded from \(Self.text(earliest)) on. They may include "
-                    + "answered commands. The source was behind in other shards; another node may have more.")
+                    + "acknowledged commands. The source was behind in other shards; another node may have more.")
         }
         if !lacking.isEmpty {
             note("Messages to or from \(Problem.list(lacking)) may be lost or doubled: the source lacks entries there.")

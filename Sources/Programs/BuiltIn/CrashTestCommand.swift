@@ -263,10 +263,11 @@ struct CrashTestCommand: AsyncParsableCommand {
         try validateWorkload()
         guard !faults.contains(.netns) || (command == nil && !faults.contains(.answers)) else {
             throw ValidationError(
-                "with netns the nodes serve no HTTP, which --test, --run and answers need; use cut instead.")
+                "with netns the nodes serve no HTTP, which --test, --run and the fault `answers` need; use cut instead."
+            )
         }
         guard command != nil || !faults.contains(.answers) || (callers ?? 4) >= 4 else {
-            throw ValidationError("answers needs --callers 4 or more, as every fourth caller uses HTTP.")
+            throw ValidationError("the fault `answers` needs --callers 4 or more, as every fourth caller uses HTTP.")
         }
         guard !faults.contains(.netns) || !faults.contains(where: \.needsRelay) else {
             throw ValidationError(
@@ -359,7 +360,7 @@ struct CrashTestCommand: AsyncParsableCommand {
             return StandardError.line("interrupted while the nodes started, so there is no report; logs: \(path)")
         } catch {
             throw CommandFailure(
-                .unavailable, "crash-test", "the crash test could not be set up: \(error)\nIts folder: \(path)")
+                .unavailable, "crash-test", "the crash test could not be set up: \(error)\nIts directory: \(path)")
         }
         if result.passed, folder == nil {
             try? FileManager.default.removeItem(atPath: path)

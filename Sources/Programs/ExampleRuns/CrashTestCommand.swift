@@ -14,7 +14,7 @@ struct CrashTestCommand: AsyncParsableCommand {
             payments, and injects faults chosen by a seed. Then it checks the journals: the balances add up to \
             deposits minus withdrawals, each transfer arrived once, each order was either paid or has expired, and \
             every reply matches its record. Exit code 0 only if all of it holds; otherwise the journals are kept, and \
-            the seed and their folder are printed.
+            the seed and their directory are printed.
 
             Faults: \(CrashFault.allCases.map(\.description).joined(separator: ", ")); `all` is all of them.
             """)
@@ -100,7 +100,7 @@ struct CrashTestCommand: AsyncParsableCommand {
                 "seed:      \(seed)",
                 "faults:    "
                     + faults.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }.joined(separator: ", "),
-                "commands:  \(replies) answered, \(refusals) refused; \(answers) questions",
+                "commands:  \(replies) acknowledged, \(refusals) refused; \(answers) questions",
                 "accounts:  \(transfers) transfers, \(returned) of them returned; no cent lost or made",
                 "orders:    \(ordersPaid) paid, \(ordersExpired) expired, none both",
                 "replicas:  \(entriesCompared) entries equal",

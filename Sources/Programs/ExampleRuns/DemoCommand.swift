@@ -9,8 +9,8 @@ struct DemoCommand: AsyncParsableCommand {
         commandName: "demo",
         abstract: "See money move between two nodes while one is killed, and an order expire while all are down.",
         discussion: """
-            Starts three real nodes on free ports of 127.0.0.1, in a temporary folder. At the end, also if it is \
-            interrupted, they are stopped and the folder is deleted.
+            Starts three real nodes on free ports of 127.0.0.1, in a temporary directory. At the end, also if it is \
+            interrupted, they are stopped and the directory is deleted.
             """)
 
     @OptionGroup var output: OutputOptions
@@ -27,7 +27,7 @@ struct DemoCommand: AsyncParsableCommand {
     /// Money reaches another node although the sender's is killed, and an order expires while all nodes are down.
     private func play(_ nodes: DemoNodes) async throws {
         let cluster = try await nodes.formCluster(of: 3)
-        output.heading("Three nodes, each the owner of some accounts", isFirst: true)
+        output.heading("Three nodes, each the leader of some accounts", isFirst: true)
         try await moveMoney(cluster, nodes)
         output.heading("The killed node is back")
         try await nodes.restart()
@@ -60,7 +60,7 @@ struct DemoCommand: AsyncParsableCommand {
                 StepReport(step: "transfer", entity: "alice", to: id, cents: 20))
             if let killed {
                 output.step(
-                    "  node \(sender.node) owns alice: kill -9 \(killed)",
+                    "  node \(sender.node) is the leader of alice: kill -9 \(killed)",
                     StepReport(step: "killed", node: sender.node, process: killed))
             }
         }
@@ -90,7 +90,7 @@ struct DemoCommand: AsyncParsableCommand {
             }
             try await Task.sleep(for: .milliseconds(100))
         } while ContinuousClock.now < end
-        throw ChildError("one node owns all accounts, \(DemoNodes.timeLimit) after the others have joined")
+        throw ChildError("one node is the leader of all accounts, \(DemoNodes.timeLimit) after the others have joined")
     }
 
     // MARK: Timers

@@ -9,7 +9,7 @@ struct CertificatesCommand: AsyncParsableCommand {
         commandName: "certificates",
         abstract: "Create the certificates of a cluster.",
         discussion: """
-            Certificates and keys are stored in one directory; only their owner may read the keys:
+            Certificates and keys are stored in one directory; only the user who owns the keys may read them:
               holdfast certificates ca
               holdfast certificates node node1 --host db1.example.org --host 10.0.0.1
               holdfast certificates client operator

@@ -106,7 +106,7 @@ struct Message {
             throw CodeError(
                 role == .command
                     ? "a command returns its events and a reply: -> Decision<Event, Done>"
-                    : "a query returns its answer")
+                    : "a query returns its reply")
         }
         return type
     }
@@ -181,7 +181,7 @@ struct Message {
         let isCommand = role == .command
         let error = isCommand ? "CommandError<\(refusal)>" : "Failure"
         return [
-            "/// Sends it and waits for the answer.", "\(access)struct Call: Sendable {",
+            "/// Sends it and waits for the reply.", "\(access)struct Call: Sendable {",
             "let entity: EntityReference<\(target)>",
             isCommand ? "@discardableResult" : "",
             "\(access)func callAsFunction(\(parameters.written.joined(separator: ", "))) async throws(\(error)) -> \(reply) {",

@@ -118,22 +118,22 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     static func notFound(_ path: String) -> JournalError {
-        JournalError(.notFound, "There is no journal at \(path). Check the name of the folder.")
+        JournalError(.notFound, "There is no journal at \(path). Check the name of the data directory.")
     }
 
     static func otherCluster(_ path: String, found: String, expected: String) -> JournalError {
         JournalError(
             .otherCluster,
-            "\(path) belongs to cluster \(found), not to \(expected). It was left as it is. Give this node a folder of "
-                + "its own, or seeds of the cluster that the file belongs to.")
+            "\(path) belongs to cluster \(found), not to \(expected). It was left as it is. Give this node a data "
+                + "directory of its own, or seeds of the cluster that the file belongs to.")
     }
 
     static func corrupt(_ path: String, _ problem: String) -> JournalError {
         JournalError(
             .corrupt,
             "\(path) is damaged: \(problem). The node must not serve from it. If the cluster has other nodes, "
-                + "`holdfast node repair` sets the folder aside and copies the data from them; otherwise restore a backup."
-        )
+                + "`holdfast node repair` sets the data directory aside and copies the data from them; otherwise "
+                + "restore a backup.")
     }
 
     static func wrongChecksum(_ path: String, _ index: LogIndex, of group: StoredGroup) -> JournalError {

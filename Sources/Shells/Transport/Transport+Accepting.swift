@@ -40,7 +40,7 @@ extension Transport: ConnectionOwner {
                     Rejection(
                         .staleStart,
                         "start \(hello.identity.starts.count) of node \(node) is over: start "
-                            + "\(streams.liveness.starts.count) has been seen; is an old copy of its folder running? Start the newest one; if it is lost, `holdfast node repair`, "
+                            + "\(streams.liveness.starts.count) has been seen; is an old copy of its data directory running? Start the newest one; if it is lost, `holdfast node repair`, "
                             + "with the node's options and a --seed, sets this one aside and joins again"))
             }
             if let rejection = rejection(ofRival: hello.identity) { return .reject(rejection) }

@@ -100,7 +100,7 @@ extension Transport {
         if peers[dialer.node]?.liveness.isStale(welcome.identity.starts) == true {
             return Rejection(
                 .staleStart,
-                "node \(dialer.node) at \(dialer.address) is an older process than was seen before, or runs on a copy of its folder"
+                "node \(dialer.node) at \(dialer.address) is an older process than was seen before, or runs on a copy of its data directory"
             )
         }
         return rejection(ofRival: welcome.identity) ?? delegate?.meet(welcome.identity)
@@ -119,8 +119,9 @@ extension Transport {
         case .copy:
             return Rejection(
                 .staleStart,
-                "node \(node) is running, and this process has a copy of its folder. Nothing was changed. Read a copy "
-                    + "with `holdfast journal` or `sqlite3`; to add a node, start it on an empty folder")
+                "node \(node) is running, and this process has a copy of its data directory. Nothing was changed. "
+                    + "Read a copy with `holdfast journal` or `sqlite3`; to add a node, start it on an empty data "
+                    + "directory")
         }
     }
 

@@ -212,7 +212,7 @@ package final class CrashTest: Sendable {
             if settings.isTest { await waitForMessages() }
             await load.readAll(in: self)
             await waitForCommits(in: folders, areLogsStill: load.waitsForWork)
-            progress("checking answers and journals")
+            progress("checking responses and journals")
         }
         for client in clients { await client.close() }
 
@@ -305,7 +305,7 @@ package final class CrashTest: Sendable {
         while case let before = answered, before < wanted {
             if await waitUntil(within: settings.timeout, every: .milliseconds(20), { answered > before }) { continue }
             try await fleet.checkAlive()
-            throw ChildError("no command was answered for \(settings.timeout), although all nodes are up")
+            throw ChildError("no command was acknowledged for \(settings.timeout), although all nodes are up")
         }
     }
 

@@ -75,7 +75,7 @@ public struct CounterCheck: Sendable {
             }
             throw Violation(
                 entity: after.operation.entity, kind: .lostUpdate,
-                explanation: "two increments were answered as if the other had not happened",
+                explanation: "two increments returned values as if the other had not happened",
                 operations: [before.operation, after.operation])
         }
         return line
@@ -98,7 +98,7 @@ public struct CounterCheck: Sendable {
                 throw Violation(
                     entity: operation.entity, kind: .order,
                     explanation:
-                        "by their values the first happened before the second, but it began after the second's answer",
+                        "by their values the first happened before the second, but it began after the second returned",
                     operations: [latest, operation])
             }
             if operation.invoked > latest.invoked { latest = operation }

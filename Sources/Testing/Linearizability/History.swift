@@ -56,7 +56,7 @@ extension Operation: CustomStringConvertible {
             }
         let end =
             switch outcome {
-            case .ok(let value): "answered \(value)"
+            case .ok(let value): "returned \(value)"
             case .notCommitted: "not committed"
             case .unknown: "outcome unknown"
             }

@@ -63,7 +63,7 @@ public struct LinearizationSearch: Sendable {
         return .violated(
             Violation(
                 entity: entity(operations), kind: .noOrder,
-                explanation: "no order of its \(candidates.count) operations explains every answer", operations: []))
+                explanation: "no order of its \(candidates.count) operations explains every response", operations: []))
     }
 
     /// The operations that may be executed next: those that began before the first outstanding answer.

@@ -44,7 +44,7 @@ import Testing
         var impatient = FolderStore(folder)
         impatient.silence = .milliseconds(50)
         let failure = await storeFailure { _ = try await impatient.get("pipe") }
-        #expect(failure?.message.contains("does not answer") == true)
+        #expect(failure?.message.contains("does not respond") == true)
         close(open(folder + "/pipe", O_WRONLY))
     }
 

@@ -64,7 +64,7 @@ export async function performBatch<Result>(
       break;
     }
   }
-  const unsent = new _Failure(0, { message: "not sent, as no node answered earlier requests of the batch" }, false);
+  const unsent = new _Failure(0, { message: "not sent, as no node responded to earlier requests of the batch" }, false);
   for (const item of waiting) item.result = caller.noteFailure(item.command, unsent).error;
   return items.map((item) => item.result as Result | HoldfastError);
 }

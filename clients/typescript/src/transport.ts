@@ -200,7 +200,7 @@ export class _Attempt {
       isLate || (isQuiet && this.node.isDown(this.patience) && this.caller.nodes.some((node) => node.isWell));
     // If this process was stalled, an answer may be waiting. So it takes two ticks in a row.
     if (isLost && this.wasLost) {
-      this.reason = isLate ? "timed out" : this.node.isReady ? "it does not answer" : "it is not ready";
+      this.reason = isLate ? "timed out" : this.node.isReady ? "it does not respond" : "it is not ready";
       this.current?.abort();
       return;
     }
@@ -220,7 +220,7 @@ export class _Attempt {
     this.place.leave();
     if (!this.mayGiveWay) return;
     this.hasGivenWay = true;
-    this.reason = "its answer was slow, and other calls needed the connection";
+    this.reason = "its response was slow, and other calls needed the connection";
     this.current?.abort();
   }
 

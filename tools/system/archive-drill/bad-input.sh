@@ -26,7 +26,7 @@ fill_a_folder() {
 
     cat /dev/zero >small/ballast 2>/dev/null || true
     holdfast counter increment second >/dev/null
-    within 30 grep -m 1 "No space left on device. The folder keeps what it had. Free space there" full.log
+    within 30 grep -m 1 "No space left on device. The directory keeps what it had. Free space there" full.log
     holdfast journal verify --from small/archive
     rm small/ballast
     within 30 is_archived second

@@ -122,7 +122,7 @@ case_a_restored_cluster_with_ledgers_and_a_consumer() {
     kill $!
     restore=$(holdfast cluster backup --to "monday's backup" | sed -n 's/^Restore it with: //p')
     end_member TERM 1
-    start=$(eval "${restore/NEW-FOLDER/\'new data\'}" | sed -n 's/^Start it with: //p')
+    start=$(eval "${restore/NEW-DIRECTORY/\'new data\'}" | sed -n 's/^Start it with: //p')
 
     eval "exec $start --listen ${addresses[1]}" >ready1 2>log1 &
     members[1]=$!

@@ -127,7 +127,7 @@ private final class CrashCallers: Sendable {
                 outcome: .replied(revision: answered.revision, json: answered.value))
         case .failed(let failure):
             if failure.outcome == .invalid { test.fail("a query was rejected: \(failure.failure)") }
-        case let other: test.fail("a query was answered with \(other)")
+        case let other: test.fail("a query got the response \(other)")
         }
         return nil
     }
@@ -149,8 +149,8 @@ private final class CrashCallers: Sendable {
         case .refused(let refused): observation.outcome = .refused(json: refused.json)
         case .failed(let failure):
             test.fail("\(observation.summary) was rejected: \(failure.failure)")
-        case .document: test.fail("\(observation.summary) was answered with a document")
-        case nil: test.fail("\(observation.summary) was never answered, although all nodes are up")
+        case .document: test.fail("\(observation.summary) got a document as its response")
+        case nil: test.fail("\(observation.summary) never got a response, although all nodes are up")
         }
         if observation.outcome != .unknown { observation.responded = now }
         return observation

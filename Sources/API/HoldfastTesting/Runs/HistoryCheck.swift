@@ -100,7 +100,7 @@ struct HistoryCheck<E: Entity>: Sendable {
         case .replied(let answered, let json):
             if decision.isRefusal || answered != revision || json != decision.answer {
                 history.findings.append(
-                    "\(seen.summary) was answered \(text(json)) at revision \(answered); recorded is \(decision) at revision \(revision)"
+                    "\(seen.summary) got the reply \(text(json)) at revision \(answered); recorded is \(decision) at revision \(revision)"
                 )
             }
         case .refused(let json):
@@ -135,23 +135,23 @@ struct HistoryCheck<E: Entity>: Sendable {
                 let decision = try coding.decide(encoded: seen.message, on: state, in: context)
                 guard decision.events.isEmpty else {
                     history.findings.append(
-                        "\(seen.summary) was answered \(text(json)) at revision \(revision), and is lost")
+                        "\(seen.summary) got the reply \(text(json)) at revision \(revision), and is lost")
                     continue
                 }
                 if !mayBeEarlier, decision.isRefusal || decision.answer != json {
                     history.findings.append(
-                        "\(seen.summary) was answered \(text(json)) at revision \(revision); it decides \(decision)")
+                        "\(seen.summary) got the reply \(text(json)) at revision \(revision); it decides \(decision)")
                 }
             } else {
                 let answer = try coding.answer(encoded: seen.message, by: state)
                 guard answer != json else { continue }
                 if !mayBeEarlier {
                     history.findings.append(
-                        "\(seen.summary) was answered \(text(json)) at revision \(revision); it is \(text(answer))")
+                        "\(seen.summary) got the reply \(text(json)) at revision \(revision); it is \(text(answer))")
                 } else if let other = earlierAnswers.updateValue(json, forKey: seen.message), other != json {
                     history.findings.append(
                         "\(seen.summary) got both \(text(json)) and \(text(other)) at revision \(revision); "
-                            + "the current code answers \(text(answer))"
+                            + "the current code returns \(text(answer))"
                     )
                 }
             }
@@ -230,7 +230,7 @@ enum JSONList {
             let wrapped = try JSON.decode(Wrapped.self, from: reply)
             return (wrapped.answer.bytes, wrapped.isRefusal)
         } catch {
-            throw EntityFlaw(.coding, "\(text(reply)) is no recorded answer: \(error)")
+            throw EntityFlaw(.coding, "\(text(reply)) is not a recorded response: \(error)")
         }
     }
 

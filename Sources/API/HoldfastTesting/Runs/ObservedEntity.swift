@@ -65,7 +65,7 @@ struct ObservedEntity {
             floors[position] = floor
             guard let range = ranges[position], range.before < floor else { continue }
             findings.append(
-                "\(seen[position].summary) was asked after \(seen[highest].summary) had been answered at revision \(floor), "
+                "\(seen[position].summary) was asked after \(seen[highest].summary) had got its response at revision \(floor), "
                     + "and saw revision \(range.before)")
         }
         for position in seen.indices where ranges[position] == nil {
@@ -94,7 +94,7 @@ struct ObservedEntity {
         for (revision, positions) in answers.sorted(by: { $0.key < $1.key }) {
             for position in positions {
                 findings.append(
-                    "\(seen[position].summary) was answered at revision \(revision), which the entity never had between two commands"
+                    "\(seen[position].summary) got its response at revision \(revision), which the entity never had between two commands"
                 )
             }
         }

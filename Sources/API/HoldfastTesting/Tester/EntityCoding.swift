@@ -53,7 +53,7 @@ struct EntityCoding<E: Entity>: Sendable {
     }
 
     func answer<Q: Query<E>>(_ query: Q, by state: E) throws(EntityFlaw) -> [UInt8] {
-        try write(query.answer(state), JSONCoder(), "the answer")
+        try write(query.answer(state), JSONCoder(), "the reply")
     }
 
     /// Decodes a command by its stable name.

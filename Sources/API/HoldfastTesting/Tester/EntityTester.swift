@@ -141,10 +141,10 @@ public final class EntityTester<E: Entity> {
     /// - Throws: ``EntityFlaw``
     public func ask<Q: Query<E>>(_ query: Q) throws -> Q.Reply {
         let arrived = try coding.transported(query)
-        let answer = try checkDeterministic("answering \(query)") { (state: E) throws(EntityFlaw) in
+        let answer = try checkDeterministic("responding to \(query)") { (state: E) throws(EntityFlaw) in
             try coding.answer(arrived, by: state)
         }
-        return try coding.read(answer, JSONCoder<Q.Reply>(), "the answer")
+        return try coding.read(answer, JSONCoder<Q.Reply>(), "the reply")
     }
 
     /// Runs `body` three times, twice on the state and once on its decoded checkpoint, and returns the result if it is

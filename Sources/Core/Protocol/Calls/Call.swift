@@ -163,12 +163,12 @@ struct Call: Sendable {
         // The current attempt may still take effect.
         if correlation != nil { noteUnknown() }
         guard mayHaveHappened else {
-            let last = lastTrouble ?? "no node answered"
+            let last = lastTrouble ?? "no node responded"
             return .failed(
                 RequestFailure(
                     .notCommitted, .timedOut, "nothing happened before the deadline. The last attempt: \(last)"))
         }
-        return .failed(RequestFailure(.unknown, .timedOut, "no answer came before the deadline; " + doubt))
+        return .failed(RequestFailure(.unknown, .timedOut, "no response came before the deadline; " + doubt))
     }
 
     /// The result when the call is ended before its deadline.

@@ -187,7 +187,7 @@ enum RecordedOutcome {
     static func decoded(from record: EntryRecord) throws(MalformedBytes) -> CommandResult {
         guard record.events == noEvents else { return CommandResult(json: record.reply) }
         let bytes = record.reply
-        guard bytes.last == end else { throw MalformedBytes("a recorded answer is truncated") }
+        guard bytes.last == end else { throw MalformedBytes("a recorded response is truncated") }
         if bytes.starts(with: replyPrefix) {
             return CommandResult(json: Array(bytes[replyPrefix.count..<bytes.count - 1]))
         }

@@ -179,7 +179,7 @@ extension ShardMachine {
         "the shard has forgotten keys since this command was first sent, and does not know whether it took effect; "
             + "it was not executed now")
     private static let acknowledged = Failure(
-        .alreadyAcknowledged, "the client has acknowledged the answer to this request; it was not executed again")
+        .alreadyAcknowledged, "the client has acknowledged the response to this request; it was not executed again")
     private static let tooManyReplies = Failure(
         .overloaded, "the client has too many unacknowledged requests; it must acknowledge some first",
         retryAfterMilliseconds: 100)

@@ -27,7 +27,7 @@ package final class BlockingCall: Sendable {
         on subject: String, silence: Duration = .seconds(30),
         _ work: @escaping @Sendable (BlockingCall) throws(OperationFailure) -> Value
     ) async throws(OperationFailure) -> Value {
-        let failure = OperationFailure.storeUnavailable("\(subject) does not answer. Check its disk, or its mount.")
+        let failure = OperationFailure.storeUnavailable("\(subject) does not respond. Check its disk, or its mount.")
         guard hanging.load(ordering: .relaxed) < hangingMax else { throw failure }
         let call = BlockingCall()
         let result: Result<Value, OperationFailure> = await withTaskCancellationHandler {

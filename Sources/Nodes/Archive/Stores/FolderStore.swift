@@ -24,15 +24,15 @@ package struct FolderStore: ObjectStore {
     private func blocking<Value: Sendable>(_ work: @escaping @Sendable (BlockingCall) throws(OperationFailure) -> Value)
         async throws(OperationFailure) -> Value
     {
-        try await BlockingCall.run(on: "the folder \(address)", silence: silence, work)
+        try await BlockingCall.run(on: "the directory \(address)", silence: silence, work)
     }
 
     /// - Parameter creating: whether a missing folder is created.
     func open(creating: Bool) async throws(OperationFailure) {
         try await blocking { _ throws(OperationFailure) in
             guard !FileManager.default.fileExists(atPath: address) else { return }
-            guard creating else { throw .noSuchThing("there is no folder \(address). Check the archive's path.") }
-            try DurableFile.makeFolder(address, otherwise: "Name another folder for the archive.")
+            guard creating else { throw .noSuchThing("there is no directory \(address). Check the archive's path.") }
+            try DurableFile.makeFolder(address, otherwise: "Name another directory for the archive.")
             try DurableFile.flushFolder(DurableFile.parent(of: address))
         }
     }
@@ -200,14 +200,14 @@ package struct FolderStore: ObjectStore {
     private func checkPresence() throws(OperationFailure) {
         guard access(address + "/.", F_OK) != 0 else { return }
         throw .storeUnavailable(
-            "the folder \(address) cannot be opened: \(errorText()). Check its path, and that its disk is mounted.")
+            "the directory \(address) cannot be opened: \(errorText()). Check its path, and that its disk is mounted.")
     }
 
     private func notWritten(_ name: String, _ code: Int32 = errno) -> OperationFailure {
         let failure = DurableFile.name(code)
         return OperationFailure(
             .journal, failure,
-            "\(name) cannot be written in the folder \(address): \(errorText(code)). The folder keeps what it had. "
+            "\(name) cannot be written in \(address): \(errorText(code)). The directory keeps what it had. "
                 + (failure == "full"
                     ? "Free space there." : "Check its permissions and its disk."))
     }

@@ -40,10 +40,12 @@ package struct StoreLocation: Sendable {
     /// - Throws: `usage`, for a malformed address, and options that do not apply.
     package init(_ text: String, s3 options: S3Options = S3Options()) throws(OperationFailure) {
         guard let separator = text.range(of: "://") else {
-            guard !text.isEmpty else { throw .usage("the archive's address is empty: name a folder or \(Self.form)") }
+            guard !text.isEmpty else {
+                throw .usage("the archive's address is empty: name a directory or \(Self.form)")
+            }
             guard options == S3Options() else {
                 throw .usage(
-                    "the s3 options apply only to \(Self.form), and \(text) is a folder: leave them out, and unset "
+                    "the s3 options apply only to \(Self.form), and \(text) is a directory: leave them out, and unset "
                         + "HOLDFAST_S3_ENDPOINT and the other HOLDFAST_S3_* variables")
             }
             store = FolderStore(text)
@@ -56,7 +58,7 @@ package struct StoreLocation: Sendable {
         }
         let parts = text[separator.upperBound...].split(separator: "/")
         guard text[..<separator.lowerBound] == "s3", let bucket = parts.first, !text.hasPrefix("s3:///") else {
-            throw .usage("\(text) is neither a folder nor \(Self.form); a server's URL goes in --s3-endpoint")
+            throw .usage("\(text) is neither a directory nor \(Self.form); a server's URL goes in --s3-endpoint")
         }
         guard let make = Self.s3.withLock({ $0 }) else {
             throw .usage(

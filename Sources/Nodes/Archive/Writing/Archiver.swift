@@ -184,7 +184,7 @@ package actor Archiver {
         throw OperationFailure(
             .refused, "other-cluster",
             "\(store.address) has the archive of cluster \(archive.cluster), and this is cluster \(own). Nothing was "
-                + "written. Give each cluster a folder or prefix of its own, also one that was restored.")
+                + "written. Give each cluster a directory or prefix of its own, also one that was restored.")
     }
 
     /// Finds the archive in the store, or creates it. It writes a damaged `archive.json` again.
@@ -439,7 +439,7 @@ package actor Archiver {
                 await logs.readAhead(set, batch.ranges(of: set, through: lasts))
                 for shard in set {
                     let last = lasts[shard.group]
-                    if last == nil || moment.ends[shard.group] == nil { problem = "\(shard.shard) has no owner" }
+                    if last == nil || moment.ends[shard.group] == nil { problem = "\(shard.shard) has no leader" }
                     do {
                         while let last, try await batch.extend(shard, through: last, from: &logs) {
                             guard batch.bytes >= settings.pieceBytes else { continue }

@@ -139,6 +139,6 @@ struct ClusterLogs {
     /// The replica with the most history, and where its log begins.
     mutating func longestReplica(of shard: ClusterStatus.ShardState) async throws -> (node: NodeID, first: LogIndex) {
         if let longest = await replicas.longestReplicas(of: shard).first { return longest }
-        throw Failure(.unavailable, "no replica of \(shard.shard) answers")
+        throw Failure(.unavailable, "no replica of \(shard.shard) responds")
     }
 }

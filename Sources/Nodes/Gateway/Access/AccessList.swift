@@ -151,7 +151,7 @@ extension AccessTokens {
         let isDenied = access(file, R_OK) != 0 && errno == EACCES
         return "the file of tokens \(file) cannot be read"
             + (isDenied
-                ? ": user \(geteuid()) has no permission. Give that user the file, or run this as its owner"
+                ? ": user \(geteuid()) has no permission. Give that user the file, or run this as the user who owns it"
                 : "; `holdfast token create` makes one")
     }
 }

@@ -130,8 +130,8 @@ final class BatchQuota: Sendable {
         if all.acquire() { return slot }
         shards.release(slot)
         throw .overloaded(
-            "the node answers \(all.limit) requests of batches already; nothing happened. Send it again a little later."
-        )
+            "the node is already handling \(all.limit) requests of batches; nothing happened. "
+                + "Send it again a little later.")
     }
 
     func release(_ slot: ShardQuota.Slot?) {

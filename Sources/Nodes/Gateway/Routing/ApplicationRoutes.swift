@@ -153,7 +153,7 @@ extension Answer {
             fields[name] = value
         }
         guard fields[.contentType] != EventStream.fields[.contentType] else {
-            throw HTTPRoute.Mistake("a route cannot answer with an event stream")
+            throw HTTPRoute.Mistake("a route cannot respond with an event stream")
         }
     }
 }

@@ -38,12 +38,12 @@ extension NodeLoop {
         case .removed:
             return Rejection(
                 .notMember,
-                "node \(node) has been removed from the cluster; start it with an empty folder to join again")
+                "node \(node) has been removed from the cluster; start it with an empty data directory to join again")
         case .lost:
             return Rejection(
                 .notMember,
-                "a recovery of the cluster has given up node \(node). Its folder may contain entries that the cluster lost: "
-                    + "`holdfast journal export` reads them. Start it with an empty folder to join again")
+                "a recovery of the cluster has given up node \(node). Its data directory may contain entries that the cluster lost: "
+                    + "`holdfast journal export` reads them. Start it with an empty data directory to join again")
         case .otherLineage:
             return Rejection(
                 .otherLineage,
@@ -52,13 +52,13 @@ extension NodeLoop {
         case .otherFile:
             return Rejection(
                 .otherFile,
-                "node \(node) is known with another journal file: this folder is not the one that belongs to it. Start the one that "
+                "node \(node) is known with another journal file: this data directory is not the one that belongs to it. Start the one that "
                     + "does; if it is lost, `holdfast node repair`, with the node's options and a --seed, sets "
                     + "this one aside and joins again")
         case .otherStart:
             return Rejection(
                 .staleStart,
-                "this folder misses a later start of node \(node): it is an old copy, or a copy of one in use. "
+                "this data directory misses a later start of node \(node): it is an old copy, or a copy of one in use. "
                     + "Start the newest one; if it is lost, `holdfast node repair`, with the node's options and a "
                     + "--seed, sets this one aside and joins again")
         }

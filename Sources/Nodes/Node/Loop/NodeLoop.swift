@@ -369,7 +369,7 @@ final class NodeLoop {
         let (gained, lost) = (now.gained - leadershipsLogged.gained, now.lost - leadershipsLogged.lost)
         leadershipsLogged = now
         guard gained > 0 || lost > 0 else { return }
-        logger.info("shards have changed owners", metadata: ["shards.gained": "\(gained)", "shards.lost": "\(lost)"])
+        logger.info("shards have changed leaders", metadata: ["shards.gained": "\(gained)", "shards.lost": "\(lost)"])
     }
 
     private func log(_ notice: EngineOutputs.Notice) {

@@ -84,7 +84,7 @@ extension ClusterOperator {
             throw Failure(
                 .outcomeUnknown,
                 "the entity is erased at revision \(receipt.revision), but it is unknown whether the journals are wiped "
-                    + "yet, as the shard's owner does not answer")
+                    + "yet, as the shard's leader does not respond")
         }
         return ErasureDocument(
             receipt: .init(shard: "\(shard)", index: receipt.index, term: receipt.term, revision: receipt.revision),

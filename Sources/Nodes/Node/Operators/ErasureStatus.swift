@@ -58,7 +58,8 @@ extension KindQuestions {
         let erased = if let id { try await erasures(of: id, in: shard) } else { try await erasures(in: shard).erased }
         guard erased.allSatisfy({ $0.index != nil }) else {
             throw Failure(
-                .unavailable, "the shard's owner runs release 0.3, which does not tell where an erasure is; upgrade it")
+                .unavailable, "the shard's leader runs release 0.3, which does not tell where an erasure is; upgrade it"
+            )
         }
         return erased.compactMap(\.index).max()
     }

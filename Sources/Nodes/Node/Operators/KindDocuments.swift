@@ -74,7 +74,7 @@ extension KindDocument.ShardVersion {
             owner = code.owner
             keys = code.keys
             quarantined = code.quarantined.map { KindDocument.Quarantined(id: $0.entity, reason: $0.reason) }
-            if code.running != code.version { problem = "its owner runs version \(code.running)" }
+            if code.running != code.version { problem = "its leader runs version \(code.running)" }
         case .failure(let failure): problem = failure.message
         }
     }

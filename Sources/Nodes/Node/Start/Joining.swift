@@ -58,8 +58,8 @@ struct Joiner: Sendable {
             guard let answer, answer.node != nil, let other = answer.cluster, other != cluster else { continue }
             throw NodeError(
                 .refused,
-                "the folder \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) is a node of "
-                    + "another cluster, \(other). Start the node without that seed, or with the folder of a node of that cluster"
+                "the data directory \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) is a node of "
+                    + "another cluster, \(other). Start the node without that seed, or with the data directory of a node of that cluster"
             )
         }
         return answers.compactMap { $0 }
@@ -84,7 +84,7 @@ struct Joiner: Sendable {
         network.shufflesAddresses = true
         let clock = ContinuousClock()
         let end = clock.now + configuration.joinTimeout
-        var last = "none answered"
+        var last = "none responded"
         var isFirst = true
         repeat {
             do {
@@ -165,7 +165,7 @@ struct Joiner: Sendable {
             .join,
             missing.isEmpty
                 ? "the seeds are fewer nodes than names; no cluster was founded. Name each node once"
-                : "no cluster was founded, as not every seed answered: \(missing.joined(separator: ", ")). A cluster that is new begins when "
+                : "no cluster was founded, as not every seed responded: \(missing.joined(separator: ", ")). A cluster that is new begins when "
                     + "all of them run; one that was there before has to be reached through one of them")
     }
 

@@ -323,7 +323,7 @@ struct NodeStarter: Sendable {
     /// Also returns the execution during which the last process crashed, which the engine retries in a forked copy.
     private func openExecutionFile() -> (ExecutionFile?, LastExecution?) {
         guard let (recorder, found) = ExecutionFile.load(from: configuration.dataDirectory) else {
-            configuration.logger.warning("the data folder cannot record which command is running")
+            configuration.logger.warning("the data directory cannot record which command is running")
             return (nil, nil)
         }
         if let found {
@@ -360,7 +360,7 @@ extension Execution.Step {
     fileprivate var message: String {
         switch self {
         case .command: "the last process of this node ended while it decided a command"
-        case .query: "the last process of this node ended while it answered a query"
+        case .query: "the last process of this node ended while it ran a query"
         case .load: "the last process of this node ended while it loaded an entity's state"
         }
     }

@@ -26,7 +26,7 @@ struct ArchiveWait: AsyncParsableCommand {
     func run() async throws {
         let answer = try await cluster.withCluster {
             do throws(Failure) { return try await $0.awaitRound(.wait, timeout: cluster.longLimit) } catch {
-                throw error.explainingTimeOut("the archive is not known to have all answered commands")
+                throw error.explainingTimeOut("the archive is not known to have all acknowledged commands")
             }
         }
         let report = Report(
@@ -35,7 +35,7 @@ struct ArchiveWait: AsyncParsableCommand {
         output.show(
             report,
             text:
-                "\(report.archive ?? "The archive") has every command that was answered before \(report.through ?? "now")."
+                "\(report.archive ?? "The archive") has every command that was acknowledged before \(report.through ?? "now")."
         )
     }
 }

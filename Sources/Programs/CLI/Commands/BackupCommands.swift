@@ -41,7 +41,7 @@ struct ClusterBackup: AsyncParsableCommand {
             BackupReport(manifest, messagesUnderWay: messages),
             text: "\(to): \(shards) of cluster \(manifest.cluster) with \(entries), verified; commands paused for "
                 + "\(manifest.heldMilliseconds) ms",
-            "Restore it with: \(Program.current.name) journal restore --from \(to.shellWord) --data NEW-FOLDER")
+            "Restore it with: \(Program.current.name) journal restore --from \(to.shellWord) --data NEW-DIRECTORY")
         guard messages > 0, !output.json else { return }
         StandardError.line(
             "note: the backup has \(counted(messages, "message")) under way between entities, which a restored cluster "

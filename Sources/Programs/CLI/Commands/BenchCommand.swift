@@ -74,7 +74,7 @@ struct BenchCommand: AsyncParsableCommand {
         guard result.operations > 0 else {
             throw CommandFailure(
                 .unavailable, "unavailable",
-                "nothing was answered: \(result.errorText). `holdfast cluster status` shows what is wrong.")
+                "no request succeeded: \(result.errorText). `holdfast cluster status` shows what is wrong.")
         }
     }
 }

@@ -36,7 +36,7 @@ struct ClusterStatusCommand: AsyncParsableCommand, ShowingCommand {
         let report = try await cluster.withCluster { try await ClusterOverview.of($0, timeout: cluster.limit) }
         if output.json { StandardOutput.json(report) } else { report.print() }
         guard report.coordinator == 0 else { return }
-        throw CommandFailure(.unavailable, "unavailable", "no coordinator answers, so this is what one node knows.")
+        throw CommandFailure(.unavailable, "unavailable", "no coordinator responds, so this is what one node knows.")
     }
 }
 
@@ -130,7 +130,7 @@ struct ClusterMove: AsyncParsableCommand {
             let target = node == "any" ? nil : try map.node(node)
             try await LocalOperator(cluster: cluster, timeout: end - .now).move(shard, group: group, to: target?.id)
             guard let target else {
-                return output.show(Moved(shard: shard), text: "\(shard) is unpinned: the cluster chooses its owner")
+                return output.show(Moved(shard: shard), text: "\(shard) is unpinned: the cluster chooses its leader")
             }
             let bar = ProgressBar("copying", isQuiet: output.json)
             let hasMoved = await waitUntil(within: end - .now, every: .milliseconds(50)) {
@@ -151,7 +151,7 @@ struct ClusterMove: AsyncParsableCommand {
             }
             output.show(
                 Moved(shard: shard, owner: target.id.rawValue),
-                text: "\(shard) is owned by node \(target.id) (\(target.name)) now")
+                text: "the leader of \(shard) is now node \(target.id) (\(target.name))")
         }
     }
 
@@ -273,7 +273,7 @@ struct ClusterErasures: AsyncParsableCommand {
             and pass it to `journal restore --erasures`.
 
             The file contains keyed hashes of the erased IDs, and the hash keys. Anybody who has it can test \
-            whether an ID was erased, so it is readable only by its owner.
+            whether an ID was erased, so only the user who owns the file can read it.
             """)
 
     @Option(help: ArgumentHelp("The file to write or replace.", valueName: "file"), completion: .file())
@@ -341,7 +341,7 @@ extension ClusterOverview {
         // Without the directory, which is not a shard of entities.
         let owned = shards.count { $0.owner != nil && $0.shard != "directory" }
         let count = shards.count { $0.shard != "directory" }
-        let owners = "\(count), \(owned == count ? "all" : "\(owned)") with an owner"
+        let owners = "\(count), \(owned == count ? "all" : "\(owned)") with a leader"
         let timers = heldTimers.map {
             [
                 "timers       \($0.count) suspended since the restore, the oldest due at \($0.since): "
@@ -352,7 +352,7 @@ extension ClusterOverview {
             "cluster      \(cluster)",
             "members      \(members.count { $0.status != "removed" }), \(up) up",
             "shards       \(coordinator == 0 ? "unknown" : owners)",
-            "coordinator  \(coordinator == 0 ? "none answers" : "node \(coordinator)")",
+            "coordinator  \(coordinator == 0 ? "none responds" : "node \(coordinator)")",
             "settled      \(unsettledReason.map { "no: \($0)" } ?? "yes")",
             "problems     \(problems.isEmpty ? noProblems : "\(problems.count), see below")",
         ] + copyLines + zoneLines + (timers ?? [])
@@ -391,7 +391,7 @@ extension ClusterOverview {
 
     var memberTable: TextTable {
         var table = TextTable(
-            ("NODE", .right), ("NAME", .left), ("ADDRESS", .left), ("STATUS", .left), ("OWNS", .right),
+            ("NODE", .right), ("NAME", .left), ("ADDRESS", .left), ("STATUS", .left), ("LEADS", .right),
             ("REPLICAS", .right))
         table.style("STATUS") { $0 == "up" ? .green : $0.hasPrefix("down") || $0.hasSuffix("silent") ? .red : .yellow }
         for member in members {
@@ -405,9 +405,9 @@ extension ClusterOverview {
 
     var shardTable: TextTable {
         var table = TextTable(
-            ("SHARD", .left), ("OWNER", .right), ("REPLICAS", .left), ("COMMIT", .right), ("TERM", .right),
+            ("SHARD", .left), ("LEADER", .right), ("REPLICAS", .left), ("COMMIT", .right), ("TERM", .right),
             ("BEHIND", .left))
-        table.style("OWNER") { $0 == "none" ? .red : nil }
+        table.style("LEADER") { $0 == "none" ? .red : nil }
         table.style("BEHIND") { _ in .yellow }
         for shard in shards {
             table.add(

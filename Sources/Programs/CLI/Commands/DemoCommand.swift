@@ -27,7 +27,7 @@ struct DemoCommand: AsyncParsableCommand {
 
     func validate() throws {
         if let folder, !Paths.entries(in: folder).isEmpty {
-            throw ValidationError("\(folder) is not empty; the demo needs an empty folder.")
+            throw ValidationError("\(folder) is not empty; the demo needs an empty directory.")
         }
     }
 
@@ -66,12 +66,13 @@ struct DemoCommand: AsyncParsableCommand {
             "  node 3 has joined, and every shard has three replicas, after \(joining) ms",
             StepReport(step: "joined", node: 3, milliseconds: joining))
 
-        output.heading("The owner of alice is killed")
+        output.heading("The leader of alice is killed")
         try await killOwner(of: "alice", cluster, nodes)
         let killed = clock.now
         _ = try await counters["alice"].ask(Counter.Balance())
         let recovery = Self.milliseconds(clock.now - killed)
-        output.step("  alice answers again after \(recovery) ms", StepReport(step: "recovered", milliseconds: recovery))
+        output.step(
+            "  alice responds again after \(recovery) ms", StepReport(step: "recovered", milliseconds: recovery))
 
         output.heading("Querying balances again")
         let after = try await balances(counters)
@@ -112,7 +113,7 @@ struct DemoCommand: AsyncParsableCommand {
         let owner = try await cluster.owner(of: id, Counter.self)
         let process = try await nodes.kill(owner.name)
         output.step(
-            "  node \(owner.node) owns \(id) (\(owner.shard)): kill -9 \(process)",
+            "  node \(owner.node) is the leader of \(id) (\(owner.shard)): kill -9 \(process)",
             StepReport(step: "killed", node: owner.node, process: process, shard: owner.shard))
     }
 
@@ -239,6 +240,6 @@ extension Cluster {
             }
             try await clock.sleep(for: .milliseconds(50))
         } while clock.now < end
-        throw CommandFailure(.unavailable, "demo", "the shard of \(id) has no owner")
+        throw CommandFailure(.unavailable, "demo", "the shard of \(id) has no leader")
     }
 }

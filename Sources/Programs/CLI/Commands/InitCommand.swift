@@ -46,7 +46,7 @@ struct InitCommand: ParsableCommand {
     static func write(_ starter: Starter, to path: String) throws {
         guard Paths.entries(in: path).isEmpty else {
             throw CommandFailure.usage(
-                "the folder \(path) is not empty: nothing was written. Choose another name, or empty it")
+                "the directory \(path) is not empty: nothing was written. Choose another name, or empty it")
         }
         try NewFolder(path, for: "package").fill { folder in
             for file in starter.files { try write(file, in: folder.draft) }
@@ -57,7 +57,7 @@ struct InitCommand: ParsableCommand {
 
     private static func write(_ file: Starter.File, in folder: String) throws(CommandFailure) {
         let path = folder + "/" + file.path
-        try DurableFile.makeFolder(DurableFile.parent(of: path), otherwise: "Name another folder.")
+        try DurableFile.makeFolder(DurableFile.parent(of: path), otherwise: "Name another directory.")
         try DurableFile.write(Array(file.text.utf8), to: path)
         chmod(path, (file.isExecutable ? 0o777 : 0o666) & ~mask)
     }

@@ -74,11 +74,11 @@ struct ClusterRecover: AsyncParsableCommand {
         var check: [String]
 
         private static let consequences = [
-            "Answered commands may be undone.",
-            "A message between entities may have arrived although its sender's decision is lost, or the reverse: "
-                + "a transfer may be credited and never debited. The cluster cannot detect this. Compare the entities "
-                + "of these shards with their partners; `holdfast journal export` on a lost node's folder shows the "
-                + "lost entries. Also see `holdfast outbox list --parked`.",
+            "Acknowledged commands may be undone.",
+            "A message between entities may have arrived although its sender's decision is lost, or the reverse: a "
+                + "transfer may be credited and never debited. The cluster cannot detect this. Compare the entities "
+                + "of these shards with their partners; `holdfast journal export` on a lost node's data directory "
+                + "shows the lost entries. Also see `holdfast outbox list --parked`.",
             "Effects stay sent, and effects and timers may run again.",
             "Consumers and read models that had read lost entries stop, and must be reset or rebuilt.",
             "Erasures among the lost entries must be repeated.",

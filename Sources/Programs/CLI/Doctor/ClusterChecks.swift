@@ -50,7 +50,7 @@ struct ClusterChecks {
                 .members, "\(counted(members, "node is", "nodes are")) in the cluster and up",
                 members < 3 ? "It takes three nodes to survive the loss of one." : nil),
             .ok(
-                .shards, "every shard has an owner",
+                .shards, "every shard has a leader",
                 status.unsettledReason.map { "The cluster has not settled: \($0). Do not stop a node meanwhile." }),
         ]
         if let format = status.format {

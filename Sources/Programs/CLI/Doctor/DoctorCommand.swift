@@ -158,7 +158,7 @@ struct MachineChecks {
 
     private var systemFindings: [Finding] {
         guard holdfast_is_macos() else { return [] }
-        let message = "the SQLite of macOS may not flush the drive, so a power cut can lose answered commands"
+        let message = "the SQLite of macOS may not flush the drive, so a power cut can lose acknowledged commands"
         return [.ok(.system, message, "Use macOS for development only.")]
     }
 

@@ -85,8 +85,8 @@ struct FolderChecks {
         case .notAFolder:
             return [
                 .problem(
-                    .folder, "\(path) is a file, not a folder",
-                    "Give the node the folder that has journal.db in it, or the name of a new one.")
+                    .folder, "\(path) is a file, not a directory",
+                    "Give the node the directory that has journal.db in it, or the name of a new one.")
             ]
         case .unreadable:
             return [
@@ -169,19 +169,19 @@ struct FolderChecks {
         if Self.inMemory.contains(fileSystem) {
             return .problem(
                 .fileSystem, location + ", which is memory: everything there is lost when the machine stops",
-                "Put the folder on a disk.")
+                "Put the data directory on a disk.")
         }
         if Self.ofContainers.contains(fileSystem) {
             return .problem(
                 .fileSystem, location + ", a container's own layer, which is deleted with the container",
-                "Mount a volume for the folder.")
+                "Mount a volume for the data directory.")
         }
         if Self.remote.contains(fileSystem) {
             return .problem(
                 .fileSystem,
                 location
                     + ", whose files are on another machine: SQLite can rely neither on its locks nor on its flushes",
-                "Put the folder on a disk of this machine, or on a block device.")
+                "Put the data directory on a disk of this machine, or on a block device.")
         }
         return .ok(.fileSystem, location)
     }

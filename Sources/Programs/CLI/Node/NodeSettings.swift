@@ -34,7 +34,7 @@ struct NodeSettings {
 
     func check() throws(CommandFailure) {
         guard let data, !data.isEmpty else {
-            throw .usage("--data is missing: name the folder of the node's journal, as in --data data/1")
+            throw .usage("--data is missing: name the directory of the node's journal, as in --data data/1")
         }
         for setting in Setting.all {
             guard let text = setting.text(self) else { continue }
@@ -111,7 +111,8 @@ struct NodeSettings {
         guard heal == true else { return }
         guard (seeds ?? []).count > (found == true ? 1 : 0) else {
             throw .usage(
-                "--heal needs another node as --seed: without one, a node that lost its folder founds a second cluster")
+                "--heal needs another node as --seed: without one, a node that lost its data directory founds a "
+                    + "second cluster")
         }
         guard (name ?? "").isEmpty else {
             throw .usage("--heal needs a generated name, as the lost member keeps its own: leave --name out")

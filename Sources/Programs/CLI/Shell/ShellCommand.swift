@@ -109,7 +109,7 @@ struct ShellInterpreter {
         events KIND ID       its last 20 events
         status               members, how many shards each owns, and whether anything is wrong
         members              the nodes
-        shards               owners, replicas, and which of them are behind
+        shards               leaders, replicas, and which of them are behind
         quit                 ends, as Ctrl-D does
         An id with blanks stands in double quotes; JSON is the rest of its line, as it is.
         """

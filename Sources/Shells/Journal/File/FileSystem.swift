@@ -96,7 +96,7 @@ struct LocalFileSystem: FileSystem {
         let parent = Self.parent(of: path)
         if parent != path { try makeFolder(parent) }
         guard mkdir(path, 0o700) == 0 || (errno == EEXIST && isFolder(path)) else {
-            throw errno == EEXIST ? .cannotWrite(path, "it is a file and not a folder") : Self.failure(path)
+            throw errno == EEXIST ? .cannotWrite(path, "it is a file and not a directory") : Self.failure(path)
         }
         try flushFolder(parent)
     }
@@ -105,7 +105,7 @@ struct LocalFileSystem: FileSystem {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .cannotWrite(path, Self.reason()) }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw .failed(path, "fsync of the folder: \(Self.reason())") }
+        guard fsync(descriptor) == 0 else { throw .failed(path, "fsync of the directory: \(Self.reason())") }
     }
 
     func rename(_ from: String, to: String) throws(JournalError) {

@@ -240,9 +240,10 @@ struct FolderWatch {
     func error(_ problem: String) -> JournalError {
         JournalError(
             .failed,
-            "The folder \(folder) has changed under the running node: \(problem). The node stops, as new writes would be lost "
-                + "at a restart. Acknowledged data is in the files that the node had open, if they still exist, and on "
-                + "the cluster's other nodes. If the folder was moved, move it back and start the node. If it is lost, "
-                + "start the node with an empty folder: it joins the cluster as a new member.")
+            "The data directory \(folder) has changed under the running node: \(problem). The node stops, as new "
+                + "writes would be lost at a restart. Acknowledged data is in the files that the node had open, if "
+                + "they still exist, and on the cluster's other nodes. If the directory was moved, move it back and "
+                + "start the node. If it is lost, start the node with an empty data directory: it joins the cluster "
+                + "as a new member.")
     }
 }

@@ -57,7 +57,7 @@ extension JournalReader {
         throw JournalError(
             .corrupt,
             "\(path) is damaged: \(loss). Nothing was made. Use another node or a backup. To save what is left, copy "
-                + "the folder without its file `lock`, and use that copy.")
+                + "the data directory without its file `lock`, and use that copy.")
     }
 
     /// Problems that the journal's own checksums do not cover: in SQLite's pages, and in the definitions of the views.

@@ -23,7 +23,7 @@ protocol DialingOwner: ConnectionOwner {}
 
 extension DialingOwner {
     func admit(_ hello: Hello, on connection: Connection) -> Admission {
-        preconditionFailure("a hello was answered on a dialed connection")
+        preconditionFailure("a dialed connection responded to a hello")
     }
 
     func accepted(_ hello: Hello, on connection: Connection) {

@@ -47,14 +47,14 @@ struct ConnectionMachine: Sendable {
         case .open: return .deliver
         case .ended: return .ignore
         case .deciding:
-            return fail(.protocolViolation("a frame came before the handshake was answered"))
+            return fail(.protocolViolation("a frame came before the response to the handshake"))
         case .accepting:
             do { return accept(try HandshakeMessage(frame)) } catch {
                 return rejectMalformed("the handshake is malformed: \(error)")
             }
         case .dialing(let hello):
             do { return conclude(hello, try HandshakeMessage(frame), address) } catch {
-                return fail(.protocolViolation("the answer to the handshake is malformed: \(error)"))
+                return fail(.protocolViolation("the response to the handshake is malformed: \(error)"))
             }
         }
     }
@@ -75,7 +75,7 @@ struct ConnectionMachine: Sendable {
     mutating func end() { state = .ended }
 
     private mutating func accept(_ message: HandshakeMessage) -> Action {
-        guard case .hello(let hello) = message else { return rejectMalformed("the handshake begins with an answer") }
+        guard case .hello(let hello) = message else { return rejectMalformed("the handshake begins with a response") }
         let ours = WireVersion.supported
         guard hello.versions.overlaps(ours) else {
             let advice =
@@ -94,7 +94,7 @@ struct ConnectionMachine: Sendable {
 
     private mutating func conclude(_ hello: Hello, _ message: HandshakeMessage, _ address: String) -> Action {
         switch message {
-        case .hello: return fail(.protocolViolation("the handshake is answered with a handshake"))
+        case .hello: return fail(.protocolViolation("the response to the handshake is another handshake"))
         case .rejection(let rejection): return fail(.rejected(by: address, rejection))
         case .welcome(let welcome):
             if let mismatch = hello.mismatch(with: welcome) { return fail(.rejected(by: address, mismatch)) }

@@ -92,7 +92,7 @@ public struct Hello: Hashable, Sendable {
     /// Why `welcome` is not a valid answer to this hello: another node or cluster listens at the address.
     func mismatch(with welcome: Welcome) -> Rejection? {
         guard versions.contains(welcome.version) else {
-            return Rejection(.version, "the answer speaks protocol version \(welcome.version), which was not offered")
+            return Rejection(.version, "the response uses protocol version \(welcome.version), which was not offered")
         }
         if let ours = identity.cluster, welcome.identity.cluster != ours {
             let theirs = welcome.identity.cluster.map { "cluster \($0)" } ?? "no cluster"
@@ -103,7 +103,7 @@ public struct Hello: Hashable, Sendable {
             return Rejection(.otherNode, "the node there is \(theirs), not node \(expected)")
         }
         if let node = welcome.identity.node, identity.lineage.contains(node) {
-            return Rejection(.otherLineage, "the cluster was recovered without node \(node), which answers there")
+            return Rejection(.otherLineage, "the cluster was recovered without node \(node), which responds there")
         }
         return nil
     }

@@ -64,7 +64,7 @@ package struct CounterLoad: CrashLoad {
         measure(calls, &report)
         measureHTTP(callers.filter { $0.http != nil }.map(\.calls), &report)
         if report.outcomesUnknown > 0 {
-            test.fail("\(counted(report.outcomesUnknown, "increment")) got no answer, although all nodes are up")
+            test.fail("\(counted(report.outcomesUnknown, "increment")) got no response, although all nodes are up")
         }
         var proof = Proof()
         defer { test.fail(proof.findings) }
@@ -179,7 +179,7 @@ private struct Caller: Sendable {
         }
         guard case .answered(let answered) = response, let value = try? JSON.decode(Int64.self, from: answered.value)
         else {
-            test.fail("a read was answered with \(response)")
+            test.fail("a read got the response \(response)")
             return nil
         }
         call.to = test.now
@@ -193,7 +193,7 @@ private struct Caller: Sendable {
         guard let response = await test.untilAnswered({ await perform(call, attempt: $0) }) else { return nil }
         guard case .committed(let committed) = response, let value = try? JSON.decode(Int64.self, from: committed.reply)
         else {
-            test.fail("\(describe(call)) was answered with \(response)")
+            test.fail("\(describe(call)) got the response \(response)")
             return nil
         }
         var call = call
@@ -212,7 +212,7 @@ private struct Caller: Sendable {
         guard var again = await increment(call) else { return }
         resent += 1
         again.to = call.to
-        if again != call { test.fail("\(describe(call)), sent again, was answered with \(again)") }
+        if again != call { test.fail("\(describe(call)), sent again, got the response \(again)") }
     }
 
     /// One attempt, natively or over HTTP. After an attempt without an answer, HTTP uses the next node.

@@ -38,7 +38,7 @@ struct HTTPCaller: Sendable {
             Thread.detachNewThread { continuation.resume(returning: Self.exchange(text, port: port, timeout: timeout)) }
         }
         guard let answer else {
-            let reason = "the connection broke, or no answer came"
+            let reason = "the connection broke, or no response came"
             return .failed(RequestFailure(call.isIncrement ? .unknown : .notCommitted, .unavailable, reason))
         }
         return response(answer, isIncrement: call.isIncrement)

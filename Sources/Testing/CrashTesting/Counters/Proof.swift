@@ -193,7 +193,7 @@ private struct JournalCheck {
             let read = "\(sent.names.entity(entity)) was read as \(call.value)"
             if call.value != sum { findings.add("\(read); its events on \(node) add up to \(sum)") }
             if call.value != expected[entity] {
-                findings.add("\(read); the answered or committed increments add up to \(expected[entity])")
+                findings.add("\(read); the acknowledged or committed increments add up to \(expected[entity])")
             }
         }
     }

@@ -155,7 +155,7 @@ extension Nemesis {
         let (exit, log) = try await fleet.startExpectingExit(victim)
         if exit != .code(74) {
             let end = exit.map { "ended with \($0)" } ?? "went on"
-            test.fail("node\(victim + 1), started on an old copy of its folder, \(end): \(log)")
+            test.fail("node\(victim + 1), started on an old copy of its data directory, \(end): \(log)")
         }
         try await replace(victim, member)
     }
@@ -166,7 +166,7 @@ extension Nemesis {
         let (exit, log) = try await fleet.startExpectingExit(victim, port: try FreePorts.pick(1)[0])
         if exit != .code(69) {
             let end = exit.map { "ended with \($0)" } ?? "went on"
-            test.fail("a second process on the folder of node\(victim + 1) \(end): \(log)")
+            test.fail("a second process on the data directory of node\(victim + 1) \(end): \(log)")
         }
     }
 

@@ -120,7 +120,7 @@ extension Nemesis {
             await fleet.changeProgram(position)
             try await fleet.startUntilReady(position)
         }
-        var problem = "the directory does not answer"
+        var problem = "the cluster directory does not respond"
         let isFinal = await waitUntil(within: settings.timeout, every: .milliseconds(100)) {
             do {
                 _ = try await cluster.change(.finalizeFormat(floor: FormatVersion.newest), timeout: .seconds(5))

@@ -124,7 +124,7 @@ package struct CrashTestReport: Encodable, Sendable {
     var detailRows: [ReportRow] {
         var caused = faults.isEmpty ? "none" : text(faults)
         if killedAgain > 0 { caused += "; \(killedAgain) killed again while starting" }
-        if let answersDropped, answersDropped > 0 { caused += "; \(counted(answersDropped, "answer")) dropped" }
+        if let answersDropped, answersDropped > 0 { caused += "; \(counted(answersDropped, "response")) dropped" }
         var rows = [ReportRow("faults", caused)]
         if let gap = longestGapMilliseconds {
             let place = timeline.isLongestGapAtEnd ? "from the last response to the end" : "between two responses"
@@ -145,18 +145,18 @@ package struct CrashTestReport: Encodable, Sendable {
         func add(_ label: String, _ text: String) { rows.append(ReportRow(label, text)) }
         add(
             "operations",
-            "\(operations) answered (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
+            "\(operations) completed (\(incrementsAcknowledged) increments, \(readsAnswered) reads), "
                 + "\(Int(operationsPerSecond)) a second; \(outcomesUnknown) of unknown outcome after all retries")
         if transfersAcknowledged > 0 {
             add("atomic", "\(counted(transfersAcknowledged, "transfer")) acknowledged, \(transfersRefused) refused")
         }
-        if resent > 0 { add("repeat check", "\(counted(resent, "answered increment")) repeated on purpose") }
+        if resent > 0 { add("repeat check", "\(counted(resent, "acknowledged increment")) repeated on purpose") }
         for (fault, gap) in writeGapMilliseconds.sorted(by: { $0.key < $1.key }) {
             let byShard = writeGapByShardMilliseconds[fault].map { "; by shard \(text($0))" } ?? ""
             add("write gap", "\(fault): \(text(gap))\(byShard)")
         }
         for (fault, spread) in httpAnswerMilliseconds.sorted(by: { $0.key < $1.key }) {
-            add("HTTP answers", "\(fault), by nodes not struck, the slowest of each: \(text(spread))")
+            add("HTTP responses", "\(fault), by nodes not struck, the slowest of each: \(text(spread))")
         }
         if let startMilliseconds { add("start to ready", text(startMilliseconds)) }
         if !attemptsUnanswered.isEmpty { add("failed attempts", text(attemptsUnanswered, separator: "; ")) }

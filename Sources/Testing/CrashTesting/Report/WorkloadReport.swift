@@ -103,13 +103,13 @@ extension CrashTestReport {
         }
         // Only the long faults explain so long a silence; a server that hangs does.
         if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
-            texts.append("no HTTP request was answered in the last \(seconds) s")
+            texts.append("no HTTP request was completed in the last \(seconds) s")
         }
         return texts
     }
 
     func trafficRows(of workload: WorkloadReport) -> [ReportRow] {
-        let requests = "\(operations) answered, \(workload.requestsFailed) failed, not counting refused connections"
+        let requests = "\(operations) completed, \(workload.requestsFailed) failed, not counting refused connections"
         var rows = [ReportRow("HTTP requests", requests)]
         if !workload.failedOnPurpose.isEmpty { rows.append(ReportRow("injected", text(workload.failedOnPurpose))) }
         let hasWithheld = faults[Fault.withhold.rawValue] != nil || faults[Fault.reads.rawValue] != nil

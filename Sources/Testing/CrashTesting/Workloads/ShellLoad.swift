@@ -74,7 +74,7 @@ package struct ShellLoad: CrashLoad {
         part.unanswered = UnansweredReport(latest.unanswered, folders: folders)
         part.rejected = latest.rejections.groups
         do { try part.unanswered?.write(in: test.settings.folder) } catch {
-            report.notes.append("the list of unanswered commands could not be written: \(error)")
+            report.notes.append("the list of commands without a response could not be written: \(error)")
         }
         report.workload = part
     }

@@ -86,7 +86,8 @@ struct WorkloadProof {
         for copy in copies {
             for (index, terms) in copy.unconfirmed.sorted(by: { $0.key < $1.key }) {
                 for term in terms.sorted() {
-                    findings.add("\(copy.node) lacks a command that was answered: \(shard):\(index) in term \(term)")
+                    findings.add(
+                        "\(copy.node) lacks a command that was acknowledged: \(shard):\(index) in term \(term)")
                 }
             }
         }

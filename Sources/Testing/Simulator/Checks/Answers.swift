@@ -10,7 +10,7 @@ internal import HoldfastShards
 extension Simulation {
     func callEnded(_ number: Int, _ response: Response) {
         guard let operation = callers[number].operation else {
-            return fail("caller \(number) was answered without having asked")
+            return fail("caller \(number) got a response without having asked")
         }
         if let call = operation.atomic { return atomicCallEnded(call, of: number, operation, response) }
         switch response {
@@ -21,14 +21,16 @@ extension Simulation {
                 return finish(number, operation, .ok(0), answer: unrecorded(operation, reply))
             }
             guard let value = Int64(answered.value.text) else {
-                return fail("caller \(number) was answered \(answered.value.text)")
+                return fail("caller \(number) got the reply \(answered.value.text)")
             }
             checkValue(value, to: number, operation)
             finish(number, operation, .ok(value))
         case .refused(let refused): self.refused(number, operation, refused)
         case .failed(let failure): failed(number, operation, failure)
         case .document(let body):
-            guard let history = operation.history else { return fail("caller \(number) was answered with a document") }
+            guard let history = operation.history else {
+                return fail("caller \(number) got a document as its response")
+            }
             checkEvents(body, history, operation, number)
             finish(number, operation, .unknown)
         }
@@ -38,11 +40,11 @@ extension Simulation {
     private func done(_ number: Int, _ operation: Caller.OpenOperation, _ committed: Committed) {
         let log = watch.log(committed.group)
         guard let value = load == nil ? Int64(committed.reply.text) : 0 else {
-            return fail("caller \(number) was answered \(committed.reply.text)")
+            return fail("caller \(number) got the reply \(committed.reply.text)")
         }
         guard committed.index > .zero, committed.index.rawValue <= log.count else {
             return fail(
-                "caller \(number) was answered from entry \(committed.index) of group \(committed.group), which is not committed"
+                "caller \(number) got a response from entry \(committed.index) of group \(committed.group), which is not committed"
             )
         }
         let entry = log[Int(committed.index.rawValue) - 1]
@@ -52,7 +54,7 @@ extension Simulation {
             Self.reply(in: record) == committed.reply
         else {
             return fail(
-                "caller \(number) was answered to \(operation.request?.description ?? "no request") from entry \(committed.index) of "
+                "caller \(number) got a response to \(operation.request?.description ?? "no request") from entry \(committed.index) of "
                     + "group \(committed.group) in term \(committed.term); that is of term \(entry.term) and contains "
                     + (record.map { "\($0)" } ?? "no record"))
         }

@@ -156,7 +156,7 @@ extension Simulation {
         if recovery.named != nil { return "the recovery is not done" }
         if let number = callers.firstIndex(where: { $0.operation != nil || !$0.required.isEmpty }) {
             let what = callers[number].operation.map { "\($0.entity.text), \($0.attempts) attempts" }
-            return "caller \(number) still waits for an answer (\(what ?? "not begun")),"
+            return "caller \(number) still waits for a response (\(what ?? "not begun")),"
         }
         if operatorTasks.open.contains(where: { $0.goal != .status }) {
             return "\(operatorTasks.open.map { "\($0.goal)" }) is not done"
@@ -166,7 +166,7 @@ extension Simulation {
                 $0.owner == nil || $0.voters != $0.wanted || !$0.learners.isEmpty
             }
             let open = shards.map {
-                "\($0.shard): owner \($0.owner?.description ?? "none"), voters \($0.voters), learners \($0.learners), wanted \($0.wanted)"
+                "\($0.shard): leader \($0.owner?.description ?? "none"), voters \($0.voters), learners \($0.learners), wanted \($0.wanted)"
             }
             let members = (lastStatus?.members ?? []).map {
                 "\($0.node) \($0.status)\(hostOfNode[$0.node]?.isRunning == true ? "" : " (no process)")"
@@ -175,7 +175,7 @@ extension Simulation {
                 "the cluster is not whole (\(lastStatus?.unsettledReason ?? "no status"); \(open.joined(separator: "; ")); members \(members.joined(separator: ", "))),"
         }
         if !isWrongStateCompared { return "the replicas of group \(wrongState!.group) have not been compared," }
-        if let (host, shard) = openRoutes.first { return "node \(host.name) does not answer for \(shard.name)," }
+        if let (host, shard) = openRoutes.first { return "node \(host.name) does not respond for \(shard.name)," }
         return straggler ?? unfinishedWork ?? misplacement ?? "nothing is wrong,"
     }
 
@@ -244,7 +244,7 @@ extension Simulation {
         for (entry, record) in watch.records(group) where record.entity == entity {
             log(
                 "entry \(entry.index) of term \(entry.term): revision \(record.firstRevision), \(record.events.text) for "
-                    + "\(record.request?.description ?? "nobody"), answered \(record.reply.text)")
+                    + "\(record.request?.description ?? "nobody"), reply \(record.reply.text)")
         }
     }
 

@@ -44,7 +44,7 @@ extension Simulation {
         if let group, verifiesChecksums, !group.isSound { return damaged(host) }
         if (group?.last.index ?? .zero) < load.through, host.engine?.awaitsEvents(load.token) ?? false {
             fail(
-                "node \(host.name) would answer a question for events of group \(load.group) through entry \(load.through), and its disk ends at "
+                "node \(host.name) would respond to a request for events of group \(load.group) through entry \(load.through), and its disk ends at "
                     + "\(group?.last.index ?? .zero)")
         }
         let after = history.after

@@ -52,7 +52,7 @@ extension Simulation {
             !hosts.contains(where: { routes.done.contains(RouteCheck.token($0, shard)) })
         else { return nil }
         askRoute(to: shard, through: owner)
-        return "\(shard.name) does not answer"
+        return "\(shard.name) does not respond"
     }
 
     /// Replicas that the directory only plans count too, so a move must get its copy under load.

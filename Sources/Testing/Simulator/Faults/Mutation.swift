@@ -62,11 +62,11 @@ public struct Mutation: Sendable {
             "read-without-round", .readWithoutRound, 4_805, "a read waits until a quorum confirms the leader",
             faults: [.cutNode, .pause]),
         Mutation(
-            "read-by-old-round", .readByOldRound, 4_805, "only answers to a round begun after the read count for it",
+            "read-by-old-round", .readByOldRound, 4_805, "only responses to a round begun after the read count for it",
             faults: [.pause, .pause]),
         Mutation(
             "serve-before-own-term", .serveBeforeOwnTerm, 32,
-            "a leader answers once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
+            "a leader responds once an entry of its own term is committed", faults: [.terminate, .slowDisk, .delay]),
         Mutation("vote-twice", .voteTwice, 891, "one vote a term", faults: [.crash, .delay]),
         Mutation("vote-for-shorter-log", .voteForShorterLog, 32, "no vote for a log that is less up to date"),
         Mutation(
@@ -80,7 +80,7 @@ public struct Mutation: Sendable {
             faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only entries that match its leader's"),
-        Mutation("count-other-terms", .countOtherTerms, 198, "only answers of the leader's own term count"),
+        Mutation("count-other-terms", .countOtherTerms, 198, "only responses of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
@@ -110,12 +110,13 @@ public struct Mutation: Sendable {
             "call-it-not-committed", .calledNotCommitted, 1_134, "a lost proposal's outcome is unknown",
             faults: [.cutOneWay]),
         Mutation(
-            "answer-by-index", .answerByIndexAlone, 281, "a caller is answered from its own entry, by index and term"),
+            "answer-by-index", .answerByIndexAlone, 281,
+            "a caller gets its response from its own entry, by index and term"),
         Mutation(
             "reuse-forward-numbers", .reuseForwardNumbers, 1_314,
             "the number of a forwarded request is never used again",
             faults: [.crash, .crash, .delay, .slowDisk]),
-        Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody answers those that dial it"),
+        Mutation("ignore-dialers", .ignoreDialers, 3, "a node that knows nobody responds to those that dial it"),
         Mutation(
             "compare-start-counts", .compareStartCounts, 138,
             "an old copy of a journal is known by its starts, and not by their number alone", faults: [.oldImage]),
@@ -144,7 +145,7 @@ public struct Mutation: Sendable {
             "members change only while enough others are alive and caught up"),
         Mutation(
             "keep-forwarded", .keepForwarded, 5,
-            "a request forwarded to a silent node is sent to the next owner"),
+            "a request forwarded to a silent node is sent to the next leader"),
         Mutation(
             "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
@@ -162,7 +163,7 @@ public struct Mutation: Sendable {
             "ignore-zones-of-voters", .ignoreZonesOfVoters, 16, "no zone has most of the directory's voters",
             faults: [.zones]),
         Mutation(
-            "ignore-preferred-zone", .ignorePreferredZone, 9, "owners are in the preferred zone", faults: [.zones]),
+            "ignore-preferred-zone", .ignorePreferredZone, 9, "leaders are in the preferred zone", faults: [.zones]),
     ]
 
     private static let recovery: [Mutation] = [
@@ -170,9 +171,9 @@ public struct Mutation: Sendable {
             "recover-with-majority", .recoverWithMajority, 87, "no recovery begins while every group has a majority",
             faults: [.recovery]),
         Mutation(
-            "give-up-running-node", .giveUpRunningNode, 1, "a node that answers is not given up", faults: [.recovery]),
+            "give-up-running-node", .giveUpRunningNode, 1, "a node that responds is not given up", faults: [.recovery]),
         Mutation(
-            "recover-without-every-node", .recoverWithoutEveryNode, 13, "every node answers or is given up",
+            "recover-without-every-node", .recoverWithoutEveryNode, 13, "every node responds or is given up",
             faults: [.recovery]),
         Mutation("keep-any-log", .keepAnyLog, 12, "a recovery keeps the best remaining log", faults: [.recovery]),
         Mutation(
@@ -216,7 +217,7 @@ public struct Mutation: Sendable {
             load: .purses),
         Mutation(
             "acknowledge-early", .acknowledgeEarly, 32,
-            "a receiver keeps its answer until the sender has completed the message", load: .purses),
+            "a receiver keeps its response until the sender has completed the message", load: .purses),
         Mutation(
             "let-message-overtake", .letMessageOvertake, 3, "messages of one entity to another arrive in order",
             load: .purses),

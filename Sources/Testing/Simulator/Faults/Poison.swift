@@ -129,7 +129,7 @@ extension Simulation {
     func poisonAnswered(_ token: UInt64, _ response: Response) {
         guard let poison = poisons.first(where: { $0.token == token }) else { return }
         guard case .failed(let failure) = response else {
-            return fail("a request whose execution crashes processes was answered: \(response)")
+            return fail("a request whose execution crashes processes got a response: \(response)")
         }
         if failure.outcome == .invalid, failure.failure.code != .unknownKind {
             guard failure.failure.code == .fatal else {

@@ -84,7 +84,7 @@ extension Simulation {
         if let running = pick(recovery.surveys.keys.sorted()),
             (try? RecoveryPlan(surveys, lost: named + [running], broken: broken)) != nil
         {
-            return fail("a recovery would give up node \(running), which answers")
+            return fail("a recovery would give up node \(running), which responds")
         }
         do throws(RecoveryRefusal) {
             let plan = try RecoveryPlan(surveys, lost: named, broken: broken)

@@ -45,7 +45,7 @@ extension Simulation {
             if let preferred = scenario.settings.preferredZone, shard.replicas.map(zone).contains(preferred),
                 shard.preferredLeader.flatMap(zone) != preferred
             {
-                return "the owner of \(shard.name) is outside the preferred zone,"
+                return "the leader of \(shard.name) is outside the preferred zone,"
             }
         }
         return nil

@@ -331,7 +331,7 @@ extension Simulation {
             send(request, correlation, of: caller, client: number)
         case .finish(let call, let response):
             guard let caller = clients[number].callers.removeValue(forKey: call) else {
-                return fail("client \(number) answers a call twice")
+                return fail("client \(number) completes a call twice")
             }
             callEnded(caller, response)
         case .pause(let call, let pause): after(pause) { $0.resume(call, client: number) }

@@ -137,7 +137,7 @@ extension Simulation {
         case (.tracing, .document(let body)): (erasure.traces, erasure.stage) = (body, .erasing)
         case (.erasing, .document(let body)):
             guard let receipt = try? JSON.decode(ErasureReceipt.self, from: body) else {
-                fail("an erasure was answered with \(body.text)")
+                fail("an erasure got the response \(body.text)")
                 return true
             }
             log("\(erasure.name) is erased by entry \(receipt.index) at revision \(receipt.revision)")

@@ -75,7 +75,7 @@ extension Simulation {
         reader.asked = nil
         guard case .document(let body) = response else { return }
         guard let page = try? FeedPage(encoded: body) else {
-            return fail("reader \(reader.number) got an answer that is not a page of events")
+            return fail("reader \(reader.number) got a response that is not a page of events")
         }
         let shard = reader.shard
         switch page.status {
@@ -102,7 +102,7 @@ extension Simulation {
     /// Compares a page with the committed log.
     private func check(_ page: FeedPage, of shard: Int, _ reader: FeedReader) {
         guard let kind = watch.directory.kind(runtime.name) else {
-            return fail("reader \(reader.number) was answered before there was a kind")
+            return fail("reader \(reader.number) got a response before there was a kind")
         }
         let log = watch.log(GroupID(kind.firstGroup.rawValue + UInt32(shard)))
         guard page.through.index.rawValue <= log.count else {

@@ -137,7 +137,7 @@ async def _note_sent(_session: aiohttp.ClientSession, trace: SimpleNamespace, _p
     attempt: _Attempt = trace.trace_request_ctx["attempt"]
     # aiohttp repeats a GET or DELETE whose connection broke. The second answer would hide the doubt about the first.
     if attempt.is_sent:
-        raise aiohttp.ClientConnectionError("the connection was closed without an answer")
+        raise aiohttp.ClientConnectionError("the connection was closed without a response")
     attempt.is_sent = True
 
 

@@ -168,7 +168,7 @@ class _Attempt:
         is_lost = self.node.is_down(self._patience) and any(node.is_well for node in nodes)
         # If this process was stalled, an answer may be waiting. So it takes two ticks in a row.
         if is_lost and self._was_lost:
-            raise self.give_up("it does not answer" if self.node.is_ready else "it is not ready")
+            raise self.give_up("it does not respond" if self.node.is_ready else "it is not ready")
         self._was_lost = is_lost
         for node in nodes if self.node.is_down(self._patience / 2) else [self.node]:
             self._caller._check_soon(node, self._patience)
@@ -182,7 +182,7 @@ class _Attempt:
             return
         if self.may_give_way:
             self.has_given_way = True
-            raise self.give_up("its answer was slow, and other calls needed the connection")
+            raise self.give_up("its response was slow, and other calls needed the connection")
         self.place.leave()
 
     def check_time(self) -> None:

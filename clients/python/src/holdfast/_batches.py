@@ -52,7 +52,7 @@ async def _perform_batch(
         elif attempts.is_exhausted or time.monotonic() >= answered_at + caller._timeout:
             # Each further part would wait for the whole time-out, too.
             break
-    unsent = _Failure(0, {"message": "not sent, as no node answered earlier requests of the batch"}, is_sent=False)
+    unsent = _Failure(0, {"message": "not sent, as no node responded to earlier requests of the batch"}, is_sent=False)
     for item in waiting:
         item.result, _ = caller._note_failure(item.command, unsent)
     return [item.result for item in items]
