@@ -11,8 +11,11 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 from drivers import COMMANDS, Driver, answered, client, kind, start_counting, stop_counting
+from harness.nodes import Node
+from harness.processes import Process
 
 PROGRAM = sys.argv[1]
 CALLERS = 8
@@ -46,17 +49,15 @@ class Cluster:
         self._start(1)
         self.third = self._start(2)
 
-    def _spawn(self, words: list[str]) -> subprocess.Popen[bytes]:
-        process = self._stack.enter_context(
-            subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.STDOUT)
-        )
+    def _spawn(self, words: list[str]) -> Process:
+        process = self._stack.enter_context(Process(words, Path(os.devnull)))
         self._stack.callback(process.kill)
         return process
 
-    def _start(self, number: int) -> subprocess.Popen[bytes]:
-        words = [*(self._inside.split() if number == 2 else []), PROGRAM, "node", "--data", f"{self._folder}/{number}"]
-        words += ["--listen", PEERS[number], "--http", HTTP[number], "--insecure"]
-        return self._spawn(words + (["--seed", PEERS[0]] if number else []))
+    def _start(self, number: int) -> Process:
+        program = [*(self._inside.split() if number == 2 else []), PROGRAM]
+        data, seeds = Path(self._folder, str(number)), PEERS[:1] if number else []
+        return self._spawn(Node(program, data, PEERS[number], HTTP[number], seeds, ["--insecure"]).command)
 
     def set_links(self, state: str, *links: str) -> None:
         for link in links:

@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from statistics import median
 
-from processes import costs_of, output_of, timed, wait_until
+from harness.waiting import wait_until
+from processes import costs_of, output_of, timed
 from report import Run
 from systems import KEYS, Holdfast
 
@@ -54,7 +55,7 @@ class Aged(Holdfast):
     def costs(self, number: int = 0) -> Costs:
         """Of a node, since its start."""
         process = self.processes[number]
-        return {"processor s": process.seconds(), "peak MiB": process.figure("status", "VmHWM") / 1024}
+        return {"processor s": process.cpu_seconds(), "peak MiB": process.figure("status", "VmHWM") / 1024}
 
 
 def _journals(run: Run) -> list[Aged]:

@@ -7,7 +7,8 @@ import time
 from datetime import datetime
 from statistics import mean
 
-from processes import output_of, wait_until
+from harness.waiting import wait_until
+from processes import output_of
 from report import Run
 from systems import Holdfast
 

@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
-from processes import output_of, wait_until
+from harness.waiting import wait_until
+from processes import output_of
 from report import Run
 from same_job import CONNECTIONS, KeyedPostgres
 from systems import DEPLOYED, HERE, Holdfast, Sample

@@ -4,7 +4,8 @@ import json
 import uuid
 from functools import partial
 
-from processes import output_of, wait_until
+from harness.waiting import wait_until
+from processes import output_of
 from report import Run
 from systems import HERE, Holdfast, Postgres, Sample
 

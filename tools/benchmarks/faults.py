@@ -17,7 +17,8 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from processes import Process, free_ports, wait_until
+from harness.ports import free_ports
+from harness.waiting import wait_until
 from report import Run
 from systems import Etcd, Holdfast, System
 
@@ -107,7 +108,7 @@ class Cluster(System):
         """Starts a node again that was told to end, without waiting until it is ready."""
         ended = self.processes[node]
         ended.wait(60)
-        self.processes[node] = Process(ended.arguments, ended.log)
+        self.processes[node] = ended.started_again()
 
     @contextlib.contextmanager
     def short_of_cpu(self, share: float) -> Iterator[None]:

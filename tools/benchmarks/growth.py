@@ -7,7 +7,8 @@ import time
 from statistics import mean
 from typing import Any
 
-from processes import captures, output_of, timed, wait_until
+from harness.waiting import wait_until
+from processes import captures, output_of, timed
 from report import Run
 from systems import DEPOSIT, Holdfast, Sample, order
 

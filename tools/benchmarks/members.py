@@ -8,7 +8,9 @@ import time
 import uuid
 from typing import Any
 
-from processes import Process, timed, wait_until
+from harness.processes import Process
+from harness.waiting import wait_until
+from processes import timed
 from report import Run
 from systems import Holdfast
 
@@ -64,7 +66,7 @@ def rest(run: Run, cluster: Holdfast, name: str) -> None:
 
 
 def processor_seconds(node: Process) -> float:
-    """More precise than `Process.seconds`, as an idle node uses few clock ticks."""
+    """More precise than `Process.cpu_seconds`, as an idle node uses few clock ticks."""
     threads = pathlib.Path(f"/proc/{node.pid}/task").glob("*/schedstat")
     return sum(int(file.read_text().split()[0]) for file in threads) / 1e9
 

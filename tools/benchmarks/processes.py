@@ -1,4 +1,4 @@
-"""Child processes: started on loopback, ended by pid, and what they use according to /proc."""
+"""Runs commands, and measures what they and the servers use according to /proc."""
 
 import collections
 import contextlib
@@ -6,13 +6,13 @@ import os
 import pathlib
 import re
 import resource
-import signal
-import socket
 import subprocess
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
+
+from harness.processes import Process
 
 TICKS = os.sysconf("SC_CLK_TCK")
 # By the start of a thread's name; the first match counts.
@@ -27,24 +27,6 @@ def captures(pattern: str, text: str) -> tuple[str, ...]:
     if found := re.search(pattern, text, re.M):
         return found.groups()
     raise RuntimeError(f"expected {pattern} in\n{text[:2000]}")
-
-
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
-
-
-def accepts(port: int) -> bool:
-    with socket.socket() as connection:
-        return connection.connect_ex(("127.0.0.1", port)) == 0
-
-
-def wait_until(what: str, condition: Callable[[], object], pause: float = 0.02, seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > end:
-            raise RuntimeError(f"waited {seconds:,} s for {what}")
-        time.sleep(pause)
 
 
 def timed(work: Callable[[], object]) -> float:
@@ -78,40 +60,6 @@ def costs_of(*arguments: object) -> dict[str, float]:
             raise RuntimeError(f"`{arguments[1]} {arguments[2]}` failed\n{output.read()[-2000:]}")
     return {
         "s": time.monotonic() - began, "processor s": used.ru_utime + used.ru_stime, "peak MiB": used.ru_maxrss / 1024}
-
-
-class Process(subprocess.Popen[bytes]):
-    """A server that this program has started, and only this program ends."""
-
-    def __init__(self, arguments: Sequence[object], log: pathlib.Path, **options: Any) -> None:
-        self.log, self.arguments = log, list(map(str, arguments))
-        self.name = os.path.basename(str(arguments[0]))
-        with open(log, "wb") as output:
-            super().__init__(self.arguments, stdin=subprocess.DEVNULL, stdout=output, stderr=output,
-                             start_new_session=True, **options)
-
-    def check(self) -> str:
-        """Returns its output so far, or fails if it has ended."""
-        output = self.log.read_text(errors="replace")
-        if self.poll() is not None:
-            raise RuntimeError(f"{self.name} has ended\n{output[-2000:]}")
-        return output
-
-    def stop(self, kind: signal.Signals = signal.SIGTERM) -> None:
-        self.send_signal(kind)
-        try:
-            self.wait(20)
-        except subprocess.TimeoutExpired:
-            self.kill()
-            self.wait()
-
-    def seconds(self) -> float:
-        """Its processor time so far."""
-        fields = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()
-        return sum(map(int, fields[11:13])) / TICKS
-
-    def figure(self, file: str, field: str) -> int:
-        return int(captures(rf"^{field}:\s*(\d+)", pathlib.Path(f"/proc/{self.pid}/{file}").read_text())[0])
 
 
 def _stats(folder: str) -> Iterator[tuple[str, list[str]]]:

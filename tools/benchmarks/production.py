@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+from harness.nodes import read_only
 from processes import costs_of, output_of, timed
 from report import Run
 from systems import DEPLOYED, Holdfast
@@ -103,10 +104,7 @@ def _lags(journals: list[sqlite3.Connection], entity: str, revision: int, answer
 def views(run: Run) -> None:
     """Three quiet nodes: from an answer until the view `counters` has it, after one command or a burst."""
     with Holdfast(run, 3, has_http=True) as cluster, contextlib.ExitStack() as stack:
-        journals = [
-            stack.enter_context(contextlib.closing(
-                sqlite3.connect(f"file:{cluster.folder}/{node}/journal.db?mode=ro", uri=True)))
-            for node in range(3)]
+        journals = [stack.enter_context(read_only(cluster.folder / f"{node}/journal.db")) for node in range(3)]
         lags = []
         for number in range(20 * run.seconds):
             entity, times = f"view-{number}", 20 if number % 2 else 1

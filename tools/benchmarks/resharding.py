@@ -4,7 +4,10 @@ import json
 import shutil
 from pathlib import Path
 
-from processes import Process, output_of, timed, wait_until
+from harness.nodes import Node, says_ready
+from harness.processes import Process
+from harness.waiting import wait_until
+from processes import output_of, timed
 from report import Run
 from systems import Holdfast
 
@@ -35,7 +38,8 @@ def _archive(node: Holdfast, folder: Path) -> None:
         return bool(json.loads(status).get("through"))
 
     address = f"127.0.0.1:{node.ports[0][0]}"
-    archiver = Process([node.program, "archive", "run", "--to", folder, "--connect", address], node.folder / "archiver")
+    words = [node.program, "archive", "run", "--to", folder, "--connect", address]
+    archiver = Process(words, node.folder / "archiver", start_new_session=True)
     try:
         wait_until("the archive", is_complete, 0.25, PATIENCE_SECONDS)
     finally:
@@ -46,8 +50,8 @@ def _go_on(run: Run, node: Holdfast, name: str, source: Path, total: int) -> flo
     """Replaces the stopped node by one with more shards. Returns the seconds until all of them have answered."""
 
     def start() -> None:
-        node.spawn(node.program, "node", "--data", node.data, "--listen", f"127.0.0.1:{node.ports[0][0]}")
-        wait_until("its start", lambda: "ready" in node.processes[0].check().splitlines(), 0.25, PATIENCE_SECONDS)
+        node.spawn(*Node([node.program], node.data, f"127.0.0.1:{node.ports[0][0]}").command)
+        wait_until("its start", lambda: says_ready(node.processes[0].check()), 0.25, PATIENCE_SECONDS)
         if (found := _total(node)) != total:
             raise RuntimeError(f"the counters sum to {found:,} instead of {total:,}")
 

@@ -10,7 +10,8 @@ import subprocess
 import time
 from functools import partial
 
-from processes import output_of, timed, wait_until
+from harness.waiting import wait_until
+from processes import output_of, timed
 from report import Run
 from systems import DEPLOYED, HERE, KEYS, VALKEY, Etcd, Holdfast, Postgres, Redis, Sample, order, percentiles
 

@@ -9,13 +9,16 @@ import os
 import pathlib
 import shutil
 import signal
-import sqlite3
 import tempfile
 import uuid
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Any, Self
 
-from processes import Process, Usage, accepts, captures, free_ports, output_of, wait_until
+from harness.nodes import Node, read_only, request, says_ready
+from harness.ports import accepts, free_ports
+from harness.processes import Process
+from harness.waiting import wait_until
+from processes import Usage, captures, output_of
 
 if TYPE_CHECKING:
     from report import Run
@@ -93,7 +96,8 @@ class System(abc.ABC):
         shutil.rmtree(self.folder)
 
     def spawn(self, *arguments: object, **options: Any) -> None:
-        self.processes.append(Process(arguments, self.folder / f"{len(self.processes)}.log", **options))
+        log = self.folder / f"{len(self.processes)}.log"
+        self.processes.append(Process(arguments, log, start_new_session=True, **options))
 
     def stop(self, kind: signal.Signals = signal.SIGTERM) -> None:
         while self.processes:
@@ -258,14 +262,13 @@ class Holdfast(System):
         number = len(self.processes)
         if number == len(self.ports):
             self.ports.append(free_ports(2))
-        port, http_port = self.ports[number]
-        self.spawn(
-            self.program, "node", "--data", self.folder / str(number), "--listen", f"127.0.0.1:{port}",
-            "--log-level", "warning", *(["--seed", f"127.0.0.1:{self.ports[0][0]}"] if number else []),
-            *(["--shards", self.shards] if self.shards else []),
-            *(["--http", f"127.0.0.1:{http_port}"] if self.has_http else []), *self.node_options(),
-            env=self.environment)
-        wait_until("a node's `ready`", lambda: "ready" in self.processes[number].check().splitlines())
+        address, http_address = [f"127.0.0.1:{port}" for port in self.ports[number]]
+        node = Node(
+            [self.program], self.folder / str(number), address, http_address if self.has_http else None,
+            [f"127.0.0.1:{self.ports[0][0]}"] if number else [],
+            ["--log-level", "warning", *(["--shards", self.shards] if self.shards else []), *self.node_options()])
+        self.spawn(*node.command, env=self.environment)
+        wait_until("a node's `ready`", lambda: says_ready(self.processes[number].check()))
 
     def command(self, *arguments: object) -> str:
         addresses = ",".join(f"127.0.0.1:{port}" for port, _ in self.ports)
@@ -337,16 +340,14 @@ class Holdfast(System):
         return count
 
     def query(self, sql: str, node: int = 0) -> list[Any]:
-        with contextlib.closing(sqlite3.connect(f"file:{self.folder}/{node}/journal.db?mode=ro", uri=True)) as journal:
+        with read_only(self.folder / f"{node}/journal.db") as journal:
             return journal.execute(sql).fetchall()
 
     def connection(self, node: int = 0) -> contextlib.closing[http.client.HTTPConnection]:
         return contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.ports[node][1], timeout=30))
 
     def get(self, path: str, node: int = 0) -> str:
-        with self.connection(node) as connection:
-            connection.request("GET", path)
-            return connection.getresponse().read().decode()
+        return request(f"127.0.0.1:{self.ports[node][1]}", "GET", path, timeout=30).body.decode()
 
     def disk_bytes(self) -> int:
         return sum(file.stat().st_size for file in self.data.iterdir())

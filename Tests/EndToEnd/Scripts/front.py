@@ -2,15 +2,18 @@
 
 import collections
 import http.client
-import http.server
 import sys
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[3] / "tools"))
+from harness.servers import Handler, Server
 
 attempts = collections.Counter()
 
 
-class Front(http.server.BaseHTTPRequestHandler):
+class Front(Handler):
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.read_body()
         way, path = self.path[1:].split("/", 1)
         key = self.headers["Idempotency-Key"]
         attempts[key] += 1
@@ -21,9 +24,7 @@ class Front(http.server.BaseHTTPRequestHandler):
         if way == "busy":
             return self.answer(503, b'{"error": {"code": "overloaded", "message": "busy", "requestID": "a"}}')
         node = http.client.HTTPConnection(sys.argv[1].removeprefix("http://"))
-        node.request("POST", "/" + path, body, dict(self.headers))
-        answer = node.getresponse()
-        text = answer.read()
+        status, text = self.forward(node, body, "/" + path)
         if way == "lost":
             self.close_connection = True
         elif way == "late":
@@ -33,17 +34,13 @@ class Front(http.server.BaseHTTPRequestHandler):
         elif way == "wall":
             self.answer(403, b'{"error": "this is not for you"}')
         else:
-            self.answer(answer.status, text)
+            self.answer(status, text)
         return None
 
     def answer(self, status, text):
-        self.send_response(status)
-        self.send_header("Retry-After", "0")
-        self.send_header("Content-Length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
+        self.respond(status, text, {"Retry-After": "0"})
 
 
-server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Front)
-print(f"http://127.0.0.1:{server.server_port}", flush=True)
+server = Server(Front)
+print(server.url, flush=True)
 server.serve_forever()

@@ -1,13 +1,14 @@
 """One node of the program under test, on free ports, with a few known entities."""
 
-import http.client
 import json
-import os
+import signal
 import subprocess
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+from harness import nodes
 
 from .calls import ANSWERS, JSON, Failed, parsed
 
@@ -26,8 +27,7 @@ class Node:
 
     @property
     def environment(self) -> dict[str, str]:
-        own = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST")}
-        return own | ({"HOLDFAST_CONNECT": self.address} if self.address else {})
+        return nodes.environment_without_settings() | ({"HOLDFAST_CONNECT": self.address} if self.address else {})
 
     def run(self, *words: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
@@ -55,10 +55,9 @@ class Node:
 
     def request(self, method: str, path: str, body: str = "", headers: dict[str, str] | None = None) -> JSON:
         """The status, the body, and the headers that have a meaning in the API."""
-        with closing(http.client.HTTPConnection(self.http, timeout=PATIENCE_SECONDS)) as connection:
-            connection.request(method, path, body.encode(), {"Content-Type": "application/json"} | (headers or {}))
-            response = connection.getresponse()
-            document = parsed(response.read().decode())
+        headers = {"Content-Type": "application/json"} | (headers or {})
+        response = nodes.request(self.http, method, path, body.encode(), headers, timeout=PATIENCE_SECONDS)
+        document = parsed(response.body.decode())
         if response.status >= 400 and _error_code(document) not in ANSWERS:
             raise Failed(f"status {response.status} {_error_code(document)}", str(document))
         fields = {name: response.headers[name] for name in ("ETag", "Idempotent-Replayed") if name in response.headers}
@@ -101,20 +100,17 @@ def _error_code(document: JSON) -> str | None:
 @contextmanager
 def _serving(node: Node, kinds: list[str]) -> Iterator[None]:
     # Only within one shard do events have an order.
-    command = [str(node.program), "node", "--data", "data", "--shards", "1", "--log-level", "error", "--json", *kinds]
-    command += ["--listen", "127.0.0.1:0", "--http", "127.0.0.1:0"]
-    with subprocess.Popen(command, cwd=node.folder, env=node.environment, stdout=subprocess.PIPE) as process:
-        try:
-            if not process.stdout or not (line := process.stdout.readline()):
-                raise SystemExit("The node did not start, for the reasons above.")
-            node.address = json.loads(line)["address"]
-            node.http = json.loads(line)["http"]
+    options = ["--shards", "1", "--log-level", "error", *kinds]
+    try:
+        with nodes.on_any_ports(
+            node.program, Path("data"), options, signal.SIGKILL, cwd=node.folder, env=node.environment
+        ) as (process, node.address, node.http):
             node.output("cluster", "wait", "1", "--settled", "--timeout", str(PATIENCE_SECONDS))
             yield
             process.terminate()
             process.wait(PATIENCE_SECONDS)
-        finally:
-            process.kill()
+    except nodes.NotStarted:
+        raise SystemExit("The node did not start, for the reasons above.") from None
 
 
 @contextmanager

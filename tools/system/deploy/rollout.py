@@ -18,6 +18,10 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+from harness.processes import Process
+from harness.waiting import eventually
+
 FILES = Path(__file__).resolve().parents[3] / "deploy/kubernetes"
 PROGRAMS = ["etcd", "kube-apiserver", "kube-controller-manager", "kubectl"]
 CONFIGURATION = {
@@ -33,16 +37,12 @@ def kubectl(*words: str, text: str = "") -> str:
 
 
 def wait(what: str, condition: Callable[[], bool]) -> None:
-    end = time.monotonic() + 180
-    while not condition():
-        assert time.monotonic() < end, f"waited in vain until {what}"
-        time.sleep(1)
+    assert eventually(condition, seconds=180, pause=1), f"waited in vain until {what}"
 
 
 def start_control_plane(stack: contextlib.ExitStack) -> None:
     def start(line: str) -> None:
-        with open(line.split()[0] + ".log", "w") as log:
-            stack.callback(stack.enter_context(subprocess.Popen(line.split(), stdout=log, stderr=log)).kill)
+        stack.callback(stack.enter_context(Process(line.split(), Path(line.split()[0] + ".log"))).kill)
 
     subprocess.run("ip link set lo up; ip address add 10.0.0.1/32 dev lo; openssl genrsa -out key", shell=True)
     Path("tokens").write_text("test,test,test,system:masters\n")

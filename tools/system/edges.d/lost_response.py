@@ -11,16 +11,23 @@ import ssl
 import sys
 import threading
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+from harness.servers import Handler, Server
 
 PORT, NODE_PORT, *PIDS = map(int, sys.argv[1:])
 running = dict(zip(["127.0.0.1", "127.0.0.2"], PIDS, strict=True))
 
 
-class Relay(BaseHTTPRequestHandler):
+def node_at(host: str) -> http.client.HTTPSConnection:
+    return http.client.HTTPSConnection(host, NODE_PORT, context=ssl.create_default_context(cafile="ca.pem"))
+
+
+class Relay(Handler):
     def do_GET(self) -> None:
         """Health checks pass, as they do until the proxy has noticed a failure."""
-        self.respond(200, b"")
+        self.respond(200)
 
     def do_PUT(self) -> None:
         """Stands for an application's own route, whose first attempt gets no response."""
@@ -30,36 +37,22 @@ class Relay(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         host = self.connection.getsockname()[0]
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.read_body()
         if len(running) == 2:
-            print(self.forward(host, body)[0], flush=True)
+            print(self.forward(node_at(host), body)[0], flush=True)
             os.kill(running.pop(host), signal.SIGKILL)
             return
         [survivor] = running
         # Until it knows that the majority is lost, the remaining node may respond with 504 or the stored response.
-        while b"no-majority" not in (response := self.forward(survivor, body))[1] or response[0] != 503:
+        while b"no-majority" not in (response := self.forward(node_at(survivor), body))[1] or response[0] != 503:
             time.sleep(0.2)
         print(response[0], flush=True)
         self.respond(*response)
-
-    def forward(self, host: str, body: bytes) -> tuple[int, bytes]:
-        node = http.client.HTTPSConnection(host, NODE_PORT, context=ssl.create_default_context(cafile="ca.pem"))
-        node.request("POST", self.path, body, dict(self.headers))
-        with node.getresponse() as response:
-            return response.status, response.read()
-
-    def respond(self, status: int, body: bytes) -> None:
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
 
 
 first_put = threading.Lock()
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 tls.load_cert_chain("proxy.pem")
 for address in running:
-    server = ThreadingHTTPServer((address, PORT), Relay)
-    server.socket = tls.wrap_socket(server.socket, server_side=True)
-    threading.Thread(target=server.serve_forever).start()
+    Server(Relay, address, PORT, tls).serve_in_background()
 signal.pause()

@@ -9,6 +9,8 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
+from harness.waiting import attempts
+
 from .cluster import IN_DOUBT, REFUSED, UNAVAILABLE, USAGE
 from .gateway import Answer
 from .ledgers import charge_on_the_command_line
@@ -21,12 +23,10 @@ Chore = Callable[[Life, random.Random], None]
 
 
 def _until_decided(life: Life, attempt: Callable[[], Result]) -> Result:
-    limit = time.monotonic() + life.judge.patience
-    while (result := attempt()).code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL):
-        if time.monotonic() > limit:
-            life.judge.fail("operations-succeed", str(result))
-        time.sleep(0.2)
-    return result
+    for _ in attempts(life.judge.patience, pause=0.2):
+        if (result := attempt()).code not in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL):
+            return result
+    return life.judge.fail("operations-succeed", str(result))
 
 
 def _write_a_file(life: Life, dice: random.Random) -> Load:

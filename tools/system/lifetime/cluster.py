@@ -1,22 +1,23 @@
 """The nodes, and the command line with which an operator handles them."""
 
-import contextlib
 import itertools
 import json
 import os
 import random
 import shlex
 import signal
-import sqlite3
-import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from harness.nodes import read_only, says_ready
+from harness.ports import PortBlock
+from harness.waiting import attempts
+
 from .gateway import Gateway
 from .plan import Settings
-from .processes import Interruption, Ports, Result, Service, execute, in_background
+from .processes import Interruption, Result, Service, execute, in_background
 from .verdict import Judge
 
 NODES_MAX = 7
@@ -38,7 +39,7 @@ REPEATABLE = {
 
 
 def query(database: str, statement: str, *arguments: object) -> list[Any]:
-    with contextlib.closing(sqlite3.connect(f"file:{database}?mode=ro", uri=True, timeout=30)) as connection:
+    with read_only(database, timeout=30) as connection:
         return connection.execute(statement, arguments).fetchall()
 
 
@@ -64,7 +65,7 @@ class Node(Service):
 
     @property
     def is_ready(self) -> bool:
-        return self.is_running and "ready" in Path(f"{self.name}.out").read_text()
+        return self.is_running and says_ready(Path(f"{self.name}.out").read_text())
 
 
 @dataclass
@@ -87,7 +88,7 @@ class Archive:
 
 
 class Cluster:
-    def __init__(self, judge: Judge, settings: Settings, ports: Ports) -> None:
+    def __init__(self, judge: Judge, settings: Settings, ports: PortBlock) -> None:
         self.judge = judge
         self.settings = settings
         # The members, as the operator sees them. The list is replaced, never changed, as other threads read it.
@@ -218,28 +219,27 @@ class Cluster:
     def _repeat(
         self, attempt: Callable[[], Result], is_done: Callable[[], object] = lambda: False, has_twin: bool = False
     ) -> Result:
-        limit, may_have_happened = time.monotonic() + self.judge.patience, has_twin
-        while True:
+        may_have_happened = has_twin
+        for _ in attempts(self.judge.patience, pause=0.2):
             result = attempt()
             is_temporary = result.code in (UNAVAILABLE, IN_DOUBT, -signal.SIGKILL)
             may_have_happened |= is_temporary
             if result.code == 0 or (may_have_happened and is_done()):
                 return result
-            if not is_temporary or time.monotonic() > limit:
-                self.judge.fail("operations-succeed", str(result))
-            time.sleep(0.2)
+            if not is_temporary:
+                break
+        return self.judge.fail("operations-succeed", str(result))
 
     def get(self, path: str, *, body: object = None, unless: str | None = None) -> Any:
         """The first answer from any node to a question; None for an error with the code `unless`."""
-        limit = time.monotonic() + self.judge.patience
-        while True:
+        for _ in attempts(self.judge.patience, pause=0.1):
             gateway = self.any_gateway()
             answer = gateway.get(path) if body is None else gateway.call("POST", path, json.dumps(body), {})
             if answer.status == 200 or (unless and answer.code == unless):
                 return None if answer.code else answer.body
-            if not (answer.says_nothing_happened or answer.is_in_doubt) or time.monotonic() > limit:
-                self.judge.fail("any-node-answers", f"{gateway.url}{path} answers {answer}")
-            time.sleep(0.1)
+            if not (answer.says_nothing_happened or answer.is_in_doubt):
+                break
+        return self.judge.fail("any-node-answers", f"{gateway.url}{path} answers {answer}")
 
     # What the cluster says about itself
 

@@ -4,11 +4,13 @@ import random
 import threading
 from dataclasses import dataclass, field
 
+from harness.ports import PortBlock
+
 from .cluster import Cluster, Node
 from .customers import Customers
 from .model import Cut, Entity, Model
 from .plan import Settings
-from .processes import Ports, Result
+from .processes import Result
 from .receiver import Receiver
 from .verdict import Judge
 from .workers import Worker
@@ -58,7 +60,7 @@ class Crowd:
 
 class Life:
     def __init__(self, judge: Judge, settings: Settings) -> None:
-        ports = Ports()
+        ports = PortBlock()
         self.judge = judge
         self.settings = settings
         self.model = Model()

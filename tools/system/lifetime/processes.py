@@ -6,13 +6,15 @@ import os
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
+
+from harness.processes import Process
 
 from .verdict import Judge
 
@@ -54,16 +56,14 @@ class Service:
         self.must_run = False
         # Held by the thread that stops, pauses or changes it.
         self.lock = threading.RLock()
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Process | None = None
 
     def launch(self, words: Sequence[str], variables: Mapping[str, str] | None = None) -> None:
         variables = variables or {}
         prefix = "".join(f"{name}={shlex.quote(value)} " for name, value in variables.items())
         self.judge.note(f"{prefix}{shlex.join(words)} & {self.name}=$!")
-        with open(f"{self.name}.out", "w") as output, open(f"{self.name}.log", "a") as log:
-            self.process = subprocess.Popen(
-                words, stdin=subprocess.DEVNULL, stdout=output, stderr=log, env={**os.environ, **variables}
-            )
+        with open(f"{self.name}.out", "w") as output:
+            self.process = Process(words, Path(f"{self.name}.log"), stdout=output, env={**os.environ, **variables})
 
     @property
     def is_running(self) -> bool:
@@ -159,31 +159,3 @@ def at_once(*works: Callable[[], object]) -> None:
         work()
     for thread in others:
         thread.join()
-
-
-class Ports:
-    """A block of loopback ports, below those that the system gives away. Holding its first port reserves it."""
-
-    _FIRST, _END, _SIZE = 10_000, 20_000, 250
-
-    def __init__(self) -> None:
-        for first in range(self._FIRST, self._END, self._SIZE):
-            if reservation := self._bind(first):
-                self._reservation, self._first, self._last = reservation, first, first
-                return
-        raise OSError("all blocks of ports are taken")
-
-    @staticmethod
-    def _bind(port: int) -> socket.socket | None:
-        try:
-            return socket.create_server(("127.0.0.1", port))
-        except OSError:
-            return None
-
-    def take(self, used: Sequence[int] = ()) -> int:
-        """Goes round, so that an address rests for long before another node gets it."""
-        while True:
-            self._last = self._first + 1 + (self._last - self._first) % (self._SIZE - 1)
-            if self._last not in used and (probe := self._bind(self._last)):
-                probe.close()
-                return self._last

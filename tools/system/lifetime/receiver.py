@@ -1,11 +1,10 @@
 """The receiver of the bank's webhook."""
 
-import http.server
 import json
 import random
 from collections import defaultdict
 
-from .processes import in_background
+from harness import servers
 
 TAKEN, FAILED_AFTERWARDS, NOBODY_THERE, GONE = 204, 500, 404, 410
 
@@ -21,27 +20,25 @@ class Receiver:
         self.payments: defaultdict[str, set[int]] = defaultdict(set)
         receiver = self
 
-        class Handler(http.server.BaseHTTPRequestHandler):
+        class Handler(servers.Handler):
             def do_POST(self) -> None:
-                cents = json.loads(self.rfile.read(int(self.headers["content-length"])))["cents"]
+                cents = json.loads(self.read_body())["cents"]
                 status = random.choice(receiver.statuses)
                 if status in (TAKEN, FAILED_AFTERWARDS):
                     receiver.ids[cents].add(self.headers["webhook-id"])
                     receiver.payments[self.headers["webhook-id"]].add(cents)
-                self.send_response(status)
-                self.send_header("Content-Length", "0")
-                self.end_headers()
+                self.respond(status)
 
             def log_message(self, *_: object) -> None:
                 pass
 
-        class Server(http.server.ThreadingHTTPServer):
+        class Server(servers.Server):
             request_queue_size = 256
 
             def handle_error(self, *_: object) -> None:
                 """Nodes are killed in the middle of their requests."""
 
-        in_background(Server(("127.0.0.1", port), Handler).serve_forever)
+        Server(Handler, port=port).serve_in_background()
 
     def forget_ids(self) -> None:
         """After a restore, an effect may run again as one of another cluster."""

@@ -13,6 +13,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from harness.nodes import environment_without_settings
+
 from .plan import Plan
 from .processes import own_mounts
 from .verdict import CLAIMS, Breach, Verdict
@@ -66,8 +68,9 @@ class Runner:
         (folder / "plan.json").write_text(plan.to_json())
         for name, target in self._links.items():
             (folder / name).symlink_to(target.resolve())
-        variables = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
-        variables["PYTHONPATH"] = str(Path(__file__).parent.parent)
+        variables = environment_without_settings()
+        # The directories of this package and of `harness`.
+        variables["PYTHONPATH"] = os.pathsep.join(map(str, Path(__file__).parents[1:3]))
         variables |= {"LIFE_HAS_OWN_MOUNTS": "1"} if own_mounts() else {}
         began = time.monotonic()
         with subprocess.Popen(

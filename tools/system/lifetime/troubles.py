@@ -3,9 +3,10 @@
 import contextlib
 import random
 import signal
-import sqlite3
 import time
 from collections.abc import Callable, Iterator
+
+from harness.nodes import read_only
 
 from . import archive, claims, views
 from .cluster import UNAVAILABLE, Node
@@ -76,7 +77,7 @@ def an_open_reader(life: Life, dice: random.Random) -> None:
             life.judge.note(
                 f"(echo 'BEGIN; SELECT count(*) FROM events;'; sleep {seconds}) | sqlite3 -readonly {node.journal} &"
             )
-            with contextlib.closing(sqlite3.connect(f"file:{node.journal}?mode=ro", uri=True, timeout=30)) as reader:
+            with read_only(node.journal, timeout=30) as reader:
                 reader.execute("BEGIN")
                 reader.execute("SELECT count(*) FROM journal").fetchall()
                 time.sleep(seconds)

@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NoReturn, Self
 
+from harness.waiting import slowing_attempts
+
 CLAIMS = {
     "any-node-answers": "In a settled cluster, every node answers for every shard.",
     "settled": "Settled means that all members answer, and that no move is planned or under way.",
@@ -105,15 +107,9 @@ class Judge:
         seconds = seconds or self.patience
         if claim in self._ignoring:
             seconds = 0 if claim in self._ignored else seconds / 4
-        limit = time.monotonic() + seconds
-        pause = 0.05
-        # The last look begins after the limit, however long a look takes.
-        while True:
-            is_last = time.monotonic() >= limit
-            if not (found := problem()) or is_last:
+        for _ in slowing_attempts(seconds, pause=0.05, pause_max=1):
+            if not (found := problem()):
                 break
-            time.sleep(pause)
-            pause = min(pause * 1.5, 1)
         self.expect(claim, not found, found or "")
 
     def fail(self, claim: str, message: str) -> NoReturn:

@@ -1,12 +1,12 @@
 """What people do to a node's files. The node must refuse them with a reason, or have everything that it answered."""
 
-import contextlib
 import json
 import shutil
 import signal
-import sqlite3
 import time
 from pathlib import Path
+
+from harness.nodes import read_only
 
 from .. import claims, views
 from ..audit import audit, await_copies
@@ -121,7 +121,7 @@ def run_on_a_small_disk(life: Life) -> None:
         size = sum(file.stat().st_blocks * 512 for file in Path(folder).glob("journal.db*")) + (512 << 20)
         mount = f"mount -t tmpfs -o size={size} small {folder}"
         restart(f"mv {folder} spacious && mkdir {folder} && {mount} && cp -a spacious/. {folder} && rm -r spacious")
-        with contextlib.closing(sqlite3.connect(f"file:{node.journal}?mode=ro", uri=True, timeout=30)) as reader:
+        with read_only(node.journal, timeout=30) as reader:
             life.judge.note(f"(echo 'BEGIN; SELECT count(*) FROM events;'; sleep 4) | sqlite3 {node.journal} &")
             reader.execute("BEGIN")
             reader.execute("SELECT count(*) FROM journal").fetchall()
