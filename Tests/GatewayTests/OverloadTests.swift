@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastClient
+import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
@@ -73,6 +74,62 @@ import Testing
                 #expect(try await reader.read(until: "at last"))
             }
             #expect(sent.withLock { $0 } == [Array("patient".utf8)])
+        }
+    }
+
+    @Test(arguments: ["/v1/aggregates/counter", "/v1/entities/counter"])
+    func `a scan waits for its turn, and is dropped if its client leaves`(path: String)
+        async throws
+    {
+        let scans = Atomic(0)
+        let backend = ScriptedBackend { request in
+            if case .cluster(.shardMap) = request { scans.add(1, ordering: .relaxed) }
+            return .failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
+        }
+        let scan = "GET \(path) HTTP/1.1\r\nHost: h\r\n\r\n"
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+            let ticket = try #require(gateway.responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(scan)
+                try await wait("the first scan's arrival") { gateway.responder.requests.used == 1 }
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send(scan)
+                    try await wait("the second scan's arrival") { gateway.responder.requests.used == 2 }
+                }
+                try await wait("the second scan's end") { gateway.responder.connections.count == 1 }
+                #expect(scans.load(ordering: .relaxed) == 0)
+                gateway.responder.scans.admission.finish(ticket)
+                #expect(try await reader.read(until: "it arrived"))
+                #expect(scans.load(ordering: .relaxed) == 1)
+            }
+        }
+    }
+
+    @Test func `a running scan asks for no further page once its client has left`() async throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await withNode(GatewayStage.configuration("a", folder), kinds: [Counter.self]) { node in
+            try await node.waitUntilReady()
+            _ = try await node.entities(Counter.self, shards: 1)
+            let pages = Atomic(0)
+            // The shard never ends.
+            let backend = ScriptedBackend { request in
+                guard case .shard = request else { return await node.perform(request, timeout: hangLimit) }
+                pages.add(1, ordering: .relaxed)
+                var page = EntityPage(entities: [], next: "a")
+                page.aggregate = Aggregate()
+                return .json(page)
+            }
+            try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
+                    try await wait("the first pages") { pages.load(ordering: .relaxed) > 1 }
+                }
+                // Two scans fill the smallest window.
+                let admission = gateway.responder.scans.admission
+                _ = try #require(admission.startAtOnce([.unknown: WorkQueue<Never>.sizeMin - 1]))
+                try await wait("the scan's end") { admission.startAtOnce([.unknown: 1]) != nil }
+            }
         }
     }
 

@@ -28,6 +28,7 @@ final class Responder: Sendable {
     let admission: Admission
     /// For requests with long bodies. In one queue, a single waiting batch would shut out many small requests.
     private let bulkAdmission: Admission
+    let scans: Scans
     /// Requests that wait for the end of their commands' messages and effects.
     private let waiters: Quota
     /// The memory of bodies being received: a single one may be large, but not all at once.
@@ -56,6 +57,7 @@ final class Responder: Sendable {
         batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
         admission = Admission(timeout: configuration.requestTimeout, backend)
         bulkAdmission = Admission(timeout: configuration.requestTimeout, backend)
+        scans = Scans(timeout: configuration.requestTimeout, backend)
         waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)

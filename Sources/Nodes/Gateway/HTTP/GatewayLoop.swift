@@ -74,8 +74,10 @@ final class GatewayLoop: Sendable {
     }
 
     /// - Parameter caller: nil if the request is carried out even if the client disconnects.
-    func perform(_ request: Request, for caller: OpenRequest? = nil) async -> Response {
-        let timeout = caller?.timeout ?? timeout
+    func perform(_ request: Request, for caller: (any RemoteCaller)? = nil, within limit: Duration? = nil) async
+        -> Response
+    {
+        let timeout = limit ?? timeout
         // A span belongs to the task that sends the request.
         guard !isTraced else { return await backend.perform(request, timeout: timeout, for: caller) }
         // The unsafe variant, as `completion` is called exactly once.

@@ -135,14 +135,14 @@ private func list(_ request: APIRequest) async throws -> Answer {
     let limit = try request.limit()
     let query = try request.listQuery(listParameters)
     let after = request.text(.after)
-    let page = try await request.questions(about: request.target.kind).list(query, after: after, limit: limit)
+    let page = try await request.scan { try await $0.list(query, after: after, limit: limit) }
     return Answer(json: Noted(Page(entities: page.entities, next: page.next), request, listParameters))
 }
 
 private func aggregate(_ request: APIRequest) async throws -> Answer {
     for parameter in aggregatedValues { try parameter.require(request.text(Parameter(parameter))) }
     let query = try request.listQuery(aggregateParameters)
-    let result = try await request.questions(about: request.target.kind).aggregate(query)
+    let result = try await request.scan { try await $0.aggregate(query) }
     return Answer(json: Noted(result, request, aggregateParameters))
 }
 

@@ -66,7 +66,8 @@ final class OpenRequest: RemoteCaller {
     func take(_ step: AnswerStep) async throws -> Answer {
         switch step {
         case .answer(let answer): answer
-        case .call(let request, let then): try await take(then(await loop.perform(request, for: self)))
+        case .call(let request, let then):
+            try await take(then(await loop.perform(request, for: self, within: timeout)))
         case .task(let work): try await work()
         }
     }
