@@ -139,6 +139,45 @@ case_rolling_restart_behind_nginx() {
     check_rolling_restart $!
 }
 
+# Pauses node 3, and sends 18 commands that wait for as long as it takes. With round robin, six would never end.
+check_hung_node() {
+    local n waiting=()
+    until [ "$(status_of /readyz)" = 200 ]; do
+        kill -0 "$1"
+        sleep 0.1
+    done
+    kill -STOP "${members[3]}"
+    # The other nodes take over its shards.
+    HOLDFAST_CONNECT=127.0.0.1:$port holdfast counter increment alice
+    for n in {1..18}; do
+        { status_of /v1/entities/counter/alice/increment --json '{"by": 1}' >"status$n"; } &
+        waiting+=($!)
+        sleep 0.2
+    done
+    local served
+    served=$(grep -lx 200 status* | wc -l)
+    kill -CONT "${members[3]}"
+    wait "${waiting[@]}"
+    echo "$served of 18 commands were served during the pause"
+    [ "$served" -ge 15 ]
+    [ "$(holdfast counter get alice)" = 19 ]
+}
+
+case_hung_node_behind_haproxy() {
+    command -v haproxy >/dev/null || skip "there is no haproxy"
+    start_balanced_cluster
+    documented haproxy >haproxy.cfg
+    haproxy -db -f haproxy.cfg &
+    check_hung_node $!
+}
+
+case_hung_node_behind_nginx() {
+    command -v nginx >/dev/null || skip "there is no nginx"
+    start_balanced_cluster
+    start_nginx <<<"$(documented nginx)"
+    check_hung_node $!
+}
+
 # Stops node 3, and puts lost_response.py in front of the other two, on `relay_port`.
 start_failing_cluster() {
     start_balanced_cluster
