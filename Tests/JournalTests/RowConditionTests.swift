@@ -43,7 +43,7 @@ import Testing
 
     @Test(arguments: [
         "", " ", "hall.city < 10", "state->>'balance' <", "1;", "1; DROP TABLE entities", "1), (2", "1)", "(1", "1 /*",
-        "?4", ":x", "\"", "a\0b",
+        "?4", ":x", "id = ?", "(SELECT id FROM holdfast_row)", "1) UNION ALL SELECT (id", "\"", "a\0b",
         "(SELECT sql FROM sqlite_master)", "(SELECT 1 FROM entities)", "(SELECT 1 FROM pragma_table_list)",
         "load_extension('x')",
         "(WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c) > 0",

@@ -48,8 +48,9 @@ import Testing
         var random = RandomGenerator(seed: seed)
         func pick(_ choices: String...) -> String { choices.randomElement(using: &random) ?? "" }
         func text(upTo count: Int) -> String {
-            (0..<Int.random(in: 0...count, using: &random)).map { _ in pick("a", "B", "é", "€", ":", "-", "%", "*") }
-                .joined()
+            (0..<Int.random(in: 0...count, using: &random)).map { _ in
+                pick("a", "A", "b", "B", "é", "€", ":", "-", "%", "*")
+            }.joined()
         }
         let plain = try Connection(path: ":memory:", access: .create)
         try plain.execute("CREATE TABLE t (id TEXT, revision, state, n AS (state->>'n'), m AS (state->>'m'))")
@@ -66,13 +67,14 @@ import Testing
         let file = try journal(folder, Array(rows.dropFirst(20)))
         let reader = try JournalReader(directory: folder.path)
         defer { reader.close(); try? file.close() }
-        for _ in 0..<40 {
+        for _ in 0..<80 {
             func term() -> String {
                 let pattern = text(upTo: 2)
                 return pick(
                     "n > m", "n IS NULL", "m % 2 = 0", "n = 7", "id GLOB '*\(pattern)*'", "id GLOB '[a-é]?*'",
                     "id LIKE '%\(pattern)_%'", "id LIKE '%:%%' ESCAPE ':'", "instr(id, '\(pattern)') > 1",
-                    "m GLOB '-*'",
+                    "m GLOB '-*'", "id GLOB '\(pattern)*'", "id LIKE '\(pattern)%'", "id LIKE '\(pattern)' || '_%'",
+                    "id NOT GLOB '\(pattern)*'",
                     "revision > 1")
             }
             let condition = "\(term()) \(pick("AND", "OR", "AND NOT")) \(term())"
@@ -104,6 +106,35 @@ import Testing
             while try row.step() { expected.append(try JSONValue.parse(row.bytes(0))) }
             #expect(found == expected, "\(condition), by \(key)")
         }
+    }
+
+    /// A page ends after 64 rows here, so a walk over all entities would not find the last ones on its first page.
+    @Test(arguments: [
+        ("id GLOB 'use:@c7:*'", ["use:@c7:a"]), ("balance > 0 AND (id GLOB 'use:@' || 'c7:*')", ["use:@c7:a"]),
+        ("id LIKE 'use:@c7:%'", ["USE:@C7:b", "Use:@c7:c", "use:@c7:a", "usE:@c7:changed"].sorted()),
+        ("id GLOB 'use:*' AND id GLOB 'use:@c7:?'", ["use:@c7:a"]), ("id GLOB 'z*'", []),
+    ])
+    func `a pattern with a literal beginning reads only that range`(condition: String, ids: [String]) throws {
+        let others = (0..<100).flatMap { ["A\($0)", "Use:@c6:\($0)", "use:@c6:\($0)", "use:@c8:\($0)"] }
+        let folder = Folder()
+        let file = try journal(folder, (others + ["use:@c7:a", "USE:@C7:b", "Use:@c7:c"]).map { row($0, 1, 1) })
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close(); try? file.close() }
+        let changed = (others + ["usE:@c7:changed"]).map { row($0, 2, 2) }
+        var selection = EntitySelection(condition: condition, limit: 10)
+        var (found, pages) = ([String](), 0)
+        // On a starved machine, a page can also end after each match.
+        while true {
+            let remaining = changed.filter { selection.takes($0.entity) }
+            let page = try reader.entities(group1, selection, changed: remaining) { false }.get()
+            found += page.entities.map(\.id)
+            pages += 1
+            guard let next = page.next else { break }
+            #expect(ids.contains(next))
+            selection.after = Array(next.utf8)
+        }
+        #expect(found == ids)
+        #expect(pages <= ids.count + 1)
     }
 
     @Test func `a member that is read in place gives what SQLite gives for it`() throws {

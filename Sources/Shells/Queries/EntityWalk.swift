@@ -15,10 +15,8 @@ package struct EntityWalk {
     private var result: Result
     /// The expressions of `result`.
     private let values: [RowCondition]
-    /// Whether a single row may use up the page's time.
-    private let runsStatements: Bool
     private var hasCheckedNames = false
-    private let end = ContinuousClock.now + Self.timeMax
+    private let timer: PageTimer
     private var count = 0
     package private(set) var isFull = false
 
@@ -40,11 +38,11 @@ package struct EntityWalk {
         case aggregate(sum: RowCondition?, min: RowCondition?, max: RowCondition?)
     }
 
-    /// Then other requests get the thread, and the answer is sent.
-    private static let timeMax = Duration.milliseconds(50)
     private static let rowsPerCheck = 64
 
-    package init(_ selection: EntitySelection) throws(ConditionError) {
+    /// - Parameter changedCount: the number of entities that come from memory instead of the checkpoint.
+    package init(_ selection: EntitySelection, changedCount: Int = 0) throws(ConditionError) {
+        timer = PageTimer(changedCount: changedCount)
         let members = selection.stateMembers
         func value(_ text: String) throws(ConditionError) -> RowCondition? {
             text.isEmpty ? nil : try RowCondition(value: text, among: members)
@@ -81,8 +79,10 @@ package struct EntityWalk {
         isExact = if case .list = result { false } else { true }
         self.values = values.compactMap { $0 }
         needsStates = self.values.contains(where: \.usesState)
-        runsStatements = condition != nil || select != nil || self.values.contains { $0.plainMember == nil }
     }
+
+    /// How the condition requires IDs to begin. The walk need not be given other entities.
+    package func beginning() -> IDBeginning? { condition?.requiredBeginning() }
 
     /// Whether to poll `isWanted` now.
     package var isCheckDue: Bool {
@@ -136,9 +136,7 @@ package struct EntityWalk {
     private mutating func endRow() {
         count += 1
         let size = (ranking?.bytes ?? bytes) + grouping.bytes
-        isFull =
-            entities.count >= limit || size >= EntitySelection.pageBytesMax
-            || ((runsStatements || isCheckDue) && ContinuousClock.now >= end)
+        isFull = entities.count >= limit || size >= EntitySelection.pageBytesMax || timer.isOver
     }
 
     /// - Parameter isLastID: whether it is known to sort after all earlier rows, so that it loses a tie.
@@ -162,7 +160,7 @@ package struct EntityWalk {
                 extremes?.min = try min?.scalar(of: row) ?? .null
                 extremes?.max = try max?.scalar(of: row) ?? .null
             }
-            if let key = try groupKey?.scalar(of: row), !run.has(key) { beginRun(of: key) }
+            if let key = try groupKey?.scalarUnlessRepeated(of: row), !run.has(key) { beginRun(of: key) }
             run.aggregate.count += 1
             run.aggregate.sum += term
             if let extremes { run.aggregate.add(extremes) }

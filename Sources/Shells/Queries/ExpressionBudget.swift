@@ -45,8 +45,10 @@ final class ExpressionBudget {
     func begin(stateBytes: Int) {
         checks = 0
         workLeft = Self.work.base + Self.work.perStateByte * stateBytes
-        valueBytesMax = min(Self.valueBytes.max, Self.valueBytes.base + Self.valueBytes.perStateByte * stateBytes)
-        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(valueBytesMax))
+        let bytesMax = min(Self.valueBytes.max, Self.valueBytes.base + Self.valueBytes.perStateByte * stateBytes)
+        guard bytesMax != valueBytesMax else { return }
+        valueBytesMax = bytesMax
+        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(bytesMax))
     }
 
     /// False if so much is not left.
@@ -85,7 +87,8 @@ private final class CostlyFunction {
     private let argumentCounts: [Int32]
     private let worstCase: (Arguments) -> Int
     private let shortcut: Shortcut?
-    private unowned let budget: ExpressionBudget
+    /// It owns this function. A checked reference would cost two atomic operations for each call.
+    private unowned(unsafe) let budget: ExpressionBudget
     private var connection: MemoryDatabase?
     /// By the number of arguments. The connection finalizes them when it closes.
     private var statements: [Int: OpaquePointer] = [:]
@@ -136,8 +139,9 @@ private final class CostlyFunction {
             let result = sqlite3_create_function_v2(
                 handle, name, count, SQLITE_UTF8 | SQLITE_DETERMINISTIC, Unmanaged.passUnretained(self).toOpaque(),
                 { context, count, values in
-                    Unmanaged<CostlyFunction>.fromOpaque(sqlite3_user_data(context)).takeUnretainedValue()
-                        .call(with: Arguments(start: values, count: Int(count)), in: context)
+                    Unmanaged<CostlyFunction>.fromOpaque(sqlite3_user_data(context))._withUnsafeGuaranteedRef {
+                        $0.call(with: Arguments(start: values, count: Int(count)), in: context)
+                    }
                 }, nil, nil, nil)
             guard result == SQLITE_OK else { throw ConditionError("SQLite cannot evaluate it: error \(result)") }
         }

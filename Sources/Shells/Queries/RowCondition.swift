@@ -4,6 +4,14 @@ import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 
+#if canImport(Darwin)
+    import Darwin
+#elseif canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#endif
+
 /// An SQLite expression over an entity's `id`, `revision`, `state` and the state's members, written by a client: a
 /// list's `where`, `select` or `order-by`, or the value for an aggregate.
 ///
@@ -34,19 +42,21 @@ package final class RowCondition {
     }
 
     private let connection: MemoryDatabase
+    /// Runs over `table`, one step for each entity.
     private let statement: OpaquePointer
+    private let table: RowTable
     private let budget: ExpressionBudget
     private let text: ExpressionText
     /// The members that the kind's states can have; nil if they are unknown.
     private let known: [String]?
     /// The members that it names like columns.
     private let members: [String]
-    /// The same, to bind their integers from parameter 4 on. That saves SQLite from parsing the state.
-    private let boundMembers: [PlainMember]
+    /// The last result of `scalarUnlessRepeated`, if that was a string.
+    private var lastText: [UInt8]?
     /// False if the expression surely does not depend on the state.
     let usesState: Bool
     /// Set if the expression is only the name of a member.
-    private(set) var plainMember: PlainMember?
+    private var plainMember: PlainMember?
 
     package var readsOnlyID: Bool { text.readsOnlyID && members.isEmpty }
 
@@ -110,13 +120,14 @@ package final class RowCondition {
             handle, { _, action, first, second, _, _ in RowCondition.authorize(action, first, second) }, nil)
         let (prepared, members) = try Self.prepare(column, in: handle)
         self.members = members
-        boundMembers = members.map { PlainMember($0[...]) }
         self.known = known
         self.text = text
         self.connection = connection
         usesState = !members.isEmpty || column.lowercased().utf8.firstRange(of: "state".utf8) != nil
         try Self.checkForm(of: column, prepared, members, in: handle)
-        statement = members.isEmpty ? prepared : try Self.prepare(column, binding: members, in: handle)
+        // The table exists only once the expression is accepted, so that the expression cannot name it.
+        table = try RowTable(members: members, in: handle)
+        statement = try Self.prepareOverTable("SELECT \(column) FROM \(Self.tableRow(with: members))", in: handle)
     }
 
     private static func checkForm(
@@ -141,13 +152,18 @@ package final class RowCondition {
         }
     }
 
-    private static func row(with members: [String], areBound: Bool = false) -> String {
-        let columns = zip(4..., members).map { parameter, name in
-            let path = "?3->>'$.\"\(name)\"'"
-            return ", \(areBound ? "coalesce(?\(parameter), \(path))" : path) AS `\(name)`"
-        }.joined()
+    /// A stand-in for an entity, with which the expression is checked.
+    private static func row(with members: [String]) -> String {
+        let columns = members.map { ", ?3->>'$.\"\($0)\"' AS `\($0)`" }.joined()
         // As in a column of the type TEXT, `id = 42` then holds for the id “42”.
         return "(SELECT CAST(?1 AS TEXT) AS id, ?2 AS revision, ?3 AS state\(columns))"
+    }
+
+    /// The same columns from `RowTable`, whose integers save SQLite from parsing the state. With `+`, SQLite compares
+    /// the values as it compares parameters.
+    private static func tableRow(with members: [String]) -> String {
+        let columns = members.enumerated().map { ", coalesce(integer\($0), state->>'$.\"\($1)\"') AS `\($1)`" }
+        return "(SELECT id, +revision AS revision, +state AS state\(columns.joined()) FROM \(RowTable.name))"
     }
 
     /// Takes each column that SQLite misses as a member of the state.
@@ -170,16 +186,27 @@ package final class RowCondition {
         }
     }
 
-    /// Only for an expression that was accepted with three parameters, so that it cannot name the further ones.
-    private static func prepare(_ column: String, binding members: [String], in handle: OpaquePointer)
-        throws(ConditionError) -> OpaquePointer
+    /// Only for an expression that was accepted already: the authorizer is off, as it would forbid the table.
+    private static func prepareOverTable(_ sql: String, in handle: OpaquePointer) throws(ConditionError)
+        -> OpaquePointer
     {
-        sqlite3_limit(handle, SQLITE_LIMIT_VARIABLE_NUMBER, Int32(3 + members.count))
+        sqlite3_set_authorizer(handle, nil, nil)
         var prepared: OpaquePointer?
-        let sql = "SELECT \(column) FROM \(row(with: members, areBound: true))"
         sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
         guard let prepared else { throw ConditionError(String(cString: sqlite3_errmsg(handle))) }
+        guard sqlite3_bind_parameter_count(prepared) == 0 else {
+            throw ConditionError("it has a parameter, and parameters are not supported")
+        }
         return prepared
+    }
+
+    /// How the ID of every entity that satisfies this condition begins, if a pattern in it says so.
+    func requiredBeginning() -> IDBeginning? {
+        let sql = "SELECT 1 FROM \(Self.tableRow(with: members)) WHERE (\n\(text.sql)\n)"
+        guard let filter = try? Self.prepareOverTable(sql, in: connection.handle) else { return nil }
+        defer { sqlite3_finalize(filter) }
+        budget.begin(stateBytes: 0)
+        return table.beginning(requiredBy: filter)
     }
 
     /// Refuses names that would silently be null, texts that were meant as members, and constants of the wrong type.
@@ -257,15 +284,15 @@ package final class RowCondition {
     }
 
     func holds(for row: Row) throws(ConditionError) -> Bool {
-        defer { sqlite3_reset(statement) }
-        return try step(row) && sqlite3_column_int(statement, 0) != 0
+        try step(row)
+        return sqlite3_column_int(statement, 0) != 0
     }
 
     /// The expression's value for the entity, as JSON.
     func value(of row: Row) throws(ConditionError) -> [UInt8] {
-        defer { sqlite3_reset(statement) }
         var name: String { row.name }
-        guard try step(row), let text = sqlite3_column_text(statement, 0) else {
+        try step(row)
+        guard let text = sqlite3_column_text(statement, 0) else {
             throw ConditionError("it has no value for “\(name)”")
         }
         let json = Array(UnsafeBufferPointer(start: text, count: Int(sqlite3_column_bytes(statement, 0))))
@@ -281,8 +308,29 @@ package final class RowCondition {
     /// The expression's value for the entity, to be compared: null, a number or a text.
     func scalar(of row: Row) throws(ConditionError) -> JSONValue {
         if let value = plainInteger(of: row) { return .integer(value) }
-        defer { sqlite3_reset(statement) }
-        guard try step(row) else { return .null }
+        try step(row)
+        return try steppedScalar(of: row)
+    }
+
+    /// As `scalar`, but nil for the same string as at the last call. Most neighbours are in the same group.
+    func scalarUnlessRepeated(of row: Row) throws(ConditionError) -> JSONValue? {
+        if let value = plainInteger(of: row) {
+            lastText = nil
+            return .integer(value)
+        }
+        try step(row)
+        let value = sqlite3_column_value(statement, 0)
+        guard sqlite3_value_type(value) == SQLITE_TEXT, let start = sqlite3_value_blob(value) else {
+            lastText = nil
+            return try steppedScalar(of: row)
+        }
+        let count = Int(sqlite3_value_bytes(value))
+        if let lastText, lastText.count == count, memcmp(lastText, start, count) == 0 { return nil }
+        lastText = Array(UnsafeRawBufferPointer(start: start, count: count))
+        return try steppedScalar(of: row)
+    }
+
+    private func steppedScalar(of row: Row) throws(ConditionError) -> JSONValue {
         switch sqlite3_column_type(statement, 0) {
         case SQLITE_NULL: return .null
         case SQLITE_INTEGER: return .integer(sqlite3_column_int64(statement, 0))
@@ -324,38 +372,19 @@ package final class RowCondition {
 
     private func plainInteger(of row: Row) -> Int64? { row.state.flatMap { plainMember?.integer(in: $0) } }
 
-    /// Evaluates the statement; false if it has no row. All parameters are bound again, as they point into the last row.
-    private func step(_ row: Row) throws(ConditionError) -> Bool {
+    /// Evaluates the expression, whose value is then the statement's only column.
+    private func step(_ row: Row) throws(ConditionError) {
         budget.begin(stateBytes: row.state?.count ?? 0)
-        sqlite3_bind_int64(statement, 2, Int64(bitPattern: row.revision))
-        guard bind(row.id, to: 1), bind(row.state, to: 3) else {
-            throw ConditionError("the state of “\(row.name)” is too long for it")
-        }
-        for (parameter, member) in zip(Int32(4)..., boundMembers) {
-            if let state = row.state, let value = member.integer(in: state) {
-                sqlite3_bind_int64(statement, parameter, value)
-            } else {
-                sqlite3_bind_null(statement, parameter)
-            }
-        }
-        switch sqlite3_step(statement) {
-        case SQLITE_ROW: return true
-        case SQLITE_DONE: return false
+        let result = table.step(statement, to: row)
+        guard result != SQLITE_ROW else { return }
+        defer { sqlite3_reset(statement) }
+        switch result {
+        case nil: throw ConditionError("it is more than one expression")
         case SQLITE_INTERRUPT: throw ConditionError("it takes too long for “\(row.name)”")
         case SQLITE_TOOBIG:
             throw ConditionError("it makes a value of more than \(budget.valueBytesMax) bytes for “\(row.name)”")
         default: throw ConditionError(String(cString: sqlite3_errmsg(connection.handle)))
         }
-    }
-
-    private func bind(_ text: UnsafeRawBufferPointer?, to parameter: Int32) -> Bool {
-        guard let text else { return sqlite3_bind_null(statement, parameter) == SQLITE_OK }
-        // An empty buffer may have a null pointer, which would bind NULL.
-        guard let start = text.baseAddress, !text.isEmpty else {
-            return sqlite3_bind_text(statement, parameter, "", 0, holdfast_sqlite3_transient()) == SQLITE_OK
-        }
-        let bytes = start.assumingMemoryBound(to: CChar.self)
-        return sqlite3_bind_text(statement, parameter, bytes, Int32(clamping: text.count), nil) == SQLITE_OK
     }
 }
 

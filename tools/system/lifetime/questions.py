@@ -12,6 +12,9 @@ def _totals_and_order(life: Life, kind: str, prefix: str, balances: dict[Entity,
     least, limit, sign = life.dice.choice([-1_000, 0, 5, 500]), life.dice.choice([1, 3, 10]), life.dice.choice([1, -1])
     chosen = {each.id: value for each, value in balances.items() if each.id.startswith(prefix) and value >= least}
     filters = {"where": f"state->>'balance' >= {least}"} | ({"prefix": prefix} if prefix else {})
+    if prefix and life.dice.random() < 0.5:
+        pattern = life.dice.choice([f"GLOB '{prefix}*'", f"LIKE '{prefix.upper()}%'"])
+        filters = {"where": f"id {pattern} AND {filters['where']}"}
     values = chosen.values()
 
     path = f"/v1/aggregates/{kind}?sum=balance&min=balance&max=balance&{urllib.parse.urlencode(filters)}"

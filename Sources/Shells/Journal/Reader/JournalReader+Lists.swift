@@ -23,8 +23,12 @@ extension JournalReader {
     ) throws(JournalError) -> Result<EntityPage, ConditionError> {
         if selection.result == .idsWithoutEvents { return try idsWithoutEvents(id, selection, stale) }
         var walk: EntityWalk
-        do throws(ConditionError) { walk = try EntityWalk(selection) } catch { return .failure(error) }
-        let changed = StateRows.order(of: changed).map { changed[$0] }
+        do throws(ConditionError) { walk = try EntityWalk(selection, changedCount: changed.count) } catch {
+            return .failure(error)
+        }
+        let beginning = walk.beginning()
+        let changed = beginning.map { wanted in changed.filter { $0.entity.withUnsafeBytes(wanted.admits) } } ?? changed
+        let order = StateRows.order(of: changed)
         let mayBorrow = quarantined.isEmpty && !stale.hasErasures
         return try reading { () throws(JournalError) in
             guard let replica = try group(id)?.replica else { return .success(EntityPage(entities: [], next: nil)) }
@@ -37,8 +41,11 @@ extension JournalReader {
             func next() throws(JournalError) -> UnsafeRawBufferPointer? {
                 while try row.step() {
                     let id = row.borrowed(0)
-                    if id.count == selection.after.count, id.elementsEqual(selection.after) { continue }
-                    return selection.prefix.isEmpty || id.starts(with: selection.prefix) ? id : nil
+                    guard selection.prefix.isEmpty || id.starts(with: selection.prefix) else { return nil }
+                    guard let beginning, !beginning.admits(id) else { return id }
+                    guard let start = beginning.next(after: id) else { return nil }
+                    row.reset()
+                    row.bindText(1, copying: start)
                 }
                 return nil
             }
@@ -46,9 +53,9 @@ extension JournalReader {
             var storedID = try next()
             var position = 0
             while storedID != nil || position < changed.count {
-                let order = Self.compare(storedID, position < changed.count ? changed[position].entity : nil)
+                let side = position < changed.count ? Self.compare(storedID, changed[order[position]].entity) : -1
                 var isTaken = false
-                if order < 0, mayBorrow, let id = storedID,
+                if side < 0, mayBorrow, let id = storedID,
                     let found = StateRows.borrowed(row, entity: id, checksumStart)
                 {
                     do throws(ConditionError) {
@@ -65,10 +72,10 @@ extension JournalReader {
                     storedID = try next()
                     continue
                 }
-                let stored = order <= 0 ? try StateRows.entity(row, replica, path: path) : nil
-                guard let entity = Self.newest(stored, order >= 0 ? changed[position] : nil) else { break }
+                let stored = side <= 0 ? try StateRows.entity(row, replica, path: path) : nil
+                guard let entity = Self.newest(stored, side >= 0 ? changed[order[position]] : nil) else { break }
                 if stored != nil { storedID = try next() }
-                while position < changed.count, changed[position].entity == entity.entity { position += 1 }
+                while position < changed.count, changed[order[position]].entity == entity.entity { position += 1 }
                 if entity.isErased || stale.isErased(entity) { continue }
                 do throws(ConditionError) {
                     try walk.take(entity, isHidden: !quarantined.isEmpty && quarantined.contains(entity.entity), stale)
@@ -82,9 +89,8 @@ extension JournalReader {
     }
 
     /// Negative if the stored id comes first, and 0 if both are equal. Nil comes last.
-    private static func compare(_ stored: UnsafeRawBufferPointer?, _ changed: [UInt8]?) -> Int {
+    private static func compare(_ stored: UnsafeRawBufferPointer?, _ changed: [UInt8]) -> Int {
         guard let stored else { return 1 }
-        guard let changed else { return -1 }
         for position in 0..<min(stored.count, changed.count) where stored[position] != changed[position] {
             return stored[position] < changed[position] ? -1 : 1
         }
@@ -210,8 +216,8 @@ extension JournalReader {
 }
 
 extension EntitySelection {
-    /// The lowest id that can match.
-    fileprivate var start: [UInt8] { after.lexicographicallyPrecedes(prefix) ? prefix : after }
+    /// No ID below this can match. Nothing sorts between `after` and `after` with a zero byte.
+    fileprivate var start: [UInt8] { after.lexicographicallyPrecedes(prefix) ? prefix : after + [0] }
 }
 
 /// A group's status: a row of the view `shard_status`.
