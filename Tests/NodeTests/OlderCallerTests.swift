@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    @Test func `an older service leaves an added event to the newer one, whose filter may have it`() async throws {
+    @Test func `an older service passes over no event of a newer version, even if it can decode it`() async throws {
         try await run { old, new in
             try await new["a"].send(New.Record(events: [.opened, .paid, .opened, .refunded, .opened]))
             let log = InMemoryLogHandler()
@@ -161,17 +161,42 @@ import Testing
             try await wait("the older service's end") { !log.entries.isEmpty || seen.withLock { $0.contains(5) } }
             task.cancel()
             _ = await task.result
-            #expect(seen.withLock { Set($0) } == [1, 3])
+            #expect(seen.withLock { Set($0) } == [1])
 
-            let newer = ConsumerService(new.changes(as: "c", types: ["opened", "refunded"])) { change in
+            let newer = ConsumerService(new.changes(as: "c", types: ["opened", "paid", "refunded"])) { change in
                 seen.withLock { $0.append(change.revision) }
             }
             task = Task { try await newer.run() }
             try await wait("the last change") { seen.withLock { $0.contains(5) } }
             task.cancel()
             _ = await task.result
-            #expect(seen.withLock { Set($0) } == [1, 3, 4, 5])
+            #expect(seen.withLock { Set($0) } == [1, 2, 3, 4, 5])
         }
+    }
+
+    @Test(arguments: [false, true])
+    func `a name that the reader's own upcasts rename selects the renamed event`(readsAll: Bool) async throws {
+        try await run { _, new in
+            try await new["a"].send(New.Record(events: [.paid, .granted, .opened]))
+            let wanted = WantedEvents<New>(["awarded", "opened"], readsAll: readsAll)
+            #expect(try await Changes(entities: new, start: .oldest, wanted: wanted).first { _ in true }?.revision == 2)
+        }
+    }
+
+    @Test func `the name of a split event is rejected, unless a plain reader may have listed its parts`() throws {
+        let log = InMemoryLogHandler()
+        func check(_ types: [String], readsAll: Bool = false) throws {
+            try WantedEvents<New>(types, readsAll: readsAll, logger: Logger(label: "") { _ in log }).checkNames()
+        }
+        let failures = [
+            #expect(throws: Failure.self) { try check(["closedAndPaid"]) },
+            #expect(throws: Failure.self) { try check(["closedAndPaid", "opened"], readsAll: true) },
+        ]
+        #expect(failures.allSatisfy { $0?.code == .malformed && $0?.message.contains("has split it") == true })
+        try check(["awarded", "closed", "paid"])
+        #expect(log.entries.isEmpty)
+        try check(["closedAndPaid", "closed", "paid"])
+        #expect(log.entries.map(\.level) == [.warning])
     }
 
     @Test func `a change's position passes the events after it that the reader has skipped`() async throws {

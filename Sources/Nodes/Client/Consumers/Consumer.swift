@@ -83,7 +83,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private var table: ConsumerTable { entities.channel.consumers(timeout: entities.timeout) }
 
     private func open() async throws -> Changes<E>.AsyncIterator {
-        try wanted.checkSpelling()
+        try wanted.checkNames()
         let lease = try await retrying { try await table.open(name, feed: E.kind, from: start) }
         claim.value = lease
         return Changes(entities: entities, start: lease.position.map(FeedStart.after) ?? .oldest, wanted: wanted)
@@ -98,20 +98,24 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
 
     /// The place of a new reader among those of the name. It joins them when it first reads.
     func makeMembership() async throws -> ConsumerMembership {
-        try wanted.checkSpelling()
+        try wanted.checkNames()
         return try await retrying { try await table.join(name, feed: E.kind, from: start, isExclusive: !isShared) }
     }
 
-    /// - Parameter readsAll: see `WantedEvents`.
-    func changes(of membership: ConsumerMembership, readsAll: Bool = false) async throws -> AssignedChanges<E> {
+    /// The same consumer, but it receives all events and filters them itself.
+    var readingAll: Consumer<E> {
+        Consumer(name, entities, start, WantedEvents(wanted.given, readsAll: true), isShared: isShared)
+    }
+
+    func changes(of membership: ConsumerMembership) async throws -> AssignedChanges<E> {
         let questions = try await retrying { try await entities.questions() }
-        return AssignedChanges(membership, questions, WantedEvents(wanted.given, readsAll: readsAll))
+        return AssignedChanges(membership, questions, wanted)
     }
 
     /// Returns when no reader of `open` has the name, or when that has acknowledged nothing for `silence`. Such a
     /// reader renews no lease, so its acknowledgements are the only sign that it is alive.
     func waitForPlainReader(silence: Duration) async throws {
-        try wanted.checkSpelling()
+        try wanted.checkNames()
         var last: (revision: UInt64, since: ContinuousClock.Instant)?
         while let revision = try await retrying({ try await table.revisionWithPlainReader(name) }) {
             let since = last.flatMap { $0.revision == revision ? $0.since : nil } ?? .now

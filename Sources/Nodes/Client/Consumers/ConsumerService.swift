@@ -17,8 +17,9 @@ public import ServiceLifecycle
 /// feed fails, the service logs the error, gives up the name, and tries again after a pause. It never skips a change.
 /// A graceful shutdown cancels the handler.
 ///
-/// The service stops at an event that its code cannot decode, even if `types` does not name it, because newer code may
-/// have added it to `types`. It therefore receives all events of the kind, and filters them itself.
+/// The service never passes over an event of a newer version of the kind, or one that its code cannot decode, because
+/// newer code may want it. If `types` does not name such an event, the service stops there until it runs the newer
+/// code. It therefore receives all events of the kind, and filters them itself.
 ///
 /// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
 /// effect once, even if another version of the handler gets the change again.
@@ -40,14 +41,14 @@ public struct ConsumerService<E: Entity>: Service {
         _ consumer: Consumer<E>, logger: Logger = Logger(label: "holdfast.consumer"),
         handler: @escaping @Sendable (Change<E>) async throws -> Void
     ) {
-        self.consumer = consumer
+        self.consumer = consumer.readingAll
         self.logger = logger
         self.handler = handler
     }
 
     /// Runs until a graceful shutdown, or until its task is cancelled.
-    /// - Throws: `.malformed` for an invalid name or a misspelt event type; `.closed` if the node or client is shut
-    ///   down.
+    /// - Throws: `.malformed` for an invalid name, or an event type that is misspelt or has been split; `.closed` if
+    ///   the node or client is shut down.
     public func run() async throws {
         do { try await cancelWhenGracefulShutdown { try await keepReading() } } catch is CancellationError {}
     }
@@ -80,7 +81,7 @@ public struct ConsumerService<E: Entity>: Service {
     private func read(onProgress: () -> Void) async throws {
         let membership = try await consumer.makeMembership()
         do {
-            var changes = try await consumer.changes(of: membership, readsAll: true)
+            var changes = try await consumer.changes(of: membership)
             while let change = try await changes.next() {
                 do { try await handler(change) } catch { throw HandlerError(change: change, cause: error) }
                 if let position = change.position { try await retrying { try await membership.acknowledge(position) } }

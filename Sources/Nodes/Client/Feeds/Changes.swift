@@ -2,7 +2,6 @@ public import HoldfastEntities
 package import HoldfastJSON
 public import HoldfastPrimitives
 internal import HoldfastProtocol
-internal import HoldfastSchemas
 
 /// An event of an entity, with its position in the feed.
 public struct Change<E: Entity>: Sendable {
@@ -80,8 +79,8 @@ package final class BatchPositions: Sendable {
 ///
 /// The cluster stores nothing for the reader, which can therefore be slow or pause for a day. Waits for as long as
 /// the cluster is unreachable. Throws `FeedError` if the events at a position are trimmed or it belongs to another
-/// history, and `Failure` for an event that this program cannot read, or for a misspelt name in `types`. Either has the
-/// code `.closed` once the node or client has been shut down.
+/// history, and `Failure` for an event that this program cannot read, or for a name in `types` that is
+/// misspelt or has been split. Either has the code `.closed` once the node or client has been shut down.
 public struct Changes<E: Entity>: AsyncSequence, Sendable {
     /// The type of the changes.
     public typealias Element = Change<E>
@@ -152,7 +151,7 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         private nonisolated(nonsending) mutating func load() async throws -> Bool {
             do {
                 if batches == nil {
-                    try wanted.checkSpelling()
+                    try wanted.checkNames()
                     let questions = try await entities.questions()
                     longestPause = questions.longestPause
                     batches = FeedBatches(questions, from: start, types: wanted.stored, limit: Self.batchLimit)
@@ -168,64 +167,6 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
                 return false
             }
         }
-    }
-}
-
-/// A filter by the names that events have in the reader's program. They may be stored under older names, and the nodes
-/// may run an older program. So the request has all possible names, and the answer is filtered again.
-///
-/// Nodes that run a newer program also send the events that it has renamed or split, and the reader stops at those.
-package struct WantedEvents<E: Entity>: Sendable {
-    /// The names for the request; all if empty.
-    let stored: [String]
-    /// Nil if the answer needs no filter.
-    private let names: Set<String>?
-    let given: [String]
-    let readsAll: Bool
-
-    /// - Parameter readsAll: whether to request all events, and to stop at one that this program cannot decode,
-    ///   even if its name is not wanted.
-    package init(_ names: [String], readsAll: Bool = false) {
-        given = names
-        self.readsAll = readsAll
-        let wanted = Set(names)
-        let all = wanted.isEmpty ? [] : E.upcasts.stored(as: wanted)
-        // The name of erasures alone selects all events.
-        let version = wanted.isSubset(of: [FeedEvent.erased]) ? [] : [EventSelection.type(forReaderOf: E.version)]
-        if readsAll {
-            stored = []
-            self.names = version.isEmpty ? nil : wanted
-        } else if all == wanted {
-            stored = names + version
-            self.names = nil
-        } else {
-            stored = all.sorted() + version
-            self.names = wanted
-        }
-    }
-
-    /// - Throws: for an event of a newer version that was sent in place of a requested one.
-    func checkRequested(_ event: FeedEvent) throws(JSONError) {
-        guard event.version > E.version, stored.contains(where: { $0 != FeedEvent.erased }),
-            let name = JSONText(checked: event.event).onlyMember?.key, !stored.contains(name)
-        else { return }
-        throw JSONError(
-            .invalidValue,
-            "it is named “\(name)” in version \(event.version), which has renamed or split one of the requested "
-                + "types. Update this program")
-    }
-
-    /// - Throws: `.malformed` for a name that no event has, if it is close to one.
-    func checkSpelling() throws(Failure) {
-        guard !given.isEmpty else { return }
-        let known = (E.self as? any SteadyEntity.Type)?.eventNames ?? Schema.keys(of: E.Event.self)
-        try EventSelection.check(types: given, against: known)
-    }
-
-    var mayHaveOthers: Bool { names != nil }
-
-    func contains(_ event: [UInt8]) -> Bool {
-        names.map { names in JSONText(checked: event).onlyMember.map { names.contains($0.key) } ?? false } ?? true
     }
 }
 
@@ -270,15 +211,16 @@ extension Change {
                     requestID: read.requestKey.map { String(decoding: $0, as: UTF8.self) }))
         }
         do throws(JSONError) {
-            try wanted.checkRequested(read)
-            guard read.version < E.version || wanted.mayHaveOthers else {
+            if read.version == E.version, wanted.isFilteredByNodes {
                 return emit(try coder.decode(event: read.event, of: item.newerForm))
             }
-            if wanted.readsAll, read.version >= E.version, !wanted.contains(read.event) {
-                _ = try coder.decode(event: read.event, of: item.newerForm)
-            }
-            for event in try E.upcasts.upcast(read.event, of: read.version) where wanted.contains(event) {
-                emit(try coder.decode(event: event, of: item.newerForm))
+            for event in try E.upcasts.upcast(read.event, of: read.version) {
+                if try wanted.selects(event, of: read.version) {
+                    emit(try coder.decode(event: event, of: item.newerForm))
+                } else if wanted.readsAll {
+                    // Newer code may have added an event without raising the version.
+                    _ = try coder.decode(event: event, of: item.newerForm)
+                }
             }
         } catch {
             throw HoldfastEntities.Failure(
@@ -297,7 +239,8 @@ extension EntityCollection {
     ///     if let position = change.position { try await keep("\(position)") }
     /// }
     /// ```
-    /// - Parameter types: the names of the events to read, as the enum's cases are written; all if empty.
+    /// - Parameter types: the names of the events to read, as the enum's cases are written; all if empty. The earlier
+    ///   name of a renamed event selects it too.
     public func changes(_ start: FeedStart = .oldest, types: [String] = []) -> Changes<E> {
         Changes(entities: self, start: start, wanted: WantedEvents(types))
     }

@@ -1,0 +1,90 @@
+package import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastProtocol
+internal import HoldfastSchemas
+package import Logging
+
+/// A filter by the names that events have in the reader's program. They may be stored under older names, and the nodes
+/// may run an older program. So the request has all possible names, and the response is filtered again.
+///
+/// A reader cannot know what a newer version means by an event. It therefore passes over such an event only if it has
+/// requested that name itself, and otherwise stops there.
+package struct WantedEvents<E: Entity>: Sendable {
+    let given: [String]
+    let readsAll: Bool
+    /// The names for the request; all if empty.
+    private(set) var stored: [String] = []
+    /// Whether the reader wants every event of its own version that the nodes send.
+    private(set) var isFilteredByNodes = true
+    /// The given names and those that the program's upcasts have renamed them to; nil for all events.
+    private var names: Set<String>?
+    /// The given names that no event has any more, because an upcast has renamed it.
+    private var renamed: [String] = []
+    /// A given name that no event has any more, because an upcast has split it. Its parts can have any names.
+    private var split: String?
+
+    /// - Parameters:
+    ///   - readsAll: whether to request all events, so that the reader passes over none of a newer version.
+    ///   - logger: gets the warning about a split event.
+    package init(_ given: [String], readsAll: Bool = false, logger: Logger? = nil) {
+        self.given = given
+        self.readsAll = readsAll
+        // The name of erasures alone selects all events.
+        guard given.contains(where: { $0 != FeedEvent.erased }) else { return }
+        var names = Set(given)
+        let current = Self.currentNames
+        if let upcaster = EventUpcaster(E.upcasts, version: E.version, eventNames: { current }) {
+            for name in given where !current.contains(name) {
+                let successors = upcaster.successors(of: [name], knownTo: nil) ?? []
+                names.formUnion(successors)
+                if successors.count > 1 { renamed.append(name) }
+                if !current.isEmpty, upcaster.successors(of: [name], knownTo: 0) == nil { split = name }
+            }
+        }
+        self.names = names
+        let all = E.upcasts.stored(as: names)
+        isFilteredByNodes = !readsAll && all == names
+        if !readsAll { stored = all.sorted() + [EventSelection.type(forReaderOf: E.version)] }
+        if let split, !isSplitRejected {
+            (logger ?? Logger(label: "holdfast.feed")).warning(
+                "an event in `types` has been split, and the reader gets only those of its parts that `types` names",
+                metadata: ["kind": "\(E.kind)", "event": "\(split)"])
+        }
+    }
+
+    /// Empty if they are unknown.
+    private static var currentNames: [String] {
+        (E.self as? any SteadyEntity.Type)?.eventNames ?? Schema.keys(of: E.Event.self)
+    }
+
+    /// The other names may be those of the parts. Release 0.7 accepted such a filter, so only a service rejects it.
+    private var isSplitRejected: Bool { readsAll || names?.isDisjoint(with: Self.currentNames) == true }
+
+    /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split.
+    func checkNames() throws(Failure) {
+        guard let names else { return }
+        if let split, isSplitRejected {
+            throw Failure(
+                .malformed,
+                "no event is named “\(split)” any more, because an upcast has split it: replace it in `types` by the "
+                    + "names of its parts")
+        }
+        let current = Self.currentNames
+        try EventSelection.check(types: given + current.filter(names.contains), against: current + renamed)
+    }
+
+    /// - Parameters:
+    ///   - event: after the program's upcasts.
+    ///   - version: the version in which the nodes sent it.
+    /// - Throws: for an unwanted event that the reader must not pass over.
+    func selects(_ event: [UInt8], of version: UInt32) throws(JSONError) -> Bool {
+        guard let names else { return true }
+        let name = JSONText(checked: event).onlyMember?.key ?? ""
+        if names.contains(name) { return true }
+        guard version > E.version, !stored.contains(name) else { return false }
+        throw JSONError(
+            .invalidValue,
+            "it is named “\(name)” in version \(version), which may have renamed, split or added to the requested "
+                + "types. Update this program")
+    }
+}
