@@ -1,5 +1,6 @@
 import Foundation
 import Holdfast
+import HoldfastJSON
 import TestSupport
 import Testing
 
@@ -80,6 +81,88 @@ import Testing
             #expect(flaw(Before.self, changed).contains("“take” of “till” with the refusal"), "\(changed)")
         }
         #expect(flaw(Extended.self, Extended.self) == "none")
+    }
+
+    @Test func `a field of a standard type hides no other field`() {
+        struct Before<Other: Codable & Sendable>: Codable { var hour: Int, other: Other }
+        struct After<Other: Codable & Sendable>: Codable { var start: Int, other: Other }
+        func expectCovered<Other: Codable & Sendable>(_: Other.Type) {
+            try? FileManager.default.removeItem(atPath: path)
+            #expect(flaw(of: Before<Other>.self) == "none")
+            #expect(flaw(of: Before<Other>.self, isRecording: false) == "none")
+            #expect(flaw(of: After<Other>.self).contains("earlier code can send"), "\(Other.self)")
+            #expect(flaw(of: Before<Bool>.self).contains("earlier code can send"), "\(Other.self)")
+        }
+        expectCovered(Duration.self)
+        expectCovered([Duration].self)
+        expectCovered(Range<Int>.self)
+        expectCovered(ClosedRange<Double>.self)
+        expectCovered(TimeZone.self)
+    }
+
+    @Test func `a type that rejects made-up values needs a real example`() throws {
+        struct Invited: Codable { var hour: Int, guest: Address }
+        struct Renamed: Codable { var start: Int, guest: Address }
+        struct Sparse: Codable { var hour: Int, guest: Address? }
+        #expect(flaw(of: Invited.self).contains("no example of the command “release” of “room” can be made up"))
+        var forms = try StoredForms(path: path)
+        forms.commands = try RecordedCommands(["release": [["hour": 9, "guest": "a@example.com"]]], path: path)
+        try forms.write(to: path)
+        #expect(flaw(of: Invited.self) == "none")
+        #expect(flaw(of: Renamed.self).contains("earlier code can send"))
+
+        try FileManager.default.removeItem(atPath: path)
+        #expect(flaw(of: Sparse.self).contains("with the field “guest” can be made up"))
+
+        try FileManager.default.removeItem(atPath: path)
+        typealias Tester = EntityTester<Till<Address, Never>>
+        let flaw = #expect(throws: EntityFlaw.self) { try Tester.checkSchema(at: path, isRecording: true) }
+        #expect(flaw?.detail.hasPrefix("no example of the reply of the command “take”") == true)
+        forms = try StoredForms(path: path)
+        #expect(forms.responses?.json == ["take": ["reply": []]])
+        forms.responses = try RecordedResponses(["take": ["reply": ["a@example.com"]]], path: path)
+        try forms.write(to: path)
+        try Tester.checkSchema(at: path, isRecording: false)
+    }
+
+    @Test func `the numbers of an integer enum must keep their cases`() throws {
+        enum Plan: Int, Codable, Error { case free, paid }
+        enum Inserted: Int, Codable, Error { case free, trial, paid }
+        enum Appended: Int, Codable, Error { case free, paid, trial }
+        enum Reworded: Int, Codable, Error { case free, premium }
+        struct Fields<Value: Codable & Sendable>: Codable { var plans: [Value]? }
+        let confusion = "“paid” as 1, which is now read as “trial”"
+        #expect(flaw(of: Fields<Plan>.self) == "none")
+        for isRecording in [false, true, false] {
+            let flaw = flaw(of: Fields<Inserted>.self, isRecording: isRecording)
+            #expect(flaw.hasPrefix("commands and responses must stay readable") && flaw.contains(confusion))
+        }
+        #expect(flaw(of: Fields<Plan>.self, isRecording: false) == "none")
+        #expect(flaw(of: Fields<Reworded>.self) == "none")
+        #expect(flaw(of: Fields<Appended>.self) == "none")
+
+        try FileManager.default.removeItem(atPath: path)
+        try EntityTester<Till<Plan, Plan>>.checkSchema(at: path, isRecording: true)
+        let reply = #expect(throws: EntityFlaw.self) {
+            try EntityTester<Till<Inserted, Plan>>.checkSchema(at: path, isRecording: true)
+        }
+        let refusal = #expect(throws: EntityFlaw.self) {
+            try EntityTester<Till<Plan, Inserted>>.checkSchema(at: path, isRecording: true)
+        }
+        #expect(reply?.rule == .schema && reply?.detail.contains("a reply that has the case \(confusion)") == true)
+        #expect(refusal?.detail.contains("a refusal that has the case \(confusion)") == true)
+    }
+
+    private struct Address: Codable {
+        struct Invalid: Error {}
+        var text: String
+
+        init(from decoder: any Decoder) throws {
+            text = try decoder.singleValueContainer().decode(String.self)
+            guard text.contains("@") else { throw Invalid() }
+        }
+
+        func encode(to encoder: any Encoder) throws { try text.encode(to: encoder) }
     }
 
     private struct Till<Reply: Codable & Sendable, Refusal: Codable & Error>: Entity {

@@ -41,7 +41,10 @@ final class Recorder: Decoder {
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
         KeyedDecodingContainer(KeyedRecorder<Key>(recorder: self))
     }
-    func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw failure() }
+    func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
+        guard derivation.isForExamples else { throw failure() }
+        return UnkeyedRecorder(recorder: self)
+    }
     func singleValueContainer() throws -> any SingleValueDecodingContainer { self }
 
     // MARK: Requests
@@ -52,6 +55,13 @@ final class Recorder: Decoder {
         return value
     }
 
+    func nextElement<Value: Decodable>(_ type: Value.Type) throws -> Value {
+        let (value, schema) = try valueNoting(type)
+        let earlier = whole?["prefixItems"]?.array ?? []
+        whole = ["type": "array", "prefixItems": .array(earlier + [schema])]
+        return value
+    }
+
     func note<Value: Decodable>(_ type: Value.Type, at key: String) {
         members.append((key, Optional<Value>.schema(in: derivation), false))
     }
@@ -59,7 +69,9 @@ final class Recorder: Decoder {
     private func valueNoting<Value: Decodable>(_ type: Value.Type) throws -> (Value, JSONValue) {
         if let text = text as? Value, type == String.self {
             hasUsedText = true
-            return (text, ["type": "string"])
+            var schema: JSONObject = ["type": "string"]
+            if derivation.isForExamples { schema["examples"] = .array([.string(self.text)]) }
+            return (text, .object(schema))
         }
         do { return try derivation.value(of: type) } catch {
             hasFailed = true
@@ -147,6 +159,31 @@ private struct KeyedRecorder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     func superDecoder(forKey key: Key) throws -> any Decoder { throw recorder.failure() }
 }
 
+/// Records an array of a fixed length. Nothing is known about a type that asks for the length.
+private struct UnkeyedRecorder: UnkeyedDecodingContainer {
+    let recorder: Recorder
+    var currentIndex = 0
+
+    var codingPath: [any CodingKey] { [] }
+    var isAtEnd: Bool { count == currentIndex }
+    var count: Int? {
+        _ = recorder.failure()
+        return currentIndex
+    }
+
+    mutating func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
+        currentIndex += 1
+        return try recorder.nextElement(type)
+    }
+
+    func decodeNil() throws -> Bool { throw recorder.failure() }
+    func nestedContainer<Nested: CodingKey>(keyedBy type: Nested.Type) throws -> KeyedDecodingContainer<Nested> {
+        throw recorder.failure()
+    }
+    func nestedUnkeyedContainer() throws -> any UnkeyedDecodingContainer { throw recorder.failure() }
+    func superDecoder() throws -> any Decoder { throw recorder.failure() }
+}
+
 /// The cases of an enum without associated values, in source order. Synthesized `CodingKeys` are such enums, and only
 /// they have the names that an enum's cases have in JSON.
 ///
@@ -188,7 +225,9 @@ protocol PlainSchema {
 }
 
 extension Bool: PlainSchema {
-    static func schema(in derivation: Derivation) -> JSONValue { ["type": "boolean"] }
+    static func schema(in derivation: Derivation) -> JSONValue {
+        derivation.isForExamples ? ["type": "boolean", "examples": [false]] : ["type": "boolean"]
+    }
     static var neutral: Bool { false }
 }
 

@@ -74,6 +74,17 @@ public enum Schema {
         return derivation.schema(of: type)
     }
 
+    /// Like `detailed`, but for making up values. It also describes arrays of a fixed length, as which `Duration` and
+    /// ranges are encoded, and has values that the type has accepted under `examples`.
+    ///
+    /// Unlike the other schemas, it is never stored or compared, so it may change between releases.
+    package static func forExamples<Value: Decodable>(_ type: Value.Type) -> JSONValue {
+        var derivation = Derivation()
+        derivation.isDetailed = true
+        derivation.isForExamples = true
+        return derivation.schema(of: type)
+    }
+
     /// The keyword for the names of an enum's cases in a detailed schema.
     package static let caseNames = "$cases"
 
@@ -90,6 +101,8 @@ struct Derivation {
     let describesAllDictionaries: Bool
     /// See `Schema.detailed`.
     var isDetailed = false
+    /// See `Schema.forExamples`.
+    var isForExamples = false
 
     init(describesAllDictionaries: Bool = false) { self.describesAllDictionaries = describesAllDictionaries }
 
@@ -120,7 +133,8 @@ struct Derivation {
         var inner = self
         inner.types.append(ObjectIdentifier(type))
         if let found = rawCases(type) { return found }
-        for text in Self.texts {
+        // The further string is for `TimeZone`.
+        for text in isForExamples ? Self.texts + ["GMT"] : Self.texts {
             let recorder = Recorder(inner, text: text)
             guard let value = try? type.init(from: recorder), !recorder.hasFailed else {
                 if recorder.hasUsedText { continue }

@@ -46,5 +46,7 @@ public struct EntityFlaw: Error, Hashable, Sendable, CustomStringConvertible {
         public static let replay = Rule("replay", "the same events must give the same state")
         /// The form of stored data may change only with the kind's version.
         public static let schema = Rule("schema", "the form of what is stored may change only with the kind's version")
+        /// Equal to `schema`, but described for commands and responses, which can change without a new version.
+        static let commandSchema = Rule("schema", "commands and responses must stay readable when the code changes")
     }
 }

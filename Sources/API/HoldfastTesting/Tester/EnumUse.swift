@@ -39,6 +39,35 @@ struct EnumUse {
         return all(in: value, of: object["additionalProperties"] ?? [:])
     }
 
+    /// The raw values of each integer enum in a detailed schema, by the path of its field.
+    static func caseNumbers(in schema: JSONValue) -> JSONObject {
+        var found = JSONObject()
+        func visit(_ schema: JSONValue, _ path: [String]) {
+            if let numbers = schema[Schema.caseNames] { found[path.joined(separator: ".")] = numbers }
+            for choice in (schema["anyOf"] ?? schema["oneOf"])?.array ?? [] { visit(choice, path) }
+            for field in schema["properties"]?.object?.members ?? [] { visit(field.value, path + [field.key]) }
+            for (index, element) in (schema["prefixItems"]?.array ?? []).enumerated() {
+                visit(element, path + ["\(index)"])
+            }
+            if let keys = schema["keys"] { visit(keys, path + ["(key)"]) }
+            if let element = SchemaSamples.element(of: schema) { visit(element, path + ["*"]) }
+        }
+        visit(schema, [])
+        return found
+    }
+
+    /// The first confusion between two results of `caseNumbers`; nil if there is none.
+    static func confusion(ofNumbers old: JSONObject, with new: JSONObject) -> String? {
+        for field in old.members {
+            for number in field.value.object?.members.map(\.value) ?? [] {
+                let before = EnumUse(stored: number, isKnown: true, numbers: field.value.object)
+                let now = EnumUse(stored: number, isKnown: true, numbers: new[field.key]?.object)
+                if let found = confusion(of: [before], with: [now]) { return found }
+            }
+        }
+        return nil
+    }
+
     /// Describes a number that was stored for one case and is now read as another; nil if there is none.
     ///
     /// A case that no longer exists is assumed to have been renamed.

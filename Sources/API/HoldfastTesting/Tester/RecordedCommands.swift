@@ -1,71 +1,80 @@
 internal import HoldfastEntities
 internal import HoldfastJSON
-internal import HoldfastSchemas
 
 /// The examples of commands in a schema file. Any command may be sent as a message or timer, and so outlive its code.
-///
-/// They belong to no version, because a command can change without one. Recording only adds examples, so that it cannot
-/// hide a change.
 struct RecordedCommands {
-    private var examples: [String: [JSONValue]] = [:]
+    /// By the command's name.
+    private var examples: [String: RecordedExamples] = [:]
 
     init() {}
 
     init(_ json: JSONValue, path: String) throws(EntityFlaw) {
-        guard let members = json.object?.members, members.allSatisfy({ $0.value.array != nil }) else {
-            throw EntityFlaw(.schema, "“commands” in \(path) must have a list of examples for each command's name")
+        let flaw = EntityFlaw(
+            .commandSchema, "“commands” in \(path) must have a list of examples for each command's name")
+        guard let members = json.object?.members else { throw flaw }
+        for member in members {
+            guard let recorded = RecordedExamples(member.value) else { throw flaw }
+            examples[member.key] = recorded
         }
-        for member in members { examples[member.key] = member.value.array }
     }
 
-    var json: JSONValue {
-        .object(JSONObject(examples.sorted { $0.key < $1.key }.map { ($0.key, JSONValue.array($0.value)) }))
-    }
+    var json: JSONValue { .object(JSONObject(examples.sorted { $0.key < $1.key }.map { ($0.key, $0.value.json) })) }
 
     /// Adds examples of every field and case of the current commands.
     /// - Returns: the names of the commands that are new, or have new examples.
     @discardableResult
     mutating func add<E: Entity>(_: E.Type) -> [String] {
         var changed: [String] = []
-        for (name, type) in E.commands.listed {
-            let known = Set((examples[name] ?? []).map(Self.canonical))
-            let new = Self.samples(of: type).filter {
-                !known.contains(Self.canonical($0))
-                    && E.problem(reading: $0.serialized(), named: name, isOwn: true) == nil
-            }
-            if examples[name] == nil || !new.isEmpty { changed.append(name) }
-            examples[name, default: []] += new
+        for (name, reader) in Self.readers(of: E.self) {
+            let isNew = examples[name] == nil
+            if examples[name, default: RecordedExamples()].add(reader) || isNew { changed.append(name) }
         }
         return changed
     }
 
-    /// The current code must read every example.
+    /// The current code must read every example as it was meant.
     func check<E: Entity>(_: E.Type, path: String) throws(EntityFlaw) {
         let remedy = "once no node sends it and none is pending, or if only clients send it, delete"
-        for (name, payloads) in examples.sorted(by: { $0.key < $1.key }) {
-            guard E.commands.listed.contains(where: { $0.name == name }) else {
+        let readers = Self.readers(of: E.self)
+        for (name, recorded) in examples.sorted(by: { $0.key < $1.key }) {
+            guard let reader = readers.first(where: { $0.name == name })?.reader else {
                 throw EntityFlaw(
-                    .schema,
+                    .commandSchema,
                     "the kind “\(E.kind)” no longer has the command “\(name)”, so a message or timer with it would be "
                         + "stuck. Keep its name in `commands`; \(remedy) it from “commands” in \(path)")
             }
-            for payload in payloads {
-                guard let problem = E.problem(reading: payload.serialized(), named: name, isOwn: true) else { continue }
+            let reset = "\(remedy) “\(name)” from “commands” in \(path), and record it again"
+            if let (payload, problem) = recorded.unreadable(by: reader) {
                 throw EntityFlaw(
-                    .schema,
+                    .commandSchema,
                     "earlier code can send the command “\(name)” as \(payload), and the kind “\(E.kind)” cannot read "
                         + "that: \(problem). Such a message or timer would be stuck. Keep the old fields readable, and "
-                        + "make new ones optional; \(remedy) “\(name)” from “commands” in \(path), and record it again")
+                        + "make new ones optional; \(reset)")
+            }
+            if let confusion = recorded.confusion(by: reader) {
+                throw EntityFlaw(
+                    .commandSchema,
+                    "earlier code can send the command “\(name)” of “\(E.kind)” with \(confusion). Give the cases "
+                        + "their earlier raw values explicitly; \(reset)")
             }
         }
     }
 
-    /// The two extra integers reveal a change to an unsigned or a 32-bit type.
-    static func samples(of type: (some Decodable).Type) -> [JSONValue] {
-        let all = SchemaSamples.all(of: Schema.detailed(type), integers: [-1, 4_294_967_296])
-        return all.filter(SchemaSamples.isWellTyped)
+    /// Asks for the first real example that is needed; nil if none is.
+    func gap<E: Entity>(_: E.Type, path: String) -> String? {
+        Self.readers(of: E.self).compactMap { name, reader in
+            examples[name]?.gap(
+                for: reader, subject: "the command “\(name)” of “\(E.kind)”",
+                place: "“\(name)” under “commands” in \(path)")
+        }.first
     }
 
-    /// The order of a type's fields must not matter.
-    static func canonical(_ payload: JSONValue) -> [UInt8]? { try? JSON.canonical(payload.serialized()) }
+    private static func readers<E: Entity>(of _: E.Type) -> [(name: String, reader: RecordedExamples.Reader)] {
+        func reader<C: Command>(of type: C.Type, named name: String) -> RecordedExamples.Reader {
+            RecordedExamples.Reader(type) { E.problem(reading: $0.serialized(), named: name, isOwn: true) }
+        }
+        var readers: [(name: String, reader: RecordedExamples.Reader)] = []
+        for (name, type) in E.commands.listed { readers.append((name, reader(of: type, named: name))) }
+        return readers
+    }
 }

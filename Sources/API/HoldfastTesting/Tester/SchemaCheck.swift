@@ -21,8 +21,8 @@ extension EntityTester {
     /// enum's integer raw values have moved to other cases.
     ///
     /// The file also keeps examples of every command, reply and refusal, and the current code must read them all,
-    /// because they can outlive the code that wrote them. A file of a release before 0.8 has none until you record it
-    /// again.
+    /// because they can outlive the code that wrote them. If no example can be made up, the check fails until you add a
+    /// real one. A file of a release before 0.8 has none until you record it again.
     ///
     /// Changes are not noticed in types that check or encode their values themselves.
     /// - Parameter file: of the test.
@@ -84,7 +84,10 @@ extension EntityTester {
         try forms.commands?.check(E.self, path: path)
         try forms.responses?.check(E.self, path: path)
         if let name = forms.commands?.add(E.self).first ?? forms.responses?.add(E.self).first {
-            throw EntityFlaw(.schema, "the command “\(name)” of “\(E.kind)” is new or has changed: \(record)")
+            throw EntityFlaw(.commandSchema, "the command “\(name)” of “\(E.kind)” is new or has changed: \(record)")
+        }
+        if let gap = forms.commands?.gap(E.self, path: path) ?? forms.responses?.gap(E.self, path: path) {
+            throw EntityFlaw(.commandSchema, gap)
         }
     }
 

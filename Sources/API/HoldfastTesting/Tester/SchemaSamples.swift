@@ -25,6 +25,9 @@ enum SchemaSamples {
         if let element = schema["items"] {
             return elements(of: element, known: known.flatMap { $0.array ?? [] }).map { .array([$0]) }
         }
+        if let elements = schema["prefixItems"]?.array {
+            return arrays(of: elements.map { all(of: $0, integers: integers) })
+        }
         if let value = schema["additionalProperties"] {
             let entries = known.flatMap { $0.object?.members ?? [] }
             let key = entries.first?.key ?? "1"
@@ -36,13 +39,18 @@ enum SchemaSamples {
             let isArray = schema["type"]?.string == "array"
             return pairs.map { isArray ? .array([$0, $1]) : .object([$0.string ?? $0.description: $1]) }
         }
-        let first = known.first { !$0.isNull } ?? scalar(of: schema)
+        let first = known.first { !$0.isNull } ?? schema["examples"]?[0] ?? scalar(of: schema)
         if let cases = schema["enum"]?.array, cases.contains(first) { return [first] + cases.filter { $0 != first } }
         switch schema["type"]?.string {
         case "number": return [first, .number(0.5)]
         case "integer": return [first] + integers.filter { fits($0, schema) }
         default: return [first]
         }
+    }
+
+    /// The schema of an array's elements or a dictionary's values; nil for other types.
+    static func element(of schema: JSONValue) -> JSONValue? {
+        ["items", "values", "additionalProperties"].compactMap { schema[$0] }.first { $0.object != nil }
     }
 
     /// For each integer type, a value just outside its range.
@@ -63,7 +71,7 @@ enum SchemaSamples {
         return parts(of: sample).flatMap(integers).sorted()
     }
 
-    private static func parts(of value: JSONValue) -> [JSONValue] {
+    static func parts(of value: JSONValue) -> [JSONValue] {
         value.array ?? value.object?.members.map(\.value) ?? []
     }
 
@@ -93,6 +101,20 @@ enum SchemaSamples {
             }
         }
         return objects.map(JSONValue.object)
+    }
+
+    /// - Parameter samples: those of each element.
+    private static func arrays(of samples: [[JSONValue]]) -> [JSONValue] {
+        let base = samples.map { $0[0] }
+        var arrays = [base]
+        for (index, values) in samples.enumerated() {
+            for value in values.dropFirst() {
+                var array = base
+                array[index] = value
+                arrays.append(array)
+            }
+        }
+        return arrays.map(JSONValue.array)
     }
 
     private static func scalar(of schema: JSONValue) -> JSONValue {
