@@ -107,11 +107,11 @@ import Testing
         settings.checkpointEntries = 1
         let node = try LoneNode(settings: settings, isTagged: true)
         #expect(try send([a, b, c], key: "1", to: node) == "1 2 3")
-        let shard = try #require(node.engine.replica(GroupID(1)))
-        try node.pass(.seconds(10)) { shard.shard?.loadBeforeRead(of: a.entity, on: .newest) != nil }
+        let shard = try #require(node.engine.shardReplica(GroupID(1)))
+        try node.pass(.seconds(10)) { shard.shard.loadBeforeRead(of: a.entity, on: .newest) != nil }
         let parts = (0..<100).map { add("e\($0)", #"{"by":7}"#) }
         #expect(try send(parts, key: "2", to: node) == parts.map { _ in "7" }.joined(separator: " "))
-        try node.pass(.seconds(10)) { shard.shard?.loadBeforeRead(of: parts[0].entity, on: .newest) != nil }
+        try node.pass(.seconds(10)) { shard.shard.loadBeforeRead(of: parts[0].entity, on: .newest) != nil }
     }
 
     @Test func `a request that crashes its trials is refused as a whole`() throws {

@@ -196,7 +196,7 @@ import Testing
         node.turn { $0.clientDisconnected(ClientID(1)) }
         node.engine.isTurnOver = { false }
         node.turn { $0.proceed() }
-        #expect(node.engine.replica(GroupID(1))?.shard?.newestRevision(of: [97]) == 1)
+        #expect(node.engine.shardReplica(GroupID(1))?.shard.newestRevision(of: [97]) == 1)
     }
 
     @Test func `refused callers get retry times that match the node's capacity`() throws {

@@ -15,7 +15,7 @@ import Testing
         var waiting = Set((1...15).map { GroupID($0) })
         for _ in 1...100 {
             try cluster.pass(.milliseconds(100))
-            waiting.subtract(cluster.engines.flatMap(\.replicas).filter(\.comparison.isUnderWay).map(\.group))
+            waiting.subtract(cluster.engines.flatMap(\.replicas.shards).filter(\.comparison.isUnderWay).map(\.group))
         }
         #expect(waiting == [])
     }

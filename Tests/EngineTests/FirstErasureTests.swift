@@ -32,8 +32,8 @@ import Testing
         try add(to: (0..<Self.counters).map { "c\($0)" })
     }
 
-    private var replicas: [Replica] { cluster.running.compactMap { $0.replica(Self.group) } }
-    private var followers: [Replica] { replicas.filter { $0.servingTerm == nil } }
+    private var replicas: [ShardReplica] { cluster.running.compactMap { $0.shardReplica(Self.group) } }
+    private var followers: [ShardReplica] { replicas.filter { $0.servingTerm == nil } }
 
     private func leader() throws -> NodeID {
         try #require(cluster.running.first { $0.replica(Self.group)?.servingTerm != nil }).node
@@ -72,7 +72,7 @@ import Testing
 
     private func expectTimers(of ids: Set<String>) {
         for replica in replicas {
-            #expect(replica.shard?.allWork.map(\.entity).sorted() == ids.sorted())
+            #expect(replica.shard.allWork.map(\.entity).sorted() == ids.sorted())
             #expect(replica.applied == replica.raft.commit && !replica.hasDeferredEntries)
         }
     }

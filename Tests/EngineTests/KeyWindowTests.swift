@@ -75,7 +75,7 @@ import Testing
         try cluster.deliver()
         cluster.kill(owner.node.rawValue)
         try cluster.pass(.seconds(3))
-        for engine in cluster.running { #expect(engine.replica(GroupID(1))?.shard?.keyWindow == .seconds(3_600)) }
+        for engine in cluster.running { #expect(engine.shardReplica(GroupID(1))?.shard.keyWindow == .seconds(3_600)) }
     }
 
     @Test func `a program only lengthens the window, and an operator also shortens it`() throws {

@@ -24,11 +24,11 @@ import Testing
         settings.entityMemoryBytes = 10_000
         settings.checkpointInterval = .milliseconds(100)
         let node = try LoneNode(settings: settings)
-        let replica = try #require(node.engine.replica(GroupID(1)))
+        let replica = try #require(node.engine.shardReplica(GroupID(1)))
         for number in 0..<200 { _ = node.ask(increment("e\(number)", key: "k")) }
-        #expect(replica.shard!.entityMemoryBytes > 20_000)
-        try node.pass(.seconds(3)) { replica.shard!.entityMemoryBytes <= 10_000 }
-        #expect(replica.shard!.entityMemoryBytes > 9_000)
+        #expect(replica.shard.entityMemoryBytes > 20_000)
+        try node.pass(.seconds(3)) { replica.shard.entityMemoryBytes <= 10_000 }
+        #expect(replica.shard.entityMemoryBytes > 9_000)
     }
 
     @Test(arguments: [false, true])
@@ -37,7 +37,7 @@ import Testing
         settings.shard.cleanEntitiesMax = 1
         settings.checkpointInterval = .milliseconds(100)
         let node = try LoneNode(settings: settings)
-        let replica = try #require(node.engine.replica(GroupID(1)))
+        let replica = try #require(node.engine.shardReplica(GroupID(1)))
         func change(_ entities: String...) throws {
             for entity in entities { _ = node.ask(increment(entity, key: "k")) }
             try node.pass(.seconds(1)) { replica.checkpoints.written == replica.applied }
@@ -53,10 +53,10 @@ import Testing
         _ = node.ask(isQuery ? .query(query) : .command(command))
         #expect(node.onTrial == 1)
         try change("b", "c")
-        #expect(replica.shard!.newestRevision(of: id) == 1)
+        #expect(replica.shard.newestRevision(of: id) == 1)
         node.endTrial()
         try change("d", "e")
-        #expect(replica.shard!.newestRevision(of: id) == 0)
+        #expect(replica.shard.newestRevision(of: id) == 0)
     }
 
     @Test func `a rebuild wakes a replica that rests`() throws {
@@ -67,7 +67,7 @@ import Testing
         try node.pass(.seconds(20)) { !isActive() }
         let inquiry = ReplicaInquiry(node: NodeID(1), group: replica.group, question: .remake([Array("a".utf8)]))
         _ = node.ask(.cluster(.replica(inquiry)))
-        #expect(isActive() && replica.isBusyWithStates)
+        #expect(isActive() && replica.hasBusyParts)
     }
 
     @Test func `a rebuilt state is stored before the answer and can be rebuilt again, with no entry in between`() throws

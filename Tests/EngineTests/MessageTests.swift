@@ -147,6 +147,6 @@ extension LoneNode {
         return nil
     }
 
-    fileprivate var backlogs: [Backlog] { engine.replica(GroupID(1))!.shard!.backlogs(floor: engine.formatFloor) }
+    fileprivate var backlogs: [Backlog] { engine.shardReplica(GroupID(1))!.shard.backlogs(floor: engine.formatFloor) }
     fileprivate var committed: UInt64 { engine.tally(of: "relay").counts.committed }
 }

@@ -131,7 +131,7 @@ import Testing
     @Test func `a node reports its full disk and its entities in quarantine`() throws {
         let node = try LoneNode()
         #expect(try problems(node).isEmpty)
-        let replica = try #require(node.engine.replica(GroupID(1)))
+        let replica = try #require(node.engine.shardReplica(GroupID(1)))
         node.turn { $0.diskReported(isFull: true) }
         node.turn { $0.noteQuarantine(of: Array("alice".utf8), "unreadable", replica) }
         #expect(
@@ -189,7 +189,7 @@ import Testing
 
     @Test func `a shard that the program cannot serve is reported`() throws {
         let node = try LoneNode()
-        let replica = try #require(node.engine.replica(GroupID(1)))
+        let replica = try #require(node.engine.shardReplica(GroupID(1)))
         node.turn {
             _ = $0.propose(.activation(version: 2), in: replica)
         }

@@ -48,7 +48,7 @@ import Testing
         /// While it is not nil, the journals collect their answers to loads here.
         var lateAnswers: [() -> Void]?
         var owner: Engine { cluster.engines.first { $0.replica(group)?.servingTerm != nil }! }
-        var isQuarantined: Bool { owner.replica(group)!.shard!.quarantines == [id] }
+        var isQuarantined: Bool { owner.shardReplica(group)!.shard.quarantines == [id] }
         /// Not node 1, which all requests go through.
         var follower: NodeID { cluster.engines.last { $0 !== owner }!.node }
 

@@ -111,7 +111,7 @@ import Testing
         if isBroken { settings.breakRules([.reuseLostWorkNumbers, .guessLostAnswer]) }
         let node = try LoneNode(settings: settings, runtime: KindRuntime(Sender.self))
         let send = EntityCommand(kind: Sender.kind, entity: [97], name: "send", payload: Array("{}".utf8), request: nil)
-        let shard = try #require(node.engine.replica(GroupID(1)))
+        let shard = try #require(node.engine.shardReplica(GroupID(1)))
         for (_, request) in try freeze(node).requests(source: "test") { _ = node.ask(request.request) }
         try node.pass(.seconds(5)) { shard.servingTerm != nil }
         #expect(node.engine.directory?.nextNode == nodes[3])
@@ -119,11 +119,11 @@ import Testing
 
         let token = node.ask(.command(send))
         try node.pass(.seconds(5)) { node.responses[token] != nil }
-        let work = try #require(shard.shard?.allWork.first?.id)
+        let work = try #require(shard.shard.allWork.first?.id)
         #expect((work < 2 << 40) == isBroken)
         let forgotten = RequestFailure(.invalid, .alreadyAcknowledged, "")
         node.turn { $0.workAnswered(shard.group, work, isDelivery: true, .failed(forgotten)) }
-        #expect((shard.shard?.allWork.first?.parked?.contains("delivered before") != true) == isBroken)
+        #expect((shard.shard.allWork.first?.parked?.contains("delivered before") != true) == isBroken)
     }
 
     @Test(arguments: [false, true])

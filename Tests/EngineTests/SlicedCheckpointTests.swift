@@ -10,7 +10,7 @@ import Testing
 /// The engine's part in checkpoints that the journal writes in slices.
 @Suite(.queued) struct SlicedCheckpointTests {
     /// A node that has changed this many counters. Its next tick passes their checkpoint to the journal.
-    private func node(changing count: Int, isReporting: Bool, ticks: Bool = true) throws -> (LoneNode, Replica) {
+    private func node(changing count: Int, isReporting: Bool, ticks: Bool = true) throws -> (LoneNode, ShardReplica) {
         var settings = EngineSettings()
         (settings.checkpointEntities, settings.shard.cleanEntitiesMax) = (count, 1)
         let node = try LoneNode(settings: settings)
@@ -22,7 +22,7 @@ import Testing
             _ = node.ask(.command(command))
         }
         if ticks { node.turn(after: .milliseconds(50)) { $0.tick() } }
-        return (node, try #require(node.engine.replica(GroupID(1))))
+        return (node, try #require(node.engine.shardReplica(GroupID(1))))
     }
 
     @Test func `a large checkpoint counts as written when the journal reports it, not with its batch`() throws {
@@ -33,7 +33,7 @@ import Testing
             }
         }
         #expect(replica.checkpoints.written == .zero && node.engine.isCheckpointing)
-        #expect(replica.shard?.changedEntities { _ in true }?.count == 1_100)
+        #expect(replica.shard.changedEntities { _ in true }?.count == 1_100)
         node.turn { $0.slicesReported(through: 1) }
         #expect(replica.checkpoints.written == replica.applied && !node.engine.isCheckpointing)
     }
@@ -58,8 +58,8 @@ import Testing
     @Test(arguments: [FormatVersion.third, FormatVersion.fourth])
     func `slices need format floor 4, as release 0.3 would ignore staged states`(floor: UInt32) throws {
         let (_, replica) = try node(changing: 1_100, isReporting: true, ticks: false)
-        _ = replica.shard!.beginCheckpoint(floor: floor)
-        let state = replica.shard!.makeCheckpoint()
+        _ = replica.shard.beginCheckpoint(floor: floor)
+        let state = replica.shard.makeCheckpoint()
         #expect(state?.allowsSlices == (floor == FormatVersion.fourth))
     }
 }

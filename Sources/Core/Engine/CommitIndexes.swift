@@ -61,8 +61,7 @@ extension Engine {
     ///
     /// A shard without a leader is marked only if the file has a record that is newer than the last word from that
     /// leader. Otherwise the file is merely old, as is that of the last node of a cluster that stops.
-    func noteLag(of replica: Replica) {
-        guard replica.isShard else { return }
+    func noteLag(of replica: ShardReplica) {
         if replica.endedTerm == replica.raft.term {
             replica.leaderCommit = nil
         } else if replica.raft.role == .leader || replica.raft.isQuiescent {
@@ -82,7 +81,7 @@ extension Engine {
     }
 
     /// A silence is noticed late, and other shards may have written meanwhile.
-    private func hasRecordSinceSilence(of replica: Replica) -> Bool {
+    private func hasRecordSinceSilence(of replica: ShardReplica) -> Bool {
         guard replica.endedTerm != replica.raft.term, let newest = disk.newestRecordAt,
             let heard = replica.lastLeader.flatMap({ peers[$0]?.lastHeard })
         else { return false }
@@ -98,7 +97,7 @@ extension Engine {
     }
 
     func noteEnd(of term: Term, in group: GroupID) {
-        guard let replica = replica(group), replica.raft.term == term, replica.raft.role != .leader else { return }
+        guard let replica = shardReplica(group), replica.raft.term == term, replica.raft.role != .leader else { return }
         replica.endedTerm = term
         noteLag(of: replica)
     }
@@ -110,11 +109,11 @@ extension Engine {
         }
         guard hasRecord else { return }
         for group in exchange(&disk.outOfTouch, with: []) {
-            if let replica = replica(group), replica.leaderCommit == nil { mark(replica, isBehind: true) }
+            if let replica = shardReplica(group), replica.leaderCommit == nil { mark(replica, isBehind: true) }
         }
     }
 
-    private func mark(_ replica: Replica, isBehind: Bool) {
+    private func mark(_ replica: ShardReplica, isBehind: Bool) {
         guard isBehind != replica.isJournaledAsBehind else { return }
         replica.isJournaledAsBehind = isBehind
         disk.batch.isBehind[replica.group] = isBehind

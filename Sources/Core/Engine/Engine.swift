@@ -192,16 +192,17 @@ public final class Engine {
         groups.sweepsSlowly = true
         commitPace.countMin = 1_000
     }
-    var directoryReplica: Replica? { groups.directory }
+    var directoryReplica: DirectoryReplica? { groups.directory }
     func replica(_ group: GroupID) -> Replica? { groups[group] }
+    func shardReplica(_ group: GroupID) -> ShardReplica? { groups[group]?.asShard }
 
     /// The committed directory as this node knows it.
-    public var directory: DirectoryState? { directoryReplica?.directory?.committed }
+    public var directory: DirectoryState? { directoryReplica?.directory.committed }
 
     /// The format that every member can read, by the committed directory: nothing newer is written or sent. See
     /// `FormatVersion`.
     public var formatFloor: UInt32 {
-        max(directoryReplica?.directory?.committed.formatFloor ?? 0, FormatVersion.oldest)
+        max(directoryReplica?.directory.committed.formatFloor ?? 0, FormatVersion.oldest)
     }
 
     func notice(
@@ -228,17 +229,18 @@ extension Engine {
         let raft = RaftGroup(
             group: descriptor.group, node: node, restored: recovered.log, settings: settings.raft,
             seed: generator.next(), now: now)
-        let replica = Replica(
-            group: descriptor.group, tally: tally(of: descriptor.kind), shardNumber: UInt32(descriptor.number),
-            raft: raft, writtenCheckpoint: recovered.log.base.index)
+        let tally = tally(of: descriptor.kind)
+        let replica: Replica
         if descriptor.group == .directory {
-            replica.directory = directoryMachine(recovered)
+            replica = DirectoryReplica(raft, directoryMachine(recovered), tally: tally)
         } else {
             do {
-                replica.shard = try ShardMachine(
+                var shard = try ShardMachine(
                     runtime: runtimes[descriptor.kind] ?? KindRuntime(absent: descriptor.kind),
                     settings: settings.shard, restored: recovered.shard)
-                replica.shard!.deferred = crashGuard.unsafeToLoad(of: descriptor.kind)
+                shard.deferred = crashGuard.unsafeToLoad(of: descriptor.kind)
+                replica = ShardReplica(
+                    raft, shard, number: UInt32(descriptor.number), tally: tally, checkpoint: recovered.log.base.index)
             } catch {
                 return fail("the checkpoint of group \(descriptor.group) cannot be read: \(error)")
             }
@@ -267,9 +269,7 @@ extension Engine {
         runtimes[runtime.name] = runtime
         if runtime.isBuiltIn { crashGuard.builtInKinds.insert(runtime.name) }
         broadcast(.kinds(ownKinds))
-        for replica in replicas where replica.directory == nil && replica.kind == runtime.name {
-            replica.shard!.begin(runtime)
-        }
+        for replica in replicas.shards where replica.kind == runtime.name { replica.shard.begin(runtime) }
         directoryChanged()
     }
 
@@ -326,7 +326,7 @@ extension Engine {
         expireRequests()
         resumeCopies(after: gap)
         advanceTransfers()
-        for replica in swept { replica.activation.isDue = true }
+        for replica in swept.shards { replica.activation.isDue = true }
         for replica in activeReplicas { visit(replica) }
         compareStates(among: swept)
         releasePins()
@@ -347,11 +347,13 @@ extension Engine {
 
     private func visit(_ replica: Replica) {
         watchMajority(of: replica)
-        expireFence(of: replica)
+        if let replica = replica.asShard { expireFence(of: replica) }
         expireRequests(of: replica)
-        if replica.raft.role == .leader {
-            // It has waited for the cluster's migration.
-            if replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }
+        let isLeader = replica.raft.role == .leader
+        // It has waited for the cluster's migration.
+        if isLeader, replica.servingTerm == nil, replica.raft.isServing { followRole(replica) }
+        guard let replica = replica.asShard else { return }
+        if isLeader {
             if replica.activation.isDue || !mayServe(replica) { settleVersion(of: replica) }
             work(on: replica)
         }
@@ -361,11 +363,13 @@ extension Engine {
     /// Whether the replica needs the next tick even if nothing happens to it.
     private func isWaiting(_ replica: Replica, floor: UInt32) -> Bool {
         guard replica.raft.isQuiescent, replica.raft.commit <= replica.journaledCommit, !replica.hasCallers,
-            replica.fence == nil, !replica.isBusyWithStates, replica.rebuilds.isEmpty
+            !replica.hasBusyParts
         else { return true }
         guard replica.raft.role == .leader else { return false }
-        return replica.servingTerm == nil || replica.isReportDue || replica.activation.isDue || !mayServe(replica)
-            || replica.shard?.backlogs(floor: floor).contains { $0.count > 0 } ?? false
+        if replica.servingTerm == nil || replica.isReportDue { return true }
+        guard let replica = replica.asShard else { return false }
+        return replica.activation.isDue || !mayServe(replica)
+            || replica.shard.backlogs(floor: floor).contains { $0.count > 0 }
     }
 
     /// This process did not run for a while, or was busy with its recovery: what it knows of leaders, peers and its
@@ -396,7 +400,7 @@ extension Engine {
 
     private func expireRequests(of replica: Replica) {
         let oldest = now - settings.requestTimeout
-        expireRebuilds(of: replica, arrivedBefore: oldest)
+        if let replica = replica.asShard { expireRebuilds(of: replica, arrivedBefore: oldest) }
         guard replica.hasCallers else { return }
         while let waiter = replica.callers.next(arrivedBefore: oldest) {
             respond(to: waiter.origin, .failed(.uncommitted))

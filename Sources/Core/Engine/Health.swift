@@ -126,8 +126,8 @@ extension Engine {
             for case .decision in replica.callers.confirmed.lazy.map(\.content) { health.uncommitted += 1 }
             health.loading += replica.callers.parkedCount
             health.ownerless += replica.callers.queue.count
-            if replica.isShard {
-                let count = replica.shard!.keyCount
+            if let replica = replica.asShard {
+                let count = replica.shard.keyCount
                 let known = health.keys[replica.kind] ?? (0, 0)
                 health.keys[replica.kind] = (
                     known.count + count, max(known.ratio, Double(count) / Double(max(1, keysMax)))
@@ -135,7 +135,7 @@ extension Engine {
             }
             guard replica.raft.role == .leader else { continue }
             health.led += 1
-            for backlog in replica.shard?.backlogs(floor: formatFloor) ?? [] {
+            for backlog in replica.asShard?.shard.backlogs(floor: formatFloor) ?? [] {
                 let key = [replica.kind, backlog.queue.type.rawValue, backlog.queue.target]
                 let ratio = backlog.limit > 0 ? Double(backlog.count) / Double(backlog.limit) : 1
                 health.backlogs[key] = max(health.backlogs[key] ?? 0, ratio)
@@ -155,8 +155,8 @@ extension Engine {
 
     private func work() -> [EngineHealth.Work] {
         var result: [EngineHealth.Work] = []
-        for replica in replicas where replica.servingTerm != nil && replica.isShard {
-            for (type, shard) in replica.shard!.workSummaries() {
+        for replica in replicas.shards where replica.servingTerm != nil {
+            for (type, shard) in replica.shard.workSummaries() {
                 let position =
                     result.firstIndex { $0.kind == replica.kind && $0.type == type.rawValue } ?? result.endIndex
                 if position == result.endIndex {

@@ -66,8 +66,8 @@ extension Engine {
 
     /// The coordinator's plan and its reasons, one line for each step; empty on other nodes.
     package var planning: [String] {
-        guard let replica = directoryReplica, replica.servingTerm != nil, let directory = replica.directory?.committed
-        else { return [] }
+        guard let replica = directoryReplica, replica.servingTerm != nil else { return [] }
+        let directory = replica.directory.committed
         let report = clusterReport()
         var lines = report.nodes.map { "node \($0.node): silent for \($0.silence), heard for \($0.reachableFor)" }
         lines += report.groups.map { "group \($0.group) reports \($0)" }
@@ -88,7 +88,7 @@ extension Engine {
         }
         for replica in replicas {
             for origin in replica.callers.origins { add(origin) }
-            for origin in replica.rebuilds.origins { add(origin) }
+            for origin in replica.asShard?.rebuilds.origins ?? [] { add(origin) }
             if replica.hasUnsavedChanges, !replica.checkpoints.isDirty, replica.checkpoints.stage == .idle {
                 return "group \(replica.group) has changes for which no checkpoint will be due"
             }

@@ -40,9 +40,9 @@ struct MessageGaps {
 
 extension Engine {
     /// Call it after the replica has applied entries.
-    func findMessageGaps(after replica: Replica) {
-        guard replica.shard!.messageSteps?.isEmpty == false else { return }
-        for step in exchange(&replica.shard!.messageSteps, with: []) ?? [] {
+    func findMessageGaps(after replica: ShardReplica) {
+        guard replica.shard.messageSteps?.isEmpty == false else { return }
+        for step in exchange(&replica.shard.messageSteps, with: []) ?? [] {
             switch step {
             case .received(let client, let number):
                 let sender = messageGaps.sender(of: client, to: replica.kind, router)
@@ -68,7 +68,7 @@ extension Engine {
                 messageGaps.gaps[group]?.removeFirst()
             }
             if messageGaps.gaps[group]?.isEmpty == true { messageGaps.gaps[group] = nil }
-            guard let replica = replica(group) else { continue }
+            guard let replica = shardReplica(group) else { continue }
             replica.lacksMessages = messageGaps.gaps[group] != nil
             noteLag(of: replica)
         }
@@ -77,8 +77,8 @@ extension Engine {
     /// A recovery may have lost the entry for good. So a gap counts only until a silent owner has surely been noticed.
     private func isOpen(_ gap: MessageGaps.Gap, in group: GroupID) -> Bool {
         let noticed = max(settings.strandedAfter, settings.peerTimeout + settings.raft.electionTimeout * 4)
-        guard now - gap.since < noticed, let replica = replica(group), replica.isShard else { return false }
-        guard let client = gap.client else { return !replica.shard!.hasSent(gap.number) }
-        return !replica.shard!.hasReceived(gap.number, from: client)
+        guard now - gap.since < noticed, let replica = shardReplica(group) else { return false }
+        guard let client = gap.client else { return !replica.shard.hasSent(gap.number) }
+        return !replica.shard.hasReceived(gap.number, from: client)
     }
 }

@@ -178,12 +178,12 @@ extension Engine {
     /// Each owner reports its shards. If several of a kind have the same problem, the first is the example.
     private var shardProblems: [Problem] {
         var found: [Problem] = []
-        for replica in replicas where replica.servingTerm != nil && replica.isShard {
-            let ahead = replica.shard!.time - time
+        for replica in replicas.shards where replica.servingTerm != nil {
+            let ahead = replica.shard.time - time
             let isAhead = ahead > ShardTime.tolerance
             // The other problems keep a replica active.
             guard
-                replica.isActive || !replica.shard!.quarantines.isEmpty || !quarantine[replica.group].isEmpty
+                replica.isActive || !replica.shard.quarantines.isEmpty || !quarantine[replica.group].isEmpty
                     || hasManyKeys(replica) || isAhead
             else { continue }
             func add(_ type: ProblemType, target: String = "", _ message: String) {
@@ -194,9 +194,9 @@ extension Engine {
             if isAhead { add(.shardTimeAhead, "is \(ahead.nanoseconds / 1_000_000_000) s ahead of the clocks") }
             if !mayServe(replica) {
                 let own = replica.isAbsent ? "lacks the kind" : "has other code"
-                add(.kindUnserved, "needs version \(replica.shard!.version), and the node's program \(own)")
+                add(.kindUnserved, "needs version \(replica.shard.version), and the node's program \(own)")
             }
-            let quarantined = replica.shard!.quarantines.union(quarantine[replica.group].keys)
+            let quarantined = replica.shard.quarantines.union(quarantine[replica.group].keys)
                 .map { String(decoding: $0, as: UTF8.self) }
             if !quarantined.isEmpty {
                 add(.quarantine, "has \(Problem.list(quarantined.sorted().map { "“\($0)”" })) in quarantine")
@@ -208,7 +208,7 @@ extension Engine {
                     "remembers \(keys.count) of at most \(keys.max) idempotency keys, each for \(keys.rememberSeconds) s"
                 )
             }
-            for backlog in replica.shard!.backlogs(floor: formatFloor) {
+            for backlog in replica.shard.backlogs(floor: formatFloor) {
                 let queue = backlog.queue
                 if backlog.count >= backlog.limit {
                     add(.backlogFull, target: queue.target, "has reached its bound of \(backlog.limit) \(queue)")
@@ -217,7 +217,7 @@ extension Engine {
                     add(.workFailing, target: queue.target, "has failing \(queue): \(failure)")
                 }
             }
-            for (type, summary) in replica.shard!.workSummaries() where summary.parked > 0 {
+            for (type, summary) in replica.shard.workSummaries() where summary.parked > 0 {
                 add(.workParked, "has \(summary.parked) parked \(type.rawValue)\(summary.parked == 1 ? "" : "s")")
             }
         }

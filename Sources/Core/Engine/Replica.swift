@@ -2,86 +2,94 @@ internal import HoldfastPrimitives
 internal import HoldfastRaft
 internal import HoldfastShards
 
-/// One group's member on this node: its Raft state, its state machine, and the callers who wait for it.
-final class Replica {
-    let group: GroupID
+/// This node's member of one Raft group: a `ShardReplica` or the `DirectoryReplica`.
+///
+/// A replica decides nothing itself. It holds the parts that exist once for each group, and what the engine notes about
+/// the group between two steps. A function that needs a state machine takes one of the two subclasses.
+///
+/// Members are `final`, so that they are accessed in place. Those that each request uses many times are checked for
+/// exclusive access only in debug builds, as in `Engine`.
+class Replica {
+    final let group: GroupID
+    /// Empty for the directory.
+    final let kind: String
     /// The shard's number within its kind; 0 for the directory.
-    let shardNumber: UInt32
-    let kind: String
-    // Checked for exclusive access in debug builds only, as each request uses these many times.
+    final let shardNumber: UInt32
+    final let tally: KindCounters
+
+    // MARK: Parts
+
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    var raft: RaftGroup
+    final var raft: RaftGroup
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    final var callers = WaitingCallers()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    final var checkpoints: Checkpoints
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    final var sender = CheckpointSender()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    final var receiver = CheckpointReceiver()
+    final var keptLog = KeptLog()
+    final var catchUps = CatchUpWatch()
+    final var retention = Retention()
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    final var majority = MajorityWatch()
+
+    // MARK: The engine's notes
+
     /// Outputs of the group that the engine has not performed yet.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    var outputs = Outputs()
-    /// Exactly one of the two is set: a shard of entities, or the directory.
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var shard: ShardMachine?
-    var directory: DirectoryMachine?
-
+    final var outputs = Outputs()
     /// Whether `raft` may have something to send, or `outputs` something to perform.
-    var isDirty = false
-    /// How many more ticks visit it at least; 0 if it is at rest.
-    fileprivate var visits: UInt8 = 0
+    final var isDirty = false
+    /// How many more ticks visit it at least; 0 if it is at rest. Only `Groups` changes it.
+    final var visits: UInt8 = 0
     /// Whether its state may have changed since the last report to the coordinator.
-    var isReportDue = false
-    let tally: KindCounters
+    final var isReportDue = false
     /// The term in which this node leads and serves; nil otherwise.
-    var servingTerm: Term?
+    final var servingTerm: Term?
     /// The newest leader that this node has known.
-    var lastLeader: NodeID?
+    final var lastLeader: NodeID?
     /// How often this node will still stand for election in a new group that it should lead.
-    var campaigns = 0
-    /// The last record that this process has applied.
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var lastRecord = LogIndex.zero
+    final var campaigns = 0
     /// The commit index that the journal has been given.
-    var journaledCommit: LogIndex
-    /// Whether committed entries wait to be applied; see `ErasureIndexing`.
-    var hasDeferredEntries = false
+    final var journaledCommit: LogIndex
     /// Whether `CommitPace` lists the group.
-    var hasNewCommit = false
-    /// The newest one that this node has sent ahead of a heartbeat, if it led.
-    var announcedCommit = LogIndex.zero
-    /// The commit index that the leader has sent with entries or a checkpoint; nil once it has had no leader.
-    /// A heartbeat does not tell it, as it has only what this node has acknowledged.
-    var leaderCommit: LogIndex?
-    /// A term whose leader has said that it leads no more.
-    var endedTerm: Term?
-    /// Whether other replicas on this node prove that it lacks entries; see `MessageGaps`.
-    var lacksMessages = false
-    /// On the owner: no receiver has refused a message of a flow that began after this entry.
-    var refusalsThrough = LogIndex.zero
-    /// What the journal has been told; see `Engine.noteLag`.
-    var isJournaledAsBehind: Bool?
-    // Unchecked: as in `Engine`.
+    final var hasNewCommit = false
+    /// The newest commit index that this node has sent ahead of a heartbeat, if it led.
+    final var announcedCommit = LogIndex.zero
+
+    fileprivate init(_ raft: RaftGroup, shardNumber: UInt32, tally: KindCounters, checkpoint: LogIndex) {
+        group = raft.group
+        kind = tally.counts.kind
+        self.shardNumber = shardNumber
+        self.tally = tally
+        self.raft = raft
+        journaledCommit = raft.commit
+        checkpoints = Checkpoints(written: checkpoint)
+    }
+}
+
+/// The replica of a shard of entities.
+final class ShardReplica: Replica {
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    var callers = WaitingCallers()
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var checkpoints: Checkpoints
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var sender = CheckpointSender()
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var receiver = CheckpointReceiver()
-    var retention = Retention()
-    var keptLog = KeptLog()
-    var catchUps = CatchUpWatch()
+    var shard: ShardMachine
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
@@ -99,47 +107,85 @@ final class Replica {
     #endif
     var activation = VersionActivation()
     var fence: BackupFence?
+
+    /// The last record that this process has applied.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    var majority = MajorityWatch()
+    var lastRecord = LogIndex.zero
+    /// Whether committed entries wait to be applied; see `ErasureIndexing`.
+    var hasDeferredEntries = false
+    /// On the leader: no receiver has refused a message of a flow that began after this entry.
+    var refusalsThrough = LogIndex.zero
     /// The shard's time when this node became its leader, if that followed the loss of a peer.
     var failoverTime: WallTime?
 
-    init(group: GroupID, tally: KindCounters, shardNumber: UInt32, raft: RaftGroup, writtenCheckpoint: LogIndex) {
-        self.group = group
-        self.tally = tally
-        kind = tally.counts.kind
-        self.shardNumber = shardNumber
-        self.raft = raft
-        journaledCommit = raft.commit
-        checkpoints = Checkpoints(written: writtenCheckpoint)
+    // MARK: Whether it lacks committed entries
+
+    /// The commit index that the leader has sent with entries or a checkpoint; nil once it has had no leader.
+    /// A heartbeat does not tell it, as it has only what this node has acknowledged.
+    var leaderCommit: LogIndex?
+    /// A term whose leader has said that it leads no more.
+    var endedTerm: Term?
+    /// Whether other replicas on this node prove that it lacks entries; see `MessageGaps`.
+    var lacksMessages = false
+    /// What the journal has been told; see `Engine.noteLag`.
+    var isJournaledAsBehind: Bool?
+
+    /// - Parameter checkpoint: the index of the checkpoint from which `shard` was restored.
+    init(_ raft: RaftGroup, _ shard: ShardMachine, number: UInt32, tally: KindCounters, checkpoint: LogIndex) {
+        assert(raft.group != .directory, "`asShard` goes by the group's number")
+        self.shard = shard
+        super.init(raft, shardNumber: number, tally: tally, checkpoint: checkpoint)
     }
 
     /// Whether this program does not run the shard's kind: it stores, votes and hands the shard over.
-    var isAbsent: Bool { shard?.runtime.isAbsent ?? false }
+    var isAbsent: Bool { shard.runtime.isAbsent }
+}
 
+/// The replica of the cluster directory, which every node has.
+final class DirectoryReplica: Replica {
+    var directory: DirectoryMachine
+
+    init(_ raft: RaftGroup, _ directory: DirectoryMachine, tally: KindCounters) {
+        assert(raft.group == .directory, "`asDirectory` goes by the group's number")
+        self.directory = directory
+        super.init(raft, shardNumber: 0, tally: tally, checkpoint: directory.applied)
+    }
+}
+
+extension Replica {
     var isShard: Bool { group != .directory }
 
-    /// Whether it has changed since its last checkpoint began.
-    var hasUnsavedChanges: Bool { (shard?.dirtyEntries ?? directory?.dirtyEntries ?? 0) > 0 }
+    /// Nil for the directory. The group's number determines the subclass, so this needs no dynamic cast.
+    @inline(__always)
+    var asShard: ShardReplica? { isShard ? unsafeDowncast(self, to: ShardReplica.self) : nil }
+
+    /// Nil for a shard.
+    @inline(__always)
+    var asDirectory: DirectoryReplica? { isShard ? nil : unsafeDowncast(self, to: DirectoryReplica.self) }
 
     /// `counter/7`, or `directory`.
-    var name: String { group == .directory ? "directory" : "\(kind)/\(shardNumber)" }
+    var name: String { isShard ? "\(kind)/\(shardNumber)" : "directory" }
 
-    var applied: LogIndex { shard?.applied ?? directory?.applied ?? .zero }
+    var applied: LogIndex { asShard?.shard.applied ?? asDirectory?.directory.applied ?? .zero }
 
-    /// Whether callers wait for a commit, a read round or an owner.
+    /// Whether it has changed since its last checkpoint began.
+    var hasUnsavedChanges: Bool { (asShard?.shard.dirtyEntries ?? asDirectory?.directory.dirtyEntries ?? 0) > 0 }
+
+    /// Whether callers wait for a commit, a read round or a leader.
     var hasCallers: Bool {
         !(callers.entries.isEmpty && callers.rounds.isEmpty && callers.confirmed.isEmpty && callers.queue.isEmpty)
     }
 
     var isInstalling: Bool { receiver.installing != nil }
 
-    /// Whether work on its states needs every tick.
-    var isBusyWithStates: Bool {
-        checkpoints.stage != .idle || migration.isUnderWay || sender.isSending || receiver.bufferedBytes > 0
-            || shard?.hasRebuilds ?? false || shard?.hasScrubs ?? false
+    /// Whether one of its parts has work in progress that needs every tick.
+    var hasBusyParts: Bool {
+        if checkpoints.stage != .idle || sender.isSending || receiver.bufferedBytes > 0 { return true }
+        guard let replica = asShard else { return false }
+        return replica.fence != nil || replica.migration.isUnderWay || !replica.rebuilds.isEmpty
+            || replica.shard.hasRebuilds || replica.shard.hasScrubs
     }
 
     /// Whether it is in `Groups.active`.
@@ -154,89 +200,18 @@ final class Replica {
     }
 }
 
-/// The groups that have a replica on this node, and which of them a tick visits.
-///
-/// A tick visits the active replicas. It also sweeps over a few of the others, so a missed `keepActive` only delays.
-struct Groups {
-    /// Sorted by group, so that every walk over them is in one order.
-    private(set) var all: [Replica] = []
-    /// Those that were used since the last tick, or wait for something.
-    private(set) var active: [Replica] = []
-    private var ticks = 0
-    /// Something has changed that concerns every replica: the next tick sweeps over all.
-    var isFullSweepDue = false
-    /// For the simulator: few replicas are swept as rarely as many.
-    var sweepsSlowly = false
-    /// A tick sweeps over about this many replicas, or more if a whole sweep would take more than this many ticks.
-    private static let (sweptPerTick, sweepTicksMax) = (16, 64)
-    /// Cached, as every request needs it.
-    private(set) var directory: Replica?
-    /// Groups that were retired here and have no replica: they are never recreated from their first configuration.
-    var tombstones: [GroupID: Tombstone] = [:]
-    /// Low group numbers are looked up by index, without hashing, as each request and message needs one.
-    private var first: [Replica?] = []
-    private var others: [GroupID: Replica] = [:]
-    private static let firstMax: UInt32 = 65_536
-
-    subscript(group: GroupID) -> Replica? {
-        guard group.rawValue < Self.firstMax else { return others[group] }
-        return group.rawValue < first.count ? first[Int(group.rawValue)] : nil
-    }
-
-    mutating func insert(_ replica: Replica) {
-        all.insert(replica, at: all.firstIndex { $0.group > replica.group } ?? all.endIndex)
-        index(replica, replica.group)
-    }
-
-    mutating func remove(_ replica: Replica) {
-        all.removeAll { $0 === replica }
-        active.removeAll { $0 === replica }
-        // So that `keepActive` does not add it again.
-        replica.visits = 1
-        index(nil, replica.group)
-    }
-
-    /// Two visits by default, as a tick may be under way.
-    mutating func keepActive(_ replica: Replica, visits: UInt8 = 2) {
-        if replica.visits == 0 { active.append(replica) }
-        replica.visits = max(replica.visits, visits)
-    }
-
-    /// Begins a tick. Returns the replicas whose turn it is, which are active for this tick.
-    mutating func sweep() -> ArraySlice<Replica> {
-        let parts = sweepsSlowly ? Self.sweepTicksMax : min(Self.sweepTicksMax, all.count / Self.sweptPerTick + 1)
-        let part = ticks % parts
-        let swept = isFullSweepDue ? all[...] : all[all.count * part / parts..<all.count * (part + 1) / parts]
-        ticks = ticks + 1
-        isFullSweepDue = false
-        for replica in swept { keepActive(replica, visits: 1) }
-        if swept.count == all.count { active = all }
-        return swept
-    }
-
-    /// Ends a tick. `isWaiting` must not use the groups.
-    mutating func endVisits(unless isWaiting: (Replica) -> Bool) {
-        active.removeAll { replica in
-            if replica.visits > 1 || !isWaiting(replica) { replica.visits -= 1 }
-            return replica.visits == 0
-        }
-    }
-
-    private mutating func index(_ replica: Replica?, _ group: GroupID) {
-        if group == .directory { directory = replica }
-        guard group.rawValue < Self.firstMax else { return others[group] = replica }
-        let slot = Int(group.rawValue)
-        if slot >= first.count { first += repeatElement(nil, count: slot + 1 - first.count) }
-        first[slot] = replica
-    }
+extension Sequence<Replica> {
+    /// The replicas without the directory's. It allocates nothing.
+    var shards: ShardReplicas<Iterator> { ShardReplicas(replicas: makeIterator()) }
 }
 
-/// Replicas with something to do at the end of the turn.
-struct DueWork {
-    /// They have something to send or to do.
-    var steps: [Replica] = []
-    /// Their `loadsWanted` are passed to the journal.
-    var loads: [Replica] = []
-    /// They have something to record that concerns no entity.
-    var notes: [Replica] = []
+struct ShardReplicas<Base: IteratorProtocol<Replica>>: Sequence, IteratorProtocol {
+    fileprivate var replicas: Base
+
+    mutating func next() -> ShardReplica? {
+        while let replica = replicas.next() {
+            if let shard = replica.asShard { return shard }
+        }
+        return nil
+    }
 }

@@ -170,7 +170,7 @@ extension Engine {
                 drain(replica)
             }
             replica.callers.closeRound()
-            noteLag(of: replica)
+            if let replica = replica.asShard { noteLag(of: replica) }
         }
         if next > 0 { due.steps.removeAll(keepingCapacity: true) }
         gatherLoads()
@@ -196,27 +196,35 @@ extension Engine {
 extension Engine {
     func applyCommitted(_ replica: Replica) {
         noteCommit(of: replica)
-        var directoryMoved = false
+        if let replica = replica.asShard {
+            applyEntries(to: replica)
+        } else if let replica = replica.asDirectory {
+            applyEntries(to: replica)
+        }
+    }
+
+    private func applyEntries(to replica: ShardReplica) {
         // A node without peers lacks nothing.
-        let followsMessages = replica.isShard && !peers.order.isEmpty
-        if followsMessages, replica.shard!.messageSteps == nil { replica.shard!.messageSteps = [] }
+        let followsMessages = !peers.order.isEmpty
+        if followsMessages, replica.shard.messageSteps == nil { replica.shard.messageSteps = [] }
         let start = replica.applied
         while outputs.fault == nil, let entry = nextEntryToApply(in: replica, since: start) {
             let outcome: Applied?
             do throws(MalformedBytes) { outcome = try apply(entry, to: replica) } catch {
-                return fail("entry \(entry.index) of group \(replica.group) is committed and cannot be read: \(error)")
+                return fail(toRead: entry, of: replica, error)
             }
             if let outcome {
                 if !watches.isEmpty { reportChange(of: outcome.entity, in: replica) }
-            } else if replica.isShard, replica.shard!.comparisonPoint == entry.index {
+            } else if replica.shard.comparisonPoint == entry.index {
                 checkpointForComparison(replica)
             } else if entry.type == .configuration {
                 // A new member trims only what a majority has checkpoints of, and an idle shard takes no further one.
                 announceCheckpoint(of: replica)
             }
-            if entry.type == .record { replica.lastRecord = entry.index }
-            if entry.type == .record, replica.isShard { disk.newestRecordAt = now }
-            directoryMoved = directoryMoved || (replica.group == .directory && entry.type == .record)
+            if entry.type == .record {
+                replica.lastRecord = entry.index
+                disk.newestRecordAt = now
+            }
             if !replica.callers.entries.isEmpty { answerWaiters(of: replica, at: entry, with: outcome) }
         }
         replica.raft.applied(through: replica.applied)
@@ -224,17 +232,33 @@ extension Engine {
         if followsMessages { findMessageGaps(after: replica) }
         releaseConfirmed(replica)
         noteUnsavedChanges(of: replica)
-        if directoryMoved { directoryChanged() }
         work(on: replica)
     }
 
-    private func apply(_ entry: Entry, to replica: Replica) throws(MalformedBytes) -> Applied? {
-        guard replica.isShard else {
-            try replica.directory?.apply(entry)
-            return nil
-        }
+    private func apply(_ entry: Entry, to replica: ShardReplica) throws(MalformedBytes) -> Applied? {
         defer { crashGuard.didRun() }
-        return try replica.shard!.apply(entry) { crashGuard.willLoad($0, of: replica.kind) }
+        return try replica.shard.apply(entry) { crashGuard.willLoad($0, of: replica.kind) }
+    }
+
+    private func applyEntries(to replica: DirectoryReplica) {
+        var hasChanged = false
+        while outputs.fault == nil, let entry = replica.raft.committedEntry(after: replica.applied) {
+            do throws(MalformedBytes) { try replica.directory.apply(entry) } catch {
+                return fail(toRead: entry, of: replica, error)
+            }
+            if entry.type == .configuration { announceCheckpoint(of: replica) }
+            if entry.type == .record { hasChanged = true }
+            answerWaiters(of: replica, at: entry, with: nil)
+        }
+        replica.raft.applied(through: replica.applied)
+        commitPace.hasNews = true
+        releaseConfirmed(replica)
+        noteUnsavedChanges(of: replica)
+        if hasChanged { directoryChanged() }
+    }
+
+    private func fail(toRead entry: Entry, of replica: Replica, _ error: MalformedBytes) {
+        fail("entry \(entry.index) of group \(replica.group) is committed and cannot be read: \(error)")
     }
 
     private func answerWaiters(of replica: Replica, at entry: Entry, with applied: Applied?) {
@@ -287,14 +311,16 @@ extension Engine {
             membership.isFollowDue = true
         }
         if isServing, replica.servingTerm == nil, !replica.isShard || !needsMigration {
-            replica.failoverTime = crashGuard.hasJustLostPeer(now: now) ? time : nil
             replica.servingTerm = replica.raft.term
             replica.isReportDue = true
             tally.leadershipsGained += 1
-            settleVersion(of: replica)
+            if let replica = replica.asShard {
+                replica.failoverTime = crashGuard.hasJustLostPeer(now: now) ? time : nil
+                settleVersion(of: replica)
+            }
             notice("leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
         }
-        beginWork(of: replica)
+        if let replica = replica.asShard { beginWork(of: replica) }
         if !replica.callers.queue.isEmpty,
             replica.servingTerm != nil || replica.raft.leader.map({ $0 != node }) ?? false
         {
@@ -315,15 +341,15 @@ extension Engine {
         wipes.forget(replica.group)
         tally.leadershipsLost += 1
         notice("no longer leads the shard", group: replica.group, term: replica.raft.term, isMinor: true)
-        replica.shard?.lostLeadership()
-        replica.comparison = Comparison()
-        replica.directory?.lostLeadership()
+        replica.asShard?.shard.lostLeadership()
+        replica.asShard?.comparison = Comparison()
+        replica.asDirectory?.directory.lostLeadership()
         releaseCallers(of: replica)
     }
 
     /// The replica is given up: answer everybody who still waits for it.
     func failCallers(of replica: Replica) {
-        for origin in replica.rebuilds.takeAll() { respond(to: origin, .failed(.moving)) }
+        for origin in replica.asShard?.rebuilds.takeAll() ?? [] { respond(to: origin, .failed(.moving)) }
         if replica.servingTerm != nil { dropLeadership(replica) } else { releaseCallers(of: replica) }
         for pending in replica.callers.takeQueue() { reject(pending, .moving) }
     }

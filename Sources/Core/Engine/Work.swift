@@ -13,20 +13,20 @@ internal import HoldfastShards
 /// callers' requests.
 extension Engine {
     /// Once in each term in which this node serves the shard. What it notes is logged before any decision of that term.
-    func beginWork(of replica: Replica) {
-        guard replica.servingTerm != nil, replica.shard?.isWorking == false, mayServe(replica) else { return }
-        replica.shard!.beginWork(
+    func beginWork(of replica: ShardReplica) {
+        guard replica.servingTerm != nil, !replica.shard.isWorking, mayServe(replica) else { return }
+        replica.shard.beginWork(
             clusterHash: cluster.high ^ cluster.low | 1, effectsFrom: now + settings.effectPauseAtTakeover)
         replica.refusalsThrough = replica.applied
         recordNotes(of: replica)
     }
 
     /// Begins the work that is due.
-    func work(on replica: Replica) {
-        guard replica.servingTerm != nil, replica.isShard else { return }
+    func work(on replica: ShardReplica) {
+        guard replica.servingTerm != nil else { return }
         answerFlowWaiters(of: replica)
         guard mayServe(replica) else { return }
-        let items = replica.shard!.takeWork(at: now, wall: time, except: suspendedWork, isPipelined: mayPipeline)
+        let items = replica.shard.takeWork(at: now, wall: time, except: suspendedWork, isPipelined: mayPipeline)
         for item in items { begin(item, of: replica) }
     }
 
@@ -41,14 +41,14 @@ extension Engine {
             timersBefore: (directory?.timersHeldBefore).map { WallTime(milliseconds: $0) })
     }
 
-    private func begin(_ item: WorkItem, of replica: Replica) {
+    private func begin(_ item: WorkItem, of replica: ShardReplica) {
         switch item.order {
         case .tell(let message): deliver(message, of: item, from: replica)
         case .timer(let order):
             decide(FollowUp(EncodedMessage(name: order.command, payload: order.payload.bytes)), for: item, in: replica)
         case .perform(let order):
             if let problem = problemWithFollowUp(of: order, in: replica) {
-                return replica.shard!.giveBack(
+                return replica.shard.giveBack(
                     item.id, because: problem, at: now, first: settings.effectPause, longest: settings.effectPauseMax)
             }
             outputs.effects.append(
@@ -61,44 +61,44 @@ extension Engine {
 
     /// An effect waits for code that can read its `done` command. Otherwise its success could not be recorded, and it
     /// would have to be performed again.
-    private func problemWithFollowUp(of order: EffectOrder, in replica: Replica) -> String? {
-        guard let done = order.done, let entity = replica.shard?.runtime.entity else { return nil }
-        return entity.problem(reading: done.payload.bytes, named: done.command, isOwn: true)
+    private func problemWithFollowUp(of order: EffectOrder, in replica: ShardReplica) -> String? {
+        guard let done = order.done else { return nil }
+        return replica.shard.runtime.entity.problem(reading: done.payload.bytes, named: done.command, isOwn: true)
             .map { "its follow-up \(done.command) cannot be read: \($0)" }
     }
 
     /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3
     /// has none, as programs of release 0.2 use the id alone.
-    private func key(of item: WorkItem, _ order: EffectOrder, in replica: Replica) -> String {
+    private func key(of item: WorkItem, _ order: EffectOrder, in replica: ShardReplica) -> String {
         let shard = order.shard.map { "\(replica.kind)/\($0)" } ?? replica.name
         let id = "\(shard)-\(item.id)"
         return order.nonce.map { "\(id)-\(String($0, radix: 16))" } ?? id
     }
 
-    private func deliver(_ message: EntityMessage, of item: WorkItem, from replica: Replica) {
+    private func deliver(_ message: EntityMessage, of item: WorkItem, from replica: ShardReplica) {
         let shard = ShardID(kind: replica.kind, number: Int(replica.shardNumber))
         // An earlier attempt may be under way, from this owner or the previous one.
         var command = EntityCommand(
             kind: message.kind, entity: Array(message.id.utf8), name: message.command, payload: message.payload.bytes,
-            request: .session(replica.shard!.request(for: item, message, from: shard)),
+            request: .session(replica.shard.request(for: item, message, from: shard)),
             attempt: wasInFlightAtFailover(item, in: replica) ? .afterLoss : .again)
         // Without the sender's id: the receiver records it, and an erasure of the sender would not find it there.
         command.caller = "\(replica.kind)/"
-        command.previousMessage = replica.shard!.predecessor(of: item.id)
+        command.previousMessage = replica.shard.predecessor(of: item.id)
         if settings.broken.contains(.sendUnnumbered) { command.request = nil }
         let origin = Origin.work(replica.group, item.id, isDelivery: true)
         dispatch(OpenRequest(request: .command(command), origin: origin, arrived: now))
     }
 
     /// Decides a command that the shard sends itself; it completes the item.
-    private func decide(_ followUp: FollowUp, for item: WorkItem, in replica: Replica) {
+    private func decide(_ followUp: FollowUp, for item: WorkItem, in replica: ShardReplica) {
         let command = EntityCommand(
             kind: replica.kind, entity: Array(item.entity.utf8), name: followUp.command,
             payload: followUp.payload.bytes, request: nil)
         submit(request(command, completing: item, in: replica), to: replica)
     }
 
-    private func request(_ command: EntityCommand, completing item: WorkItem, in replica: Replica) -> OpenRequest {
+    private func request(_ command: EntityCommand, completing item: WorkItem, in replica: ShardReplica) -> OpenRequest {
         var command = command
         if wasInFlightAtFailover(item, in: replica) { command.attempt = .afterLoss }
         var pending = OpenRequest(
@@ -108,32 +108,32 @@ extension Engine {
     }
 
     /// Whether a lost leader may have been deciding the item. It has no caller who could flag its retry.
-    private func wasInFlightAtFailover(_ item: WorkItem, in replica: Replica) -> Bool {
+    private func wasInFlightAtFailover(_ item: WorkItem, in replica: ShardReplica) -> Bool {
         replica.failoverTime.map { item.due ?? item.since < $0.milliseconds } ?? false
     }
 
     /// Decides the overdue ones of `Entity.timersBeforeCommands`, ahead of all requests that wait for the entity.
     /// - Returns: false if one cannot be put into the log now.
     @inline(never)
-    func fireOverdueTimers(of entity: [UInt8], in replica: Replica) -> Bool {
+    func fireOverdueTimers(of entity: [UInt8], in replica: ShardReplica) -> Bool {
         var tried: [UInt64] = []
         repeat {
-            guard let item = replica.shard!.nextTimerBeforeCommands(of: entity), !tried.contains(item.id),
+            guard let item = replica.shard.nextTimerBeforeCommands(of: entity), !tried.contains(item.id),
                 case .timer(let order) = item.order
             else { return false }
             tried.append(item.id)
             let command = EntityCommand(
                 kind: replica.kind, entity: entity, name: order.command, payload: order.payload.bytes, request: nil)
             decide(command, request(command, completing: item, in: replica), replica)
-        } while replica.shard!.hasOverdueTimer(entity, wall: time, at: now)
+        } while replica.shard.hasOverdueTimer(entity, wall: time, at: now)
         return true
     }
 
     /// The same for a read. But it leaves a timer that a restore has suspended, so that an operator can look before
     /// deciding, and it never waits for a backup or a full disk.
-    func fireTimersBeforeRead(of entity: [UInt8], in replica: Replica) -> Bool {
-        guard replica.shard!.hasOverdueTimer(entity, wall: time, at: now), !isFenced(replica), !disk.isImpaired,
-            let due = replica.shard!.nextTimerBeforeCommands(of: entity)?.due,
+    func fireTimersBeforeRead(of entity: [UInt8], in replica: ShardReplica) -> Bool {
+        guard replica.shard.hasOverdueTimer(entity, wall: time, at: now), !isFenced(replica), !disk.isImpaired,
+            let due = replica.shard.nextTimerBeforeCommands(of: entity)?.due,
             due >= (directory?.timersHeldBefore ?? .min)
         else { return true }
         return fireOverdueTimers(of: entity, in: replica)
@@ -142,11 +142,12 @@ extension Engine {
     /// The answer to a message, or to a command that the shard sent itself.
     func workAnswered(_ group: GroupID, _ id: UInt64, isDelivery: Bool, _ response: Response) {
         // Otherwise another owner continues the work.
-        guard let replica = replica(group), replica.servingTerm != nil, let item = replica.shard?.workItem(id) else {
+        guard let replica = shardReplica(group), replica.servingTerm != nil, let item = replica.shard.workItem(id)
+        else {
             return
         }
         // Follow-ups keep the order of their messages. The receiver gives the same answer again.
-        if isDelivery, !replica.shard!.isNextToConclude(id) { return retry(item, after: .overloaded, in: replica) }
+        if isDelivery, !replica.shard.isNextToConclude(id) { return retry(item, after: .overloaded, in: replica) }
         switch response {
         case .committed(let committed): if isDelivery { conclude(item, json: committed.reply, in: replica) }
         case .answered(let answered): if isDelivery { conclude(item, json: answered.value, in: replica) }
@@ -164,21 +165,21 @@ extension Engine {
         }
     }
 
-    private func undecided(_ item: WorkItem, _ failure: RequestFailure, in replica: Replica) {
+    private func undecided(_ item: WorkItem, _ failure: RequestFailure, in replica: ShardReplica) {
         switch failure.outcome {
         // The entry is in the log and completes the item if it commits. If it does not, there will be another owner.
         case .unknown: break
         case .notCommitted: retry(item, after: failure, in: replica)
         case .invalid where failure.failure.code == .conflict: break
         case .invalid where failure.failure.code == .quarantined:
-            replica.shard!.giveBack(
+            replica.shard.giveBack(
                 item.id, because: failure.failure.message, at: now, first: .seconds(1), longest: .seconds(60))
         // Retrying the follow-up of an effect would repeat the effect itself, so that is parked.
         case .invalid where Self.unreadableCodes.contains(failure.failure.code) && item.type != .effect:
             guard item.type == .timer else { return retry(item, after: failure, in: replica) }
-            replica.shard!.noteUnreadable(timer: item.id)
+            replica.shard.noteUnreadable(timer: item.id)
             // Only a leader with other code can read it, and each new leader tries at once. There may be a million.
-            replica.shard!.giveBack(
+            replica.shard.giveBack(
                 item.id, because: failure.failure.message, at: now, first: .seconds(1), longest: .seconds(3_600))
         case .invalid: park(item, because: failure.failure.message, in: replica)
         }
@@ -190,42 +191,43 @@ extension Engine {
     /// A receiver of release 0.7 or earlier records a refusal for a message that it cannot read, and gives the same
     /// answer to every retry. Unless a follow-up tells the sender, the message is parked, and an operator's retry sends
     /// it under a new number. That is not automatic, because later messages may have overtaken it.
-    private func conclude(_ item: WorkItem, _ refused: Refused, in replica: Replica) {
+    private func conclude(_ item: WorkItem, _ refused: Refused, in replica: ShardReplica) {
         guard case .tell(let message) = item.order, message.refused == nil, runtimes[message.kind]?.isBuiltIn != true,
             refused.json.elementsEqual("null".utf8), refused.message.hasPrefix("\(message.command) cannot be read: ")
         else { return conclude(item, json: refused.json, refusal: refused.message, in: replica) }
-        guard replica.shard!.wasRetried(item.id) else {
+        guard replica.shard.wasRetried(item.id) else {
             let advice = "Its receiver ran Holdfast 0.7 or earlier. Retry it once the receiver can read it"
             return park(item, because: "\(refused.message). \(advice)", in: replica)
         }
         decide(FollowUp(EncodedMessage(name: StableName.resend, payload: Array("{}".utf8))), for: item, in: replica)
     }
 
-    private func retry(_ item: WorkItem, after failure: RequestFailure, in replica: Replica) {
-        replica.shard!.giveBack(
+    private func retry(_ item: WorkItem, after failure: RequestFailure, in replica: ShardReplica) {
+        replica.shard.giveBack(
             item.id, because: failure.failure.message, at: now, first: settings.workPause,
             longest: settings.workPauseMax)
     }
 
     /// The receiver or handler accepted or refused it.
-    private func conclude(_ item: WorkItem, json: [UInt8] = [], refusal: String? = nil, in replica: Replica) {
+    private func conclude(_ item: WorkItem, json: [UInt8] = [], refusal: String? = nil, in replica: ShardReplica) {
         if refusal != nil { replica.refusalsThrough = replica.applied }
         let answer = WorkAnswer(to: item.order, json: json, refusalMessage: refusal)
         guard let followUp = answer.followUp else { return note(.done([item.id]), in: replica) }
-        replica.shard!.keep(answer, of: item.id)
+        replica.shard.keep(answer, of: item.id)
         decide(followUp, for: item, in: replica)
     }
 
     /// A handler has returned.
     public func effectEnded(_ group: GroupID, _ id: UInt64, _ end: EffectEnd) {
-        guard let replica = replica(group), replica.servingTerm != nil, let item = replica.shard?.workItem(id) else {
+        guard let replica = shardReplica(group), replica.servingTerm != nil, let item = replica.shard.workItem(id)
+        else {
             return
         }
         switch end {
         case .done: conclude(item, in: replica)
         case .failed(let reason, let pause):
             // A pause that the other side asked for does not double.
-            replica.shard!.giveBack(
+            replica.shard.giveBack(
                 id, because: reason, at: now, first: pause ?? settings.effectPause,
                 longest: pause ?? settings.effectPauseMax)
         case .givenUp(let reason):
@@ -236,7 +238,7 @@ extension Engine {
         }
     }
 
-    private func park(_ item: WorkItem, because reason: String, in replica: Replica) {
+    private func park(_ item: WorkItem, because reason: String, in replica: ShardReplica) {
         notice(
             "a message or an effect waits for an operator: see outbox list --parked", group: replica.group,
             detail: reason)
@@ -245,8 +247,8 @@ extension Engine {
 
     /// All messages, timers and effects of this node's replicas, for the simulator.
     package var openWork: [(kind: String, work: ShardWork)] {
-        replicas.flatMap { replica -> [(kind: String, work: ShardWork)] in
-            guard let shard = replica.shard else { return [] }
+        replicas.shards.flatMap { replica -> [(kind: String, work: ShardWork)] in
+            let shard = replica.shard
             return shard.allWork.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }.map { (replica.kind, $0) }
         }
     }
@@ -254,8 +256,8 @@ extension Engine {
     // MARK: Notes
 
     /// Notes that concern only the shard share one entry at the end of the turn.
-    func note(_ action: Action, in replica: Replica) {
-        replica.shard!.note(action)
+    func note(_ action: Action, in replica: ShardReplica) {
+        replica.shard.note(action)
         due.notes.append(replica)
     }
 
@@ -266,14 +268,14 @@ extension Engine {
         for replica in replicas where replica.servingTerm != nil { recordNotes(of: replica) }
     }
 
-    private func recordNotes(of replica: Replica) {
+    private func recordNotes(of replica: ShardReplica) {
         // While a backup fences the shard, or the disk is full, nothing is recorded.
-        guard replica.shard!.hasNotes else { return }
+        guard replica.shard.hasNotes else { return }
         let mayWrite = !disk.isImpaired || settings.broken.contains(.ignoreFullDisk)
-        guard mayWrite, !isFenced(replica), let payload = replica.shard!.noteRecord(wall: time, at: now, salt: salt()),
+        guard mayWrite, !isFenced(replica), let payload = replica.shard.noteRecord(wall: time, at: now, salt: salt()),
             propose(payload, in: replica) != nil
         else { return due.notes.append(replica) }
-        replica.shard!.notesRecorded()
+        replica.shard.notesRecorded()
     }
 }
 
@@ -319,29 +321,29 @@ extension ShardWork {
 }
 
 extension Engine {
-    func listWork(_ pending: OpenRequest, _ replica: Replica, _ filter: WorkFilter?, after: UInt64, isParkedOnly: Bool)
-    {
-        guard let shard = replica.shard else { return reject(pending, .notLeader) }
+    func listWork(
+        _ pending: OpenRequest, _ replica: ShardReplica, _ filter: WorkFilter?, after: UInt64, isParkedOnly: Bool
+    ) {
+        let shard = replica.shard
         let items = shard.workItems(filter, after: after, isParkedOnly: isParkedOnly, limit: ShardWork.pageMax)
         let list = items.compactMap { ShardWork($0, shard.attempts(of: $0.id)) }
         respondOnceConfirmed(.json(list), after: replica.applied, for: pending, in: replica)
     }
 
-    func settleWork(_ pending: OpenRequest, _ replica: Replica, _ work: UInt64, isDropped: Bool) {
-        guard replica.isShard else { return reject(pending, .notLeader) }
+    func settleWork(_ pending: OpenRequest, _ replica: ShardReplica, _ work: UInt64, isDropped: Bool) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         guard !disk.isImpaired else { return reject(pending, disk.failure) }
         let settlement: ShardMachine.Settlement = isDropped ? .drop : .retry
         let payload: [UInt8]
         do throws(Failure) {
-            payload = try replica.shard!.settlementRecord(
+            payload = try replica.shard.settlementRecord(
                 settlement, of: work, named: "\(replica.name)-\(work)", wall: time, at: now, salt: salt())
         } catch {
             let refusal = Response.failed(RequestFailure(rejection: error))
             return respondOnceConfirmed(refusal, after: replica.applied, for: pending, in: replica)
         }
         guard let index = propose(payload, in: replica)?.index else { return reject(pending, .moving) }
-        replica.shard!.settled(work, settlement)
+        replica.shard.settled(work, settlement)
         notice(
             isDropped
                 ? "an operator dropped a message, timer or effect" : "an operator retried a message, timer or effect",

@@ -102,7 +102,7 @@ extension Engine {
         case .none: return
         case .announcement: return announced(response)
         case .comparison(let group, let member):
-            replica(group)?.comparison.receive(response, from: member, now: now, settings)
+            shardReplica(group)?.comparison.receive(response, from: member, now: now, settings)
             return
         case .migration(let group): return migrationListed(group, response)
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)

@@ -8,7 +8,7 @@ internal import HoldfastShards
 /// An atomic request on its shard's leader: loads all its entities, and then decides or reads them in one step.
 extension Engine {
     @inline(never)
-    func submitAtomic(_ pending: OpenRequest, to replica: Replica) {
+    func submitAtomic(_ pending: OpenRequest, to replica: ShardReplica) {
         guard router.kinds[replica.kind]?.isTagged == true else {
             let isFinalized = formatFloor >= FormatVersion.atomicRequests
             return reject(
@@ -31,9 +31,9 @@ extension Engine {
     }
 
     /// Whether all states and keys are in memory. If not, the request waits for the journal, and is then submitted again.
-    private func isLoaded(_ request: AtomicRequest, for pending: OpenRequest, in replica: Replica) -> Bool {
+    private func isLoaded(_ request: AtomicRequest, for pending: OpenRequest, in replica: ShardReplica) -> Bool {
         crashGuard.groupsWithPins.insert(replica.group)
-        let loads = replica.shard!.loadsForAtomicRequest(to: request.parts.map(\.entity), key: pending.request.key)
+        let loads = replica.shard.loadsForAtomicRequest(to: request.parts.map(\.entity), key: pending.request.key)
         guard let first = loads.first else { return true }
         for load in loads {
             screen(load, for: pending, replica)
@@ -46,9 +46,9 @@ extension Engine {
         return false
     }
 
-    private func noteQuarantines(among entities: [[UInt8]], _ replica: Replica) {
+    private func noteQuarantines(among entities: [[UInt8]], _ replica: ShardReplica) {
         for entity in entities {
-            if let failure = replica.shard!.quarantine(of: entity) {
+            if let failure = replica.shard.quarantine(of: entity) {
                 noteQuarantine(of: entity, failure.message, replica)
             }
         }
@@ -57,11 +57,11 @@ extension Engine {
     // MARK: Commands
 
     private func decide(
-        _ request: AtomicRequest, sentAs envelope: EntityCommand, _ pending: OpenRequest, _ replica: Replica
+        _ request: AtomicRequest, sentAs envelope: EntityCommand, _ pending: OpenRequest, _ replica: ShardReplica
     ) throws(Failure) {
         guard pending.request.hasKey else { throw ShardMachine.keyMissing }
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        for part in request.parts where replica.shard!.hasOverdueTimer(part.entity, wall: time, at: now) {
+        for part in request.parts where replica.shard.hasOverdueTimer(part.entity, wall: time, at: now) {
             guard fireOverdueTimers(of: part.entity, in: replica) else {
                 return reject(pending, disk.isImpaired ? disk.failure : .overloaded)
             }
@@ -80,7 +80,7 @@ extension Engine {
     }
 
     private func submission(
-        of commands: [CommandRequest], sentAs envelope: EntityCommand, _ pending: OpenRequest, _ replica: Replica
+        of commands: [CommandRequest], sentAs envelope: EntityCommand, _ pending: OpenRequest, _ replica: ShardReplica
     ) throws(Failure) -> AtomicSubmission {
         let salts = commands.map { _ in salt() }
         let span = envelope.traceparent.flatMap { spans?.start("decide", $0) }
@@ -90,7 +90,7 @@ extension Engine {
             crashGuard.didRun(hasRunCode)
             span?.end(nil)
         }
-        let submission = try replica.shard!.submit(
+        let submission = try replica.shard.submit(
             atomically: commands, wall: time, at: now, salts: salts, trial: pending.trial)
         switch submission {
         case .propose, .refuse: hasRunCode = pending.trial != .fatal
@@ -101,7 +101,7 @@ extension Engine {
 
     private func propose(
         _ records: [(position: Int, record: StagedRecord)], of request: AtomicRequest, _ pending: OpenRequest,
-        _ replica: Replica
+        _ replica: ShardReplica
     ) {
         switch replica.raft.propose(run: records.map(\.record.payload), into: &replica.outputs) {
         case .appended(let first, let term):
@@ -109,7 +109,7 @@ extension Engine {
             replies.reserveCapacity(records.count)
             for (position, record) in records {
                 let index = first + replies.count
-                replica.shard!.proposed(record, at: index, term: term)
+                replica.shard.proposed(record, at: index, term: term)
                 if !reads.searches.isEmpty { noteForErasures(index, of: request.parts[position].entity, in: replica) }
                 replies.append((position, record.reply(at: index, term: term)))
             }
@@ -126,7 +126,7 @@ extension Engine {
     /// Responds to a first attempt or a retry once the entries with these replies are committed.
     private func respond(
         with replies: [(position: Int, reply: StoredReply)], isReplayed: Bool, to request: AtomicRequest,
-        _ pending: OpenRequest, _ replica: Replica
+        _ pending: OpenRequest, _ replica: ShardReplica
     ) {
         let refused = replies.first(where: \.reply.outcome.isRefusal)
         let result =
@@ -167,7 +167,7 @@ extension Engine {
     // MARK: Queries
 
     private func read(
-        _ request: AtomicRequest, sentAs envelope: EntityQuery, _ pending: OpenRequest, _ replica: Replica
+        _ request: AtomicRequest, sentAs envelope: EntityQuery, _ pending: OpenRequest, _ replica: ShardReplica
     ) throws(Failure) {
         for part in request.parts where !fireTimersBeforeRead(of: part.entity, in: replica) {
             // Like a single query, it is held up only by a timer that is on trial.
@@ -180,7 +180,8 @@ extension Engine {
     }
 
     /// - Returns: also the entry that must be committed before they are sent.
-    private func responses(to request: AtomicRequest, sentAs envelope: EntityQuery, _ replica: Replica) throws(Failure)
+    private func responses(to request: AtomicRequest, sentAs envelope: EntityQuery, _ replica: ShardReplica)
+        throws(Failure)
         -> ([Response], LogIndex)
     {
         crashGuard.willRun(envelope)
@@ -191,8 +192,8 @@ extension Engine {
         for part in request.parts {
             let reading =
                 part.message.name.isEmpty
-                ? replica.shard!.askState(entity: part.entity, on: .newest)
-                : replica.shard!.ask(
+                ? replica.shard.askState(entity: part.entity, on: .newest)
+                : replica.shard.ask(
                     entity: part.entity, query: part.message.name, payload: part.message.payload, on: .newest)
             switch reading {
             case .answer(let answer, let after):
@@ -213,13 +214,13 @@ extension Engine {
     // MARK: Trials and older clients
 
     /// Runs all parts in a forked copy, and drops the results.
-    func dryRunAtomic(_ envelope: Request, in replica: Replica) {
+    func dryRunAtomic(_ envelope: Request, in replica: ShardReplica) {
         guard let request = try? AtomicRequest(envelope) else { return }
         if case .command(let command) = envelope {
-            for part in request.commands(like: screen(command, work: nil)) { replica.shard?.dryRun(part) }
+            for part in request.commands(like: screen(command, work: nil)) { replica.shard.dryRun(part) }
         } else {
             for part in request.parts {
-                replica.shard?.dryRun(
+                replica.shard.dryRun(
                     entity: part.entity, query: part.message.name, payload: part.message.payload, on: .newest)
             }
         }

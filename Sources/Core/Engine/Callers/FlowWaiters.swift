@@ -50,7 +50,7 @@ struct FlowWaiters {
 
 extension Engine {
     /// A flow that has ended stays so. That is why its owner need not prove that it still leads.
-    func waitForFlow(_ wait: FlowWait, _ pending: OpenRequest, _ replica: Replica) {
+    func waitForFlow(_ wait: FlowWait, _ pending: OpenRequest, _ replica: ShardReplica) {
         guard wait.index <= replica.applied else {
             // Either a later owner has committed the command, or the receipt is from before a restore.
             let progress = FlowProgress(open: openItem(of: wait, in: replica), mayHaveRefusals: true)
@@ -64,8 +64,8 @@ extension Engine {
     }
 
     /// Call it after entries were applied.
-    func answerFlowWaiters(of replica: Replica) {
-        for flow in replica.shard!.takeChangedFlows() where flowWaiters.count > 0 {
+    func answerFlowWaiters(of replica: ShardReplica) {
+        for flow in replica.shard.takeChangedFlows() where flowWaiters.count > 0 {
             let group = replica.group
             let waiters = flow == 0 ? flowWaiters.take { $0.group == group } : flowWaiters.take(for: flow, in: group)
             for waiter in waiters { answerOrKeep(waiter) }
@@ -79,17 +79,17 @@ extension Engine {
     }
 
     private func answerOrKeep(_ waiter: FlowWaiters.Waiter) {
-        guard let replica = replica(waiter.group) else { return respond(to: waiter.origin, .failed(.notLeader)) }
-        let item = replica.shard!.openItem(in: waiter.wait.filter)
+        guard let replica = shardReplica(waiter.group) else { return respond(to: waiter.origin, .failed(.notLeader)) }
+        let item = replica.shard.openItem(in: waiter.wait.filter)
         if let item, item.parked == nil, now < waiter.deadline { return flowWaiters.add(waiter) }
         var progress = FlowProgress(
             open: item == nil ? nil : openItem(of: waiter.wait, in: replica),
             mayHaveRefusals: waiter.wait.index <= replica.refusalsThrough)
-        if replica.shard!.hasDroppedWork(of: waiter.wait.index) { progress.hasDrops = true }
+        if replica.shard.hasDroppedWork(of: waiter.wait.index) { progress.hasDrops = true }
         respond(to: waiter.origin, .json(progress))
     }
 
-    private func openItem(of wait: FlowWait, in replica: Replica) -> ShardWork? {
-        replica.shard!.openItem(in: wait.filter).flatMap { ShardWork($0, replica.shard!.attempts(of: $0.id)) }
+    private func openItem(of wait: FlowWait, in replica: ShardReplica) -> ShardWork? {
+        replica.shard.openItem(in: wait.filter).flatMap { ShardWork($0, replica.shard.attempts(of: $0.id)) }
     }
 }

@@ -115,13 +115,13 @@ extension Engine {
         var read = JournalRead(
             token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
         read.pepper = pepper
-        read.stateVersion = replica.shard?.runtime.version
+        read.stateVersion = replica.asShard?.shard.runtime.version
         switch subject {
-        case .history(let history): read.tombstoneLoad = replica.shard?.load(ofTombstoneOf: history.entity)
+        case .history(let history): read.tombstoneLoad = replica.asShard?.shard.load(ofTombstoneOf: history.entity)
         case .list where needsLog,
             .erasures:
-            read.stale = replica.shard?.staleStatesWithTombstones ?? StaleStates()
-        case .list, .feed: read.stale = replica.shard?.staleStates ?? StaleStates()
+            read.stale = replica.asShard?.shard.staleStatesWithTombstones ?? StaleStates()
+        case .list, .feed: read.stale = replica.asShard?.shard.staleStates ?? StaleStates()
         default: break
         }
         // The entries through `applied` are on disk, in the batch under way, or in the next one.
@@ -130,7 +130,7 @@ extension Engine {
     }
 
     func load(_ history: EntityHistory, for origin: Origin, from replica: Replica) {
-        if let failure = history.failure(ifErasedAt: replica.shard?.unsavedOrigin(of: history.entity)) {
+        if let failure = history.failure(ifErasedAt: replica.asShard?.shard.unsavedOrigin(of: history.entity)) {
             return respond(to: origin, .failed(failure))
         }
         var bounded = history
@@ -141,15 +141,14 @@ extension Engine {
 
     /// The form in which to show the shard's events: that of the code that serves it, so that all nodes show the same.
     private func form(of replica: Replica) -> EventUpcaster? {
-        guard let shard = replica.shard, !shard.runtime.upcasts.isEmpty else { return nil }
+        guard let shard = replica.asShard?.shard, !shard.runtime.upcasts.isEmpty else { return nil }
         let runtime = shard.runtime
         return EventUpcaster(runtime.upcasts, version: min(shard.version, runtime.version)) { runtime.eventNames }
     }
 
     /// Whether this program has that form. Otherwise the owner must answer.
-    func knowsForm(of replica: Replica) -> Bool {
-        guard let shard = replica.shard else { return true }
-        return shard.runtime.version >= shard.version
+    func knowsForm(of replica: ShardReplica) -> Bool {
+        replica.shard.runtime.version >= replica.shard.version
     }
 
     /// The journal has read what was asked for under `token`, or could not.

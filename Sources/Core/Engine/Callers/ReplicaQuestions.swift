@@ -69,11 +69,11 @@ struct BackupFence {
 }
 
 extension Engine {
-    func isFenced(_ replica: Replica) -> Bool { replica.fence.map { $0.until > now } ?? false }
+    func isFenced(_ replica: ShardReplica) -> Bool { replica.fence.map { $0.until > now } ?? false }
 
     /// The backup includes everything proposed before, so the answer comes when that is committed.
     func fence(_ replica: Replica, for backup: UInt64, _ milliseconds: UInt32, _ pending: OpenRequest) {
-        guard let term = replica.servingTerm, replica.isShard else {
+        guard let term = replica.servingTerm, let replica = replica.asShard else {
             return refuseFence(pending, "node \(node) does not own it")
         }
         if replica.fence?.backup != backup {
@@ -90,12 +90,12 @@ extension Engine {
     /// The answer waits for a quorum round that begins now, after every shard of the backup was fenced. If this node still
     /// leads in the same term, nobody else can have committed anything meanwhile.
     func liftFence(of replica: Replica, for backup: UInt64, _ pending: OpenRequest) {
-        guard let fence = replica.fence, fence.backup == backup else {
+        guard let replica = replica.asShard, let fence = replica.fence, fence.backup == backup else {
             return refuseFence(pending, "its commands have resumed already")
         }
         if isFenced(replica), replica.servingTerm == fence.point.term {
             var point = fence.point
-            let outbox = replica.shard!.backlogs(floor: formatFloor).filter {
+            let outbox = replica.shard.backlogs(floor: formatFloor).filter {
                 $0.queue.type == .message && $0.count > 0
             }
             if !outbox.isEmpty { point.messages = outbox.reduce(0) { $0 + $1.count } }
@@ -106,11 +106,11 @@ extension Engine {
         removeFence(of: replica)
     }
 
-    func expireFence(of replica: Replica) {
+    func expireFence(of replica: ShardReplica) {
         if replica.fence != nil, !isFenced(replica) || replica.servingTerm == nil { removeFence(of: replica) }
     }
 
-    private func removeFence(of replica: Replica) {
+    private func removeFence(of replica: ShardReplica) {
         replica.fence = nil
         beginQueue(of: replica)
     }

@@ -41,7 +41,7 @@ extension Engine {
     }
 
     func dispatch(_ pending: OpenRequest, to group: GroupID, isLocal: Bool) {
-        guard let replica = replica(group) else { return forward(pending, to: group) }
+        guard let replica = shardReplica(group) else { return forward(pending, to: group) }
         if pending.work != nil, replica.servingTerm == nil { return reject(pending, .moving) }
         if replica.isInstalling { return waitForOwner(pending, replica) }
         if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
@@ -52,7 +52,7 @@ extension Engine {
         waitForOwner(pending, replica)
     }
 
-    private func waitForOwner(_ pending: OpenRequest, _ replica: Replica) {
+    private func waitForOwner(_ pending: OpenRequest, _ replica: ShardReplica) {
         if mayBypass(replica, with: pending) { return forward(pending, to: replica.group) }
         enqueue(pending, in: replica)
     }
@@ -71,7 +71,7 @@ extension Engine {
     }
 
     /// This node leads the shard: decide, or answer.
-    func submit(_ pending: OpenRequest, to replica: Replica) {
+    func submit(_ pending: OpenRequest, to replica: ShardReplica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
         if replica.callers.hasLines, joinLine(pending, in: replica) { return }
         if !crashGuard.entitiesOnTrial.isEmpty, waitBehindTrial(pending, in: replica) { return }
@@ -90,10 +90,10 @@ extension Engine {
         }
     }
 
-    func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: Replica) {
+    func decide(_ command: EntityCommand, _ pending: OpenRequest, _ replica: ShardReplica) {
         // Every command passes here on its way to the log, also after its run in a forked copy.
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
-        if pending.work == nil, replica.shard!.hasOverdueTimer(command.entity, wall: time, at: now),
+        if pending.work == nil, replica.shard.hasOverdueTimer(command.entity, wall: time, at: now),
             !fireOverdueTimers(of: command.entity, in: replica)
         {
             if waitBehindTrial(pending, in: replica) { return }
@@ -102,7 +102,7 @@ extension Engine {
         let request = screen(command, work: pending.work)
         let span = command.traceparent.flatMap { spans?.start("decide", $0) }
         crashGuard.willRun(command)
-        let submission = replica.shard!.submit(
+        let submission = replica.shard.submit(
             request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
         crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
         span?.end(nil)
@@ -112,7 +112,7 @@ extension Engine {
         case .propose(let record):
             switch replica.raft.propose(.record, record.payload, into: &replica.outputs) {
             case .appended(let index, let term):
-                replica.shard!.proposed(record, at: index, term: term)
+                replica.shard.proposed(record, at: index, term: term)
                 if !reads.searches.isEmpty { noteForErasures(index, of: command.entity, in: replica) }
                 replica.callers.wait(forEntry: index, term, pending)
                 if let spans, let commit = spans.startUntilAnswer("commit", of: pending) {
@@ -151,26 +151,26 @@ extension Engine {
     }
 
     /// Appends an entry that concerns the whole shard; nil if that is not possible now.
-    func propose(_ entry: ShardEntry, in replica: Replica) -> (index: LogIndex, term: Term)? {
-        propose(replica.shard!.payload(of: entry, wall: time, at: now, salt: salt()), in: replica)
+    func propose(_ entry: ShardEntry, in replica: ShardReplica) -> (index: LogIndex, term: Term)? {
+        propose(replica.shard.payload(of: entry, wall: time, at: now, salt: salt()), in: replica)
     }
 
     /// Room is made when entries are applied, and if every request is refused there are none. So append one.
-    func makeRoom(in replica: Replica) {
-        guard !disk.isImpaired, let payload = replica.shard!.agingRecord(wall: time, at: now, salt: salt()) else {
+    func makeRoom(in replica: ShardReplica) {
+        guard !disk.isImpaired, let payload = replica.shard.agingRecord(wall: time, at: now, salt: salt()) else {
             return
         }
         _ = propose(payload, in: replica)
     }
 
-    func answered(_ value: [UInt8], _ revision: UInt64, in replica: Replica) -> Response {
+    func answered(_ value: [UInt8], _ revision: UInt64, in replica: ShardReplica) -> Response {
         .answered(
             Answered(
                 group: replica.group, shard: replica.shardNumber, index: replica.applied, term: replica.raft.term,
                 revision: revision, value: value))
     }
 
-    private func askLocally(_ pending: OpenRequest, _ replica: Replica) {
+    private func askLocally(_ pending: OpenRequest, _ replica: ShardReplica) {
         if case .history(let history) = pending.request {
             return load(history, for: pending.origin, from: replica)
         }
@@ -181,20 +181,20 @@ extension Engine {
         ask(query, pending, replica, isLocal: true)
     }
 
-    private func ask(_ query: EntityQuery, _ pending: OpenRequest, _ replica: Replica, isLocal: Bool) {
+    private func ask(_ query: EntityQuery, _ pending: OpenRequest, _ replica: ShardReplica, isLocal: Bool) {
         let view: StateView = isLocal ? .committed : .newest
         guard screen(query, on: view, pending, replica) else { return }
         crashGuard.willRun(query)
         let reading =
             query.name.isEmpty
-            ? replica.shard!.askState(entity: query.entity, on: view)
-            : replica.shard!.ask(entity: query.entity, query: query.name, payload: query.payload, on: view)
+            ? replica.shard.askState(entity: query.entity, on: view)
+            : replica.shard.ask(entity: query.entity, query: query.name, payload: query.payload, on: view)
         crashGuard.didRun()
         switch reading {
         case .answer(let answer, let after):
             replica.tally.counts.reads += 1
             let response = answered(answer.json, answer.revision, in: replica)
-                .withStateVersion(query.name.isEmpty ? replica.shard!.runtime.version : nil)
+                .withStateVersion(query.name.isEmpty ? replica.shard.runtime.version : nil)
             if isLocal { return respond(to: pending.origin, response) }
             respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .needs(let load): park(pending, load, replica)
@@ -246,19 +246,19 @@ extension Submission {
 /// Loads states and idempotency keys from the journal while the requests that need them wait.
 extension Engine {
     /// Asks the journal for it at the end of the turn.
-    func want(_ load: LoadRequest, _ replica: Replica) {
+    func want(_ load: LoadRequest, _ replica: ShardReplica) {
         let isFirst = !replica.callers.wantsLoads
         if replica.callers.want(load), isFirst { due.loads.append(replica) }
     }
 
-    func park(_ pending: OpenRequest, _ load: LoadRequest, _ replica: Replica) {
+    func park(_ pending: OpenRequest, _ load: LoadRequest, _ replica: ShardReplica) {
         var pending = pending
         var load = load
         if pending.wasParked {
             // A part was missing and has been loaded, but another was evicted meanwhile: now load everything at once.
             load.wantsState = true
             if case .command(let command) = pending.request, case .key(let key)? = command.request {
-                replica.shard?.add(key, to: &load)
+                replica.shard.add(key, to: &load)
             }
         }
         pending.wasParked = true
@@ -269,13 +269,13 @@ extension Engine {
 
     /// Keeps the order of an entity's requests while an earlier one waits for the journal; false if none does.
     @inline(never)
-    private func joinLine(_ pending: OpenRequest, in replica: Replica) -> Bool {
+    private func joinLine(_ pending: OpenRequest, in replica: ShardReplica) -> Bool {
         guard let entity = pending.request.orderedEntity, replica.callers.joinLine(of: entity, pending) else {
             return false
         }
         // Otherwise the keys of a long line would be read one after the other.
         if case .command(let command) = pending.request, case .key(let key)? = command.request,
-            let load = replica.shard!.loadBeforeCommand(to: entity, key: key)
+            let load = replica.shard.loadBeforeCommand(to: entity, key: key)
         {
             want(load, replica)
         }
@@ -300,12 +300,12 @@ extension Engine {
     ///
     /// - Parameter isCheckpoint: as in `EngineOutputs.StateLoad`.
     public func loaded(_ group: GroupID, _ requests: [LoadRequest], _ results: [LoadResult], isCheckpoint: Bool) {
-        guard let replica = replica(group), replica.isShard else { return }
+        guard let replica = shardReplica(group) else { return }
         precondition(requests.count == results.count, "\(requests.count) loads, \(results.count) results")
         for (request, result) in zip(requests, results) {
             if request.isForTombstone {
                 // No code of an entity runs, and only a checkpoint waits for it.
-                replica.shard!.loaded(tombstone: result.tombstone, for: request)
+                replica.shard.loaded(tombstone: result.tombstone, for: request)
             } else if screen(request, result, isCheckpoint: isCheckpoint, replica) {
                 accept(group, request, result, .none)
             }
@@ -315,9 +315,9 @@ extension Engine {
 
     /// Passes one loaded item to the shard; the requests that wait for it go on.
     func accept(_ group: GroupID, _ request: LoadRequest, _ result: LoadResult, _ trial: Trial) {
-        guard let replica = replica(group), replica.isShard else { return }
+        guard let replica = shardReplica(group) else { return }
         crashGuard.willLoad(request.entity, of: replica.kind)
-        do throws(MalformedBytes) { try replica.shard!.loaded(request, result, isFatal: trial == .fatal) } catch {
+        do throws(MalformedBytes) { try replica.shard.loaded(request, result, isFatal: trial == .fatal) } catch {
             return fail("the journal's state of group \(group) and its log do not fit: \(error)")
         }
         crashGuard.didRun()

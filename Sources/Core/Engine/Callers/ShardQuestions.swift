@@ -19,14 +19,14 @@ extension Engine {
     }
 
     /// This node leads the shard.
-    func answer(_ question: ShardQuestion, _ pending: OpenRequest, _ replica: Replica) {
+    func answer(_ question: ShardQuestion, _ pending: OpenRequest, _ replica: ShardReplica) {
         switch question.content {
         case .read(let read): answer(read, pending, replica)
         case .operation(let operation): perform(operation, pending, replica)
         }
     }
 
-    private func perform(_ operation: ShardOperation, _ pending: OpenRequest, _ replica: Replica) {
+    private func perform(_ operation: ShardOperation, _ pending: OpenRequest, _ replica: ShardReplica) {
         switch operation {
         case .settle(let work, let isDropped): settleWork(pending, replica, work, isDropped: isDropped)
         case .erase(let request): erase(request, pending, replica)
@@ -37,7 +37,7 @@ extension Engine {
     }
 
     /// The answers are linearizable, so this node first confirms that it still leads.
-    private func answer(_ read: ShardRead, _ pending: OpenRequest, _ replica: Replica) {
+    private func answer(_ read: ShardRead, _ pending: OpenRequest, _ replica: ShardReplica) {
         switch read {
         case .entities(let selection):
             if let last = prefetch(selection, replica) { return park(pending, last, replica) }
@@ -54,8 +54,8 @@ extension Engine {
         respondOnceConfirmed(.shard(read), after: replica.applied, for: pending, in: replica)
     }
 
-    private func answerStatus(_ pending: OpenRequest, _ replica: Replica) {
-        guard let shard = replica.shard else { return reject(pending, .notLeader) }
+    private func answerStatus(_ pending: OpenRequest, _ replica: ShardReplica) {
+        let shard = replica.shard
         var entities = quarantine[replica.group]
         for entity in shard.quarantines {
             entities[entity] = ShardMachine.quarantineMessage(String(decoding: entity, as: UTF8.self), of: replica.kind)
@@ -76,10 +76,9 @@ extension Engine {
     /// Loads states that the list needs and this replica never computed, as it has only stored their events. Some at a
     /// time.
     /// - Returns: the last of them, which comes after all others; nil if nothing is missing.
-    private func prefetch(_ selection: EntitySelection, _ replica: Replica) -> LoadRequest? {
-        guard let loads = replica.shard?.loadsForListing(limit: Self.listingLoadsMax, where: selection.takes),
-            let last = loads.last
-        else { return nil }
+    private func prefetch(_ selection: EntitySelection, _ replica: ShardReplica) -> LoadRequest? {
+        let loads = replica.shard.loadsForListing(limit: Self.listingLoadsMax, where: selection.takes)
+        guard let last = loads.last else { return nil }
         for load in loads.dropLast() { want(load, replica) }
         return last
     }
@@ -88,7 +87,7 @@ extension Engine {
 
     /// Asks the journal for everything through the last entry that this replica has applied.
     func load(_ wanted: ShardRead, for origin: Origin, from replica: Replica) {
-        guard let shard = replica.shard else { return respond(to: origin, .failed(.notLeader)) }
+        guard let shard = replica.asShard?.shard else { return respond(to: origin, .failed(.notLeader)) }
         switch wanted {
         case .entities(var selection):
             selection.stateMembers = shard.runtime.stateMembers

@@ -140,7 +140,7 @@ extension Engine {
 
     /// Whether the query may run now. If not, it has been refused or waits for its trial.
     @inline(__always)
-    func screen(_ query: EntityQuery, on view: StateView, _ pending: OpenRequest, _ replica: Replica) -> Bool {
+    func screen(_ query: EntityQuery, on view: StateView, _ pending: OpenRequest, _ replica: ShardReplica) -> Bool {
         let wasRunning = crashGuard.wasRunning(Execution(query), now: now)
         if pending.trial == .fatal || (wasRunning && crashGuard.isRefused(Execution(query), now: now)) {
             reject(pending, .fatalQuery)
@@ -148,7 +148,7 @@ extension Engine {
         }
         let isFlagged = query.attempt == .afterLoss && crashGuard.believesFlags(on: query.kind, now: now)
         guard pending.trial == .none, wasRunning || isFlagged else { return true }
-        if let load = replica.shard!.loadBeforeRead(of: query.entity, on: view) {
+        if let load = replica.shard.loadBeforeRead(of: query.entity, on: view) {
             park(pending, load, replica)
         } else {
             test(pending, Execution(query), in: replica)
@@ -157,7 +157,7 @@ extension Engine {
     }
 
     /// Whether the loaded state may be decoded now. If not, it waits for its trial.
-    func screen(_ request: LoadRequest, _ result: LoadResult, isCheckpoint: Bool, _ replica: Replica) -> Bool {
+    func screen(_ request: LoadRequest, _ result: LoadResult, isCheckpoint: Bool, _ replica: ShardReplica) -> Bool {
         let load = Execution.load(replica.kind, request.entity)
         // A quarantined entity is read again at each load, and may have crashed a process long ago.
         let isSuspect = crashGuard.wasRunning(load, now: now) || result.state?.isSuspicious ?? false
@@ -167,7 +167,7 @@ extension Engine {
     }
 
     /// Asks for a trial of the load if the request that needs it is suspect.
-    func screen(_ load: LoadRequest, for pending: OpenRequest, _ replica: Replica) {
+    func screen(_ load: LoadRequest, for pending: OpenRequest, _ replica: ShardReplica) {
         guard load.wantsState, isSuspect(pending.request) else { return }
         crashGuard.flag(load: .load(replica.kind, load.entity))
     }
@@ -188,21 +188,21 @@ extension Engine {
     // MARK: Trials
 
     /// Its entity stays in memory until the trial, which proves nothing without the state.
-    func test(_ pending: OpenRequest, _ execution: Execution, isOnlyInLine: Bool = false, in replica: Replica) {
-        replica.shard!.pin(execution.entity)
+    func test(_ pending: OpenRequest, _ execution: Execution, isOnlyInLine: Bool = false, in replica: ShardReplica) {
+        replica.shard.pin(execution.entity)
         crashGuard.groupsWithPins.insert(replica.group)
         crashGuard.test(.request(pending), execution, isOnlyInLine: isOnlyInLine)
     }
 
     /// Keeps the order of an entity's requests while an earlier one waits for a trial; false if none does.
     @inline(never)
-    func waitBehindTrial(_ pending: OpenRequest, in replica: Replica) -> Bool {
+    func waitBehindTrial(_ pending: OpenRequest, in replica: ShardReplica) -> Bool {
         // An atomic request can be tried only after all its entities are loaded. `screen` decides about a suspect one.
         guard !pending.request.isAtomic, !isSuspect(pending.request), let execution = Execution(pending.request)
         else { return false }
         // Another kind may have an entity with the same id.
         guard pending.trial == .none, crashGuard.entitiesOnTrial.contains(execution.entity),
-            replica.shard!.isPinned(execution.entity)
+            replica.shard.isPinned(execution.entity)
         else { return false }
         test(pending, execution, isOnlyInLine: true, in: replica)
         return true
@@ -213,10 +213,10 @@ extension Engine {
         guard !crashGuard.groupsWithPins.isEmpty else { return }
         let onTrial = Set(crashGuard.requests.flatMap(\.request.entities))
         crashGuard.groupsWithPins = crashGuard.groupsWithPins.filter { group in
-            guard let replica = replica(group) else { return false }
+            guard let replica = shardReplica(group) else { return false }
             let loading = replica.callers.parked.values.joined().map(\.request).filter(\.isAtomic)
             let entities = onTrial.union(loading.flatMap(\.entities))
-            return replica.shard?.unpin(except: entities, keys: Set(loading.compactMap(\.key))) ?? false
+            return replica.shard.unpin(except: entities, keys: Set(loading.compactMap(\.key)))
         }
     }
 
@@ -235,14 +235,14 @@ extension Engine {
             guard let replica = replica(keeping: pending.request) else { return }
             if pending.request.isAtomic { return dryRunAtomic(pending.request, in: replica) }
             switch pending.request {
-            case .command(let command): replica.shard?.dryRun(screen(command, work: pending.work))
+            case .command(let command): replica.shard.dryRun(screen(command, work: pending.work))
             case .query(let query):
-                replica.shard?.dryRun(
+                replica.shard.dryRun(
                     entity: query.entity, query: query.name, payload: query.payload,
                     on: query.consistency == .local ? .committed : .newest)
             case .history, .shard, .cluster: return
             }
-        case .load(let group, let request, let result, _): replica(group)?.shard?.dryRun(request, result)
+        case .load(let group, let request, let result, _): shardReplica(group)?.shard.dryRun(request, result)
         }
     }
 
@@ -261,7 +261,7 @@ extension Engine {
             }
         }
         // Once for each group, after all of them are settled: a checkpoint needs all of its loads.
-        for group in checkpoints { if let replica = replica(group) { checkpointLoaded(replica) } }
+        for group in checkpoints { if let replica = shardReplica(group) { checkpointLoaded(replica) } }
     }
 
     private func act(on pending: OpenRequest, _ execution: Execution, _ conclusion: CrashGuard.Conclusion) {
@@ -301,7 +301,7 @@ extension Engine {
         }
     }
 
-    private func replica(keeping request: Request) -> Replica? { group(of: request).flatMap { replica($0) } }
+    private func replica(keeping request: Request) -> ShardReplica? { group(of: request).flatMap(shardReplica) }
 
     /// This process is about to end in an orderly way: nothing that it executed is to blame.
     public func announceExit() { broadcast(.crashNotice(.leaving)) }

@@ -61,8 +61,8 @@ struct ArchiveWatch {
 
 /// Gives the archive's lease to one archiver at a time, and passes its positions on to the nodes.
 extension Engine {
-    func answer(_ request: ArchiveRequest, _ pending: OpenRequest, _ replica: Replica) {
-        let directory = replica.directory!
+    func answer(_ request: ArchiveRequest, _ pending: OpenRequest, _ replica: DirectoryReplica) {
+        let directory = replica.directory
         guard directory.newest.formatFloor >= FormatVersion.archives else {
             return refuse(.archiveNeedsFormat, pending, replica)
         }
@@ -130,7 +130,7 @@ extension Engine {
         return new
     }
 
-    private func watchArchive(_ replica: Replica) {
+    private func watchArchive(_ replica: DirectoryReplica) {
         guard archiveWatch.term != replica.servingTerm else { return }
         let inherited = archiveWatch.inherited
         archiveWatch = ArchiveWatch(term: replica.servingTerm, renewed: now, current: now, inherited: inherited)

@@ -216,7 +216,8 @@ extension Engine {
         guard isCoordinator, let replica = directoryReplica, !isStopping else { return }
         if coordinator.isAtRest, !areMembersSteady { coordinator.isAtRest = false }
         guard coordinator.beginPlan(now: now, settings) else { return }
-        guard let directory = replica.directory, directory.newestIndex == directory.applied else { return }
+        let directory = replica.directory
+        guard directory.newestIndex == directory.applied else { return }
         // A new member's zone is recorded before the member is up and gets replicas.
         let zones = zoneChanges(directory.committed)
         guard zones.isEmpty else { return record(zones, nil, replica) }
@@ -239,7 +240,7 @@ extension Engine {
     }
 
     private var areMembersSteady: Bool {
-        (directoryReplica?.directory?.committed.members ?? []).allSatisfy { member in
+        (directoryReplica?.directory.committed.members ?? []).allSatisfy { member in
             member.id == node || member.status == .removed || isSteady(member.id)
         }
     }
@@ -273,15 +274,15 @@ extension Engine {
 
     /// - Parameter isForDiagnosis: leave out the shards that have an owner and no replica that is behind.
     func clusterStatus(isForDiagnosis: Bool = false) -> ClusterStatus? {
-        guard let replica = directoryReplica, replica.servingTerm != nil, let directory = replica.directory?.committed
-        else { return nil }
+        guard let replica = directoryReplica, replica.servingTerm != nil else { return nil }
+        let directory = replica.directory.committed
         var owned: [NodeID: Int] = [:]
         var held: [NodeID: Int] = [:]
         var shards: [ClusterStatus.ShardState] = []
         var copies: [String: Int] = [:]
         // Includes members that an uncommitted proposal marks as up: the map shows them, and those who wait for them
         // ask here next.
-        let newest = replica.directory!.newest
+        let newest = replica.directory.newest
         for kind in directory.kinds {
             let runners = newest.membersUp.count { runs(kind.name, on: $0.id) }
             copies[kind.name] = min(newest.copies(of: kind), max(1, runners))

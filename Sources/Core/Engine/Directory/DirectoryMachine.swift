@@ -103,7 +103,7 @@ extension Engine {
         case .status:
             guard let replica = coordinatingReplica(for: pending) else { return }
             // Until the founding commits, a status would report the oldest format.
-            guard replica.directory!.committed.isFounded, let status = clusterStatus() else {
+            guard replica.directory.committed.isFounded, let status = clusterStatus() else {
                 return reject(pending, .noOwner)
             }
             respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
@@ -124,7 +124,7 @@ extension Engine {
             if case .registerKind(let name, _, _) = change.command, settings.taggedKinds.contains(name) {
                 change.isTagged = true
             }
-            guard !change.isTagged || replica.directory!.newest.formatFloor >= FormatVersion.atomicRequests else {
+            guard !change.isTagged || replica.directory.newest.formatFloor >= FormatVersion.atomicRequests else {
                 return reject(pending, RequestFailure(.invalid, .needsFinalize("a kind with tags")))
             }
             decide(
@@ -138,14 +138,14 @@ extension Engine {
     }
 
     /// The directory's replica, if this node is the coordinator. Otherwise the request is forwarded, queued or rejected.
-    private func coordinatingReplica(for pending: OpenRequest) -> Replica? {
+    private func coordinatingReplica(for pending: OpenRequest) -> DirectoryReplica? {
         guard let replica = directoryReplica else {
             reject(pending, .noOwner)
             return nil
         }
         if replica.servingTerm != nil {
             // A founder that has not yet written its first entry knows nothing about a cluster.
-            if replica.directory!.newest.isFounded || pending.origin.caller == .announcement { return replica }
+            if replica.directory.newest.isFounded || pending.origin.caller == .announcement { return replica }
             enqueue(pending, in: replica)
         } else if let leader = replica.raft.leader, leader != node {
             forward(pending, to: .directory)
@@ -159,13 +159,13 @@ extension Engine {
     /// - Parameter pending: nil for the coordinator's own plans.
     func decide(
         _ command: DirectoryCommand, request id: UniqueID? = nil, predecessor: NodeID? = nil, isTagged: Bool = false,
-        _ pending: OpenRequest?, _ replica: Replica
+        _ pending: OpenRequest?, _ replica: DirectoryReplica
     ) {
-        let request = replica.directory!.newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
-        if let request, replica.directory!.newest.requests.contains(request) { return record([], pending, replica) }
+        let request = replica.directory.newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
+        if let request, replica.directory.newest.requests.contains(request) { return record([], pending, replica) }
         do throws(DirectoryRefusal) {
-            try checkReaders(of: command, replica.directory!.newest)
-            let newest = replica.directory!.newest
+            try checkReaders(of: command, replica.directory.newest)
+            let newest = replica.directory.newest
             var events = try newest.decide(command) { kind, peer in runs(kind, on: peer) }
             if let predecessor { events = newest.naming(events, after: predecessor) }
             if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
@@ -177,8 +177,8 @@ extension Engine {
         }
     }
 
-    private func answer(_ request: OperatorLogRequest, _ pending: OpenRequest, _ replica: Replica) {
-        let directory = replica.directory!
+    private func answer(_ request: OperatorLogRequest, _ pending: OpenRequest, _ replica: DirectoryReplica) {
+        let directory = replica.directory
         do throws(DirectoryRefusal) {
             switch request {
             case .recordAct(let act): record(try directory.newest.record(act, at: wall.milliseconds), pending, replica)
@@ -205,13 +205,13 @@ extension Engine {
     /// - Parameter request: is logged even without events, so that a late copy of the request changes nothing either.
     func record(
         _ events: [DirectoryEvent], for request: String? = nil, isTagged: Bool = false, _ pending: OpenRequest?,
-        _ replica: Replica
+        _ replica: DirectoryReplica
     ) {
         guard !events.isEmpty || request != nil else {
             guard let pending else { return }
             // Nothing to do, judging by a state that may not be committed yet.
             return respondOnceConfirmed(
-                .json(clusterMap()), after: replica.directory!.newestIndex, for: pending, in: replica)
+                .json(clusterMap()), after: replica.directory.newestIndex, for: pending, in: replica)
         }
         guard let (index, term) = propose(DirectoryEvents(events, isTagged: isTagged), for: request, pending, replica)
         else { return }
@@ -219,13 +219,15 @@ extension Engine {
     }
 
     /// - Returns: the entry; nil if the request was rejected.
-    func propose(_ events: DirectoryEvents, for request: String? = nil, _ pending: OpenRequest?, _ replica: Replica)
+    func propose(
+        _ events: DirectoryEvents, for request: String? = nil, _ pending: OpenRequest?, _ replica: DirectoryReplica
+    )
         -> (LogIndex, Term)?
     {
         let record = DirectoryMachine.record(of: events, for: request, at: wall)
         switch replica.raft.propose(.record, record.encoded(), into: &replica.outputs) {
         case .appended(let index, let term):
-            replica.directory!.proposed(events, for: request, at: index)
+            replica.directory.proposed(events, for: request, at: index)
             touch(replica)
             return (index, term)
         case .overloaded: if let pending { reject(pending, .overloaded) }
@@ -236,9 +238,9 @@ extension Engine {
 
     /// The refusal rests on a state that may not be committed yet. It waits for the commit, as a node may end because
     /// of it.
-    func refuse(_ refusal: DirectoryRefusal, _ pending: OpenRequest, _ replica: Replica) {
+    func refuse(_ refusal: DirectoryRefusal, _ pending: OpenRequest, _ replica: DirectoryReplica) {
         let failure = RequestFailure(.invalid, Failure.Code(refusal.code), refusal.message)
-        respondOnceConfirmed(.failed(failure), after: replica.directory!.newestIndex, for: pending, in: replica)
+        respondOnceConfirmed(.failed(failure), after: replica.directory.newestIndex, for: pending, in: replica)
     }
 
     /// A format is finalized only when every member is up and can read it: a committed entry that a member cannot read
@@ -279,7 +281,7 @@ extension Engine {
     // MARK: Documents
 
     /// With changes that are not committed, so only for an answer that waits for their commit.
-    func clusterMap() -> ClusterMap { clusterMap(of: directoryReplica?.directory?.newest) }
+    func clusterMap() -> ClusterMap { clusterMap(of: directoryReplica?.directory.newest) }
 
     private func clusterMap(of state: DirectoryState?) -> ClusterMap {
         let replica = directoryReplica

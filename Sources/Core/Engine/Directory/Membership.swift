@@ -78,9 +78,9 @@ extension Engine {
 
     /// A founder that was killed before its first entry was durable founds its cluster again: no other node can know of
     /// it.
-    private func refounding(_ command: DirectoryCommand, _ replica: Replica) -> DirectoryCommand {
+    private func refounding(_ command: DirectoryCommand, _ replica: DirectoryReplica) -> DirectoryCommand {
         guard case .started(let node, let file, let startCounter, let process, let address) = command,
-            node == NodeID(1), replica.servingTerm != nil, !replica.directory!.newest.isFounded,
+            node == NodeID(1), replica.servingTerm != nil, !replica.directory.newest.isFounded,
             replica.raft.configuration.voters == [node]
         else { return command }
         return .found(
@@ -133,7 +133,7 @@ extension Engine {
 
     /// The directory has changed, or was restored: update routes, peers and replicas.
     func directoryChanged() {
-        guard membership.isRestored, let directory = directoryReplica?.directory?.committed else { return }
+        guard membership.isRestored, let directory = directoryReplica?.directory.committed else { return }
         membership.isFollowDue = false
         reviewEverything()
         router.broken = settings.broken
@@ -225,6 +225,6 @@ extension Engine {
         groups.tombstones[replica.group] = Tombstone(
             group: replica.group, term: replica.raft.term, vote: replica.raft.vote, promised: replica.raft.promise)
         disk.batch.retireGroup(replica.group)
-        if let shard = replica.shard { outputs.discardedShards.append(shard) }
+        if let shard = replica.asShard?.shard { outputs.discardedShards.append(shard) }
     }
 }

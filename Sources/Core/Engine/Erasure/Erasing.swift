@@ -50,7 +50,7 @@ struct ErasureSearches {
 
 /// Erases entities on their shard's owner.
 extension Engine {
-    func erase(_ request: ErasureRequest, _ pending: OpenRequest, _ replica: Replica) {
+    func erase(_ request: ErasureRequest, _ pending: OpenRequest, _ replica: ShardReplica) {
         let entity = request.entity
         // Of the traces, only their position is used.
         struct Position: Decodable { var through: UInt64 }
@@ -62,21 +62,21 @@ extension Engine {
             pending: pending, group: replica.group, term: replica.raft.term, entity: entity, begun: LogIndex(begun),
             key: formatFloor >= FormatVersion.erasureKeys ? request.key : nil,
             expectedRevision: request.expectedRevision)
-        if let load = replica.shard!.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
+        if let load = replica.shard.loadBeforeRead(of: entity, on: .newest) { return park(pending, load, replica) }
         guard mayErase(search, replica) else { return }
-        if replica.shard!.hasProposals(of: entity) {
+        if replica.shard.hasProposals(of: entity) {
             search.later = replica.raft.entries(from: replica.applied.next, through: replica.raft.lastIndex)
         }
-        let pepper = replica.shard!.erasurePepper(orElse: salt())
+        let pepper = replica.shard.erasurePepper(orElse: salt())
         let token = read(.traces(of: entity), of: replica, for: pending.origin, pepper: pepper)
         reads.searches.add(search, as: token)
         reads.markAsErasure(token)
     }
 
     /// Answers or queues the request if it needs no erasure, or cannot have one now.
-    private func mayErase(_ search: ErasureSearch, _ replica: Replica) -> Bool {
+    private func mayErase(_ search: ErasureSearch, _ replica: ShardReplica) -> Bool {
         if !settings.broken.contains(.eraseAgain),
-            let earlier = replica.shard!.erasure(answering: search.entity, begun: search.begun, key: search.key)
+            let earlier = replica.shard.erasure(answering: search.entity, begun: search.begun, key: search.key)
         {
             answer(search.pending, with: earlier, replica)
         } else if isFenced(replica) {
@@ -85,7 +85,7 @@ extension Engine {
             reject(search.pending, disk.failure)
         } else {
             do throws(Failure) {
-                try replica.shard!.checkErasure(of: search.entity)
+                try replica.shard.checkErasure(of: search.entity)
                 return true
             } catch {
                 reject(search.pending, RequestFailure(rejection: error))
@@ -95,13 +95,13 @@ extension Engine {
     }
 
     /// Otherwise the request is refused, or waits for the entity.
-    private func isAtExpectedRevision(_ search: ErasureSearch, _ replica: Replica) -> Bool {
+    private func isAtExpectedRevision(_ search: ErasureSearch, _ replica: ShardReplica) -> Bool {
         guard let expected = search.expectedRevision else { return true }
-        if let load = replica.shard!.loadBeforeRead(of: search.entity, on: .newest) {
+        if let load = replica.shard.loadBeforeRead(of: search.entity, on: .newest) {
             park(search.pending, load, replica)
             return false
         }
-        guard replica.shard!.newestRevision(of: search.entity) != expected else { return true }
+        guard replica.shard.newestRevision(of: search.entity) != expected else { return true }
         let failure = RequestFailure(
             .invalid, .revisionMismatch, "the entity is no longer at revision \(expected), so it was not erased")
         // Once the newer revision is committed, no other copy of the request can take effect either.
@@ -110,7 +110,7 @@ extension Engine {
     }
 
     /// A command's entry was appended; a search that is under way does not find it.
-    func noteForErasures(_ index: LogIndex, of entity: [UInt8], in replica: Replica) {
+    func noteForErasures(_ index: LogIndex, of entity: [UInt8], in replica: ShardReplica) {
         reads.searches.note({ replica.raft.entries(from: index, through: index) }, of: entity, in: replica.group)
     }
 
@@ -145,19 +145,19 @@ extension Engine {
 
     /// - Returns: false if the request goes on with the next tick.
     private func advance(_ search: ErasureSearch, _ traces: inout ShardMachine.Traces) -> Bool {
-        guard let replica = replica(search.group), replica.servingTerm == search.term, mayServe(replica) else {
+        guard let replica = shardReplica(search.group), replica.servingTerm == search.term, mayServe(replica) else {
             reject(search.pending, .moving)
             return true
         }
         guard mayErase(search, replica), isAtExpectedRevision(search, replica) else { return true }
-        let pepper = replica.shard!.erasurePepper(orElse: salt())
+        let pepper = replica.shard.erasurePepper(orElse: salt())
         guard indexForErasures(by: pepper, in: replica) else { return false }
         guard traces.hasExcessKeys, formatFloor >= FormatVersion.longErasures else {
             submit(search, traces, replica)
             return true
         }
         do throws(Failure) {
-            let record = try replica.shard!.excessKeysRecord(from: &traces, wall: time, at: now, salt: salt())
+            let record = try replica.shard.excessKeysRecord(from: &traces, wall: time, at: now, salt: salt())
             if propose(record, in: replica) != nil { return false }
             reject(search.pending, .moving)
         } catch {
@@ -166,9 +166,9 @@ extension Engine {
         return true
     }
 
-    private func submit(_ search: ErasureSearch, _ traces: ShardMachine.Traces, _ replica: Replica) {
+    private func submit(_ search: ErasureSearch, _ traces: ShardMachine.Traces, _ replica: ShardReplica) {
         let pending = search.pending
-        switch replica.shard!.submitErasure(
+        switch replica.shard.submitErasure(
             of: search.entity, traces, later: search.later, key: search.key, wall: time, at: now, salt: salt(),
             floor: formatFloor)
         {
@@ -177,7 +177,7 @@ extension Engine {
             guard keys.allSatisfy({ propose($0, in: replica) != nil }),
                 let (index, term) = propose(record.payload, in: replica)
             else { return reject(pending, .moving) }
-            replica.shard!.proposed(record, at: index, term: term)
+            replica.shard.proposed(record, at: index, term: term)
             notice("erases an entity", group: replica.group, isMinor: true)
             answer(pending, with: ErasureEntry(index: index, term: term, revision: revision), replica)
         case .done(let earlier): answer(pending, with: earlier, replica)
@@ -188,7 +188,7 @@ extension Engine {
         }
     }
 
-    private func answer(_ pending: OpenRequest, with erasure: ErasureEntry, _ replica: Replica) {
+    private func answer(_ pending: OpenRequest, with erasure: ErasureEntry, _ replica: ShardReplica) {
         let term = erasure.term ?? replica.raft.snapshotPoint(at: erasure.index)?.term ?? replica.raft.term
         let receipt = ErasureReceipt(index: erasure.index, term: term, revision: erasure.revision)
         respondOnceCommitted(.json(receipt), at: erasure.index, for: pending, in: replica)

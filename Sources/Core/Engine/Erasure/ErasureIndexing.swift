@@ -15,10 +15,10 @@ struct ErasureIndexing {
 extension Engine {
     /// Takes one step.
     /// - Returns: whether the replica can apply erasures with this pepper without further indexing.
-    func indexForErasures(by pepper: UniqueID, in replica: Replica) -> Bool {
+    func indexForErasures(by pepper: UniqueID, in replica: ShardReplica) -> Bool {
         // The minimum keeps a small shard from waiting for a large one.
         let minimum = max(settings.indexingPerTick / 64, 2 * ShardMachine.indexingCostOfWork)
-        let step = replica.shard!.indexForErasures(
+        let step = replica.shard.indexForErasures(
             by: pepper, budget: max(settings.indexingPerTick - erasureIndexing.spent, minimum))
         erasureIndexing.spent += step.spent
         return step.isComplete
@@ -27,29 +27,29 @@ extension Engine {
     /// The next committed entry, unless the replica must leave it for a later turn.
     /// - Parameter start: the last entry that the replica had applied before this step.
     @inline(__always)
-    func nextEntryToApply(in replica: Replica, since start: LogIndex) -> Entry? {
+    func nextEntryToApply(in replica: ShardReplica, since start: LogIndex) -> Entry? {
         guard let entry = replica.raft.committedEntry(after: replica.applied) else {
             replica.hasDeferredEntries = false
             return nil
         }
         // A leader begins to serve only when it has applied all earlier entries, and it has indexed for its own.
-        guard replica.isShard, replica.servingTerm != replica.raft.term, mustDefer(entry, in: replica, since: start)
+        guard replica.servingTerm != replica.raft.term, mustDefer(entry, in: replica, since: start)
         else { return entry }
         replica.hasDeferredEntries = true
         keepActive(replica)
         return nil
     }
 
-    private func mustDefer(_ entry: Entry, in replica: Replica, since start: LogIndex) -> Bool {
+    private func mustDefer(_ entry: Entry, in replica: ShardReplica, since start: LogIndex) -> Bool {
         // The entries that have gathered meanwhile would be a long step too.
         if replica.hasDeferredEntries, entry.index - start > settings.deferredEntriesPerStep { return true }
-        return replica.shard!.firstPepper(in: entry).map { !indexForErasures(by: $0, in: replica) } ?? false
+        return replica.shard.firstPepper(in: entry).map { !indexForErasures(by: $0, in: replica) } ?? false
     }
 
     /// Call it with each tick.
     func applyDeferredEntries() {
         erasureIndexing = ErasureIndexing()
-        for replica in activeReplicas where replica.hasDeferredEntries {
+        for replica in activeReplicas.shards where replica.hasDeferredEntries {
             applyCommitted(replica)
             followRole(replica)
         }

@@ -106,7 +106,7 @@ extension Engine {
     package func wipeReported(_ state: WipeState) { wipes.state = state }
 
     /// Answers with what the members have reported so far, and asks again those that are not clean.
-    func answerErasureProgress(_ index: LogIndex, _ pending: OpenRequest, _ replica: Replica) {
+    func answerErasureProgress(_ index: LogIndex, _ pending: OpenRequest, _ replica: ShardReplica) {
         var progress = ErasureProgress(clean: [], pending: [])
         let replicas = replica.raft.configuration.members
         let members = (directory?.members ?? []).filter { $0.status != .removed }.map(\.id)

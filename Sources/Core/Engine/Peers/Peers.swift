@@ -320,7 +320,7 @@ extension Engine {
         if case .snapshot(let offer) = message, !isStaged(offer, in: replica) { return }
         step(replica) { raft, outputs in raft.receive(message, from: peer, now: now, into: &outputs) }
         if case .append(let request) = message, request.term == replica.raft.term {
-            replica.leaderCommit = request.commit
+            replica.asShard?.leaderCommit = request.commit
         }
     }
 

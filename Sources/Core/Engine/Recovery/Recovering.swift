@@ -44,7 +44,8 @@ extension Engine {
     }
 
     private func directoryAtEndOfLog() throws(RequestFailure) -> DirectoryState {
-        guard let replica = directoryReplica, var machine = replica.directory else { throw .noOwner }
+        guard let replica = directoryReplica else { throw .noOwner }
+        var machine = replica.directory
         do throws(MalformedBytes) {
             for entry in replica.raft.entries(from: machine.applied.next, through: replica.raft.lastIndex) {
                 try machine.apply(entry)

@@ -157,8 +157,10 @@ extension Engine {
 
     func received(_ piece: CheckpointPiece, of group: GroupID, from peer: NodeID) {
         guard let replica = replica(group) else { return }
-        replica.leaderCommit = max(replica.leaderCommit ?? .zero, piece.index)
-        noteLag(of: replica)
+        if let replica = replica.asShard {
+            replica.leaderCommit = max(replica.leaderCommit ?? .zero, piece.index)
+            noteLag(of: replica)
+        }
         let digest = settings.broken.contains(.installUnverified) ? nil : piece.digest
         // The directory is a single row, which its state machine needs in memory.
         let actions = replica.receiver.receive(
@@ -237,19 +239,26 @@ extension Engine {
         disk.batch.installSnapshot(replica.group, at: point, state)
         disk.after.installations.append((replica.group, point.index, first))
         replica.checkpoints.abandon()
-        replica.migration = StateMigration()
         replica.retention = Retention()
         replica.journaledCommit = point.index
         notice("installs a checkpoint", group: replica.group)
-        if replica.directory != nil {
-            replica.directory = DirectoryMachine(checkpoint: state)
+        if let replica = replica.asShard {
+            restart(replica, from: state)
+        } else if let replica = replica.asDirectory {
+            guard let directory = DirectoryMachine(checkpoint: state) else {
+                return fail("the directory's checkpoint cannot be read")
+            }
+            replica.directory = directory
             directoryChanged()
-            return
         }
+    }
+
+    private func restart(_ replica: ShardReplica, from state: ShardCheckpoint) {
+        replica.migration = StateMigration()
         do throws(MalformedBytes) {
             let parsed = if let parsed = state.parsed { parsed } else { try ParsedShard(RestoredShard(state)) }
-            outputs.discardedShards.append(replica.shard!)
-            replica.shard = ShardMachine(runtime: replica.shard!.runtime, settings: settings.shard, parsed)
+            outputs.discardedShards.append(replica.shard)
+            replica.shard = ShardMachine(runtime: replica.shard.runtime, settings: settings.shard, parsed)
         } catch {
             fail("the checkpoint of group \(replica.group) cannot be read: \(error)")
         }

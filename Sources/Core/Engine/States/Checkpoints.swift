@@ -153,27 +153,29 @@ extension Engine {
         }
         guard !activeReplicas.contains(where: { $0.checkpoints.stage != .idle }) else { return }
         waiting.sort { ($0.checkpoints.dueSince ?? now) < ($1.checkpoints.dueSince ?? now) }
-        let preferred = hasPreferredCheckpoint ? nil : waiting.firstIndex { !$0.rebuilds.isEmpty }
+        let preferred = hasPreferredCheckpoint ? nil : waiting.firstIndex { $0.asShard?.rebuilds.isEmpty == false }
         if let preferred { waiting.insert(waiting.remove(at: preferred), at: 0) }
         hasPreferredCheckpoint = (preferred ?? 0) > 0
         for replica in waiting {
             replica.checkpoints.begin(isFinal: isStopping)
-            if replica.directory != nil { return checkpointDirectory(replica) }
-            if let point = beginCheckpoint(of: replica) { return advanceCheckpoint(replica, to: point) }
+            if let replica = replica.asDirectory { return checkpointDirectory(replica) }
+            if let replica = replica.asShard, let point = beginCheckpoint(of: replica) {
+                return advanceCheckpoint(replica, to: point)
+            }
         }
     }
 
     private func changes(in replica: Replica) -> Checkpoints.Changes? {
-        guard replica.isShard else { return nil }
+        guard let replica = replica.asShard else { return nil }
         let isAwaited =
             replica.migration.awaitsCheckpoint || replica.rebuilds.awaitsCheckpoint
-            || replica.shard!.rebuildAwaitsCheckpoint()
+            || replica.shard.rebuildAwaitsCheckpoint()
         let hasErasures =
-            replica.shard!.hasScrubs
-            && !replica.checkpoints.collectsErasures(count: replica.shard!.scrubCount, now: now)
+            replica.shard.hasScrubs
+            && !replica.checkpoints.collectsErasures(count: replica.shard.scrubCount, now: now)
         return Checkpoints.Changes(
-            entries: replica.shard!.dirtyEntries, entities: replica.shard!.dirtyEntities,
-            bytes: replica.shard!.dirtyBytes, hasErasures: hasErasures, isAwaited: isAwaited,
+            entries: replica.shard.dirtyEntries, entities: replica.shard.dirtyEntities,
+            bytes: replica.shard.dirtyBytes, hasErasures: hasErasures, isAwaited: isAwaited,
             isAbsent: replica.isAbsent)
     }
 
@@ -187,7 +189,7 @@ extension Engine {
     private var skipsFinalCheckpoints: Bool { isStopping && disk.isFull }
 
     /// Every replica writes a checkpoint at exactly this entry. One that cannot is left out of the comparison.
-    func checkpointForComparison(_ replica: Replica) {
+    func checkpointForComparison(_ replica: ShardReplica) {
         guard membership.isRestored, !isStopping, mayServe(replica) else { return }
         guard replica.checkpoints.stage == .idle, !replica.isInstalling, let point = beginCheckpoint(of: replica)
         else { return replica.checkpoints.missComparison() }
@@ -195,9 +197,9 @@ extension Engine {
         advanceCheckpoint(replica, to: point)
     }
 
-    private func beginCheckpoint(of replica: Replica) -> SnapshotPoint? {
+    private func beginCheckpoint(of replica: ShardReplica) -> SnapshotPoint? {
         guard let point = replica.raft.snapshotPoint(at: replica.applied) else { return nil }
-        guard replica.shard!.beginCheckpoint(floor: formatFloor) != nil else { return nil }
+        guard replica.shard.beginCheckpoint(floor: formatFloor) != nil else { return nil }
         replica.rebuilds.advance(from: .unwritten, to: .writing)
         return point
     }
@@ -206,30 +208,31 @@ extension Engine {
     public var isCheckpointing: Bool {
         replicas.contains {
             let needsFinal =
-                isStopping && !skipsFinalCheckpoints && $0.checkpoints.needsFinal && !$0.isAbsent
+                isStopping && !skipsFinalCheckpoints && $0.checkpoints.needsFinal && $0.asShard?.isAbsent != true
                 && mayWriteStates(of: $0)
             return !$0.isInstalling && ($0.checkpoints.stage != .idle || needsFinal)
         }
     }
 
     /// Loads missing states, and writes the checkpoint once it has all.
-    private func advanceCheckpoint(_ replica: Replica, to point: SnapshotPoint) {
+    private func advanceCheckpoint(_ replica: ShardReplica, to point: SnapshotPoint) {
         // Its loads are still being tried in forked copies.
         guard !crashGuard.isTryingLoads(of: replica.group) else { return }
-        let loads = replica.shard!.loadsForCheckpoint(limit: settings.checkpointLoadsMax)
+        let loads = replica.shard.loadsForCheckpoint(limit: settings.checkpointLoadsMax)
         if !loads.isEmpty {
             replica.checkpoints.load(for: point)
             outputs.loads.append(EngineOutputs.StateLoad(group: replica.group, requests: loads, isCheckpoint: true))
             return
         }
-        guard let state = replica.shard!.makeCheckpoint() else {
+        guard let state = replica.shard.makeCheckpoint() else {
             return fail("group \(replica.group) misses something for its checkpoint that it did not ask for")
         }
         write(state, at: point, of: replica)
     }
 
-    private func checkpointDirectory(_ replica: Replica) {
-        guard let machine = replica.directory, let point = replica.raft.snapshotPoint(at: machine.applied) else {
+    private func checkpointDirectory(_ replica: DirectoryReplica) {
+        let machine = replica.directory
+        guard let point = replica.raft.snapshotPoint(at: machine.applied) else {
             return
         }
         var state = ShardCheckpoint(
@@ -240,7 +243,7 @@ extension Engine {
                 entity: DirectoryMachine.entity,
                 stored: StoredState(revision: machine.applied.rawValue, state: machine.encoded()))
         ]
-        replica.directory!.checkpointed()
+        replica.directory.checkpointed()
         write(state, at: point, of: replica)
     }
 
@@ -273,7 +276,7 @@ extension Engine {
         }
     }
 
-    func checkpointLoaded(_ replica: Replica) {
+    func checkpointLoaded(_ replica: ShardReplica) {
         guard case .loading(let point) = replica.checkpoints.stage else { return }
         advanceCheckpoint(replica, to: point)
     }
@@ -284,9 +287,11 @@ extension Engine {
         // The next one may be due already.
         keepActive(replica)
         announceCheckpoint(of: replica)
-        replica.shard?.checkpointWritten(index)
-        replica.rebuilds.advance(from: .writing, to: .durable)
-        advanceRebuilds(of: replica)
+        if let replica = replica.asShard {
+            replica.shard.checkpointWritten(index)
+            replica.rebuilds.advance(from: .writing, to: .durable)
+            advanceRebuilds(of: replica)
+        }
         if replica.hasUnsavedChanges { replica.checkpoints.restartInterval(now: now) }
         // Do not wait for the next tick during a shutdown.
         if isStopping { beginCheckpoints() }

@@ -186,27 +186,26 @@ struct ComparisonQueue {
 extension Engine {
     func compareStates(among swept: ArraySlice<Replica>) {
         guard !isStopping, !disk.isImpaired else { return }
-        for replica in swept where !replica.comparison.isQueued && isComparisonDue(replica) {
+        for replica in swept.shards where !replica.comparison.isQueued && isComparisonDue(replica) {
             replica.comparison.isQueued = true
             comparisons.waiting.append(replica.group)
         }
-        if let last = comparisons.last.flatMap(replica) {
+        if let last = comparisons.last.flatMap(shardReplica) {
             if last.comparison.isUnderWay { return advanceComparison(of: last) }
             if last.comparison.hasUncheckedRebuilds, beginComparison(of: last) { return }
         }
         while let group = comparisons.waiting.popFirst() {
-            guard let replica = replica(group) else { continue }
+            guard let replica = shardReplica(group) else { continue }
             replica.comparison.isQueued = false
             if beginComparison(of: replica) { return }
         }
     }
 
-    private func isComparisonDue(_ replica: Replica) -> Bool {
-        replica.servingTerm != nil && replica.isShard
-            && replica.comparison.isDue(applied: replica.applied, now: now, settings)
+    private func isComparisonDue(_ replica: ShardReplica) -> Bool {
+        replica.servingTerm != nil && replica.comparison.isDue(applied: replica.applied, now: now, settings)
     }
 
-    private func beginComparison(of replica: Replica) -> Bool {
+    private func beginComparison(of replica: ShardReplica) -> Bool {
         guard isComparisonDue(replica), replica.rebuilds.isEmpty, mayServe(replica), !isFenced(replica),
             !comparable(replica).isEmpty, let index = propose(.comparisonPoint, in: replica)?.index
         else { return false }
@@ -216,7 +215,7 @@ extension Engine {
     }
 
     /// Finds out whether a quarantined entity can be released, ahead of the queue. Call it with every tick until then.
-    func compare(_ entity: [UInt8], in replica: Replica) {
+    func compare(_ entity: [UInt8], in replica: ShardReplica) {
         guard replica.comparison.target != entity else { return advanceComparison(of: replica) }
         guard !isStopping, !disk.isImpaired, mayServe(replica), !isFenced(replica),
             let index = propose(.comparisonPoint, in: replica)?.index
@@ -225,7 +224,7 @@ extension Engine {
     }
 
     /// For a tool that compares the replicas from outside.
-    func answerComparisonPoint(_ pending: OpenRequest, _ replica: Replica) {
+    func answerComparisonPoint(_ pending: OpenRequest, _ replica: ShardReplica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         guard !disk.isImpaired, let index = propose(.comparisonPoint, in: replica)?.index else {
             return reject(pending, .moving)
@@ -234,18 +233,18 @@ extension Engine {
     }
 
     /// The other members that run the same code.
-    private func comparable(_ replica: Replica) -> [NodeID] {
+    private func comparable(_ replica: ShardReplica) -> [NodeID] {
         replica.raft.configuration.voters.filter {
-            $0 != node && isFit($0) && version(of: replica.kind, on: $0) == replica.shard!.runtime.version
+            $0 != node && isFit($0) && version(of: replica.kind, on: $0) == replica.shard.runtime.version
                 && !hasOtherForm(replica, on: $0)
         }
     }
 
-    private func advanceComparison(of replica: Replica) {
+    private func advanceComparison(of replica: ShardReplica) {
         guard replica.servingTerm != nil, mayServe(replica) else { return replica.comparison.end(now: now) }
         let shard = Comparison.Shard(
             members: [node] + comparable(replica), voterCount: replica.raft.configuration.voters.count,
-            written: replica.checkpoints.written, quarantines: replica.shard!.quarantines,
+            written: replica.checkpoints.written, quarantines: replica.shard.quarantines,
             hasLearners: !replica.raft.configuration.learners.isEmpty)
         switch replica.comparison.advance(shard, now: now, settings, compared: &tally.statesCompared) {
         case nil: break
@@ -278,5 +277,5 @@ extension Engine {
     }
 
     /// The newest entry up to which this replica's states are known to equal the others'. For the simulator.
-    package func comparedThrough(_ group: GroupID) -> LogIndex? { replica(group)?.comparison.through }
+    package func comparedThrough(_ group: GroupID) -> LogIndex? { shardReplica(group)?.comparison.through }
 }

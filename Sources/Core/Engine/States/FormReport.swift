@@ -28,18 +28,18 @@ extension Engine {
     }
 
     /// Whether a node runs the serving version in another form.
-    func hasOtherForm(_ replica: Replica, on peer: NodeID) -> Bool {
-        guard let serving = replica.shard?.forms.newest, serving.version == replica.shard?.version,
+    func hasOtherForm(_ replica: ShardReplica, on peer: NodeID) -> Bool {
+        guard let serving = replica.shard.forms.newest, serving.version == replica.shard.version,
             let id = formID(of: replica.kind, on: peer)
         else { return false }
         return id != serving.id && version(of: replica.kind, on: peer) == serving.version
     }
 
-    func form(of replica: Replica, on peer: NodeID) -> FormReport? {
+    func form(of replica: ShardReplica, on peer: NodeID) -> FormReport? {
         guard peer == node else { return peers[peer]?.forms.first { $0.kind == replica.kind } }
-        guard let own = replica.shard?.runtime.form else { return nil }
+        guard let own = replica.shard.runtime.form else { return nil }
         var report = FormReport(kind: replica.kind, id: own.id)
-        guard hasOtherForm(replica, on: node), let serving = replica.shard?.forms.newest else { return report }
+        guard hasOtherForm(replica, on: node), let serving = replica.shard.forms.newest else { return report }
         report.difference = own.difference(from: serving)
         let remedy = "start the previous program again, or raise the kind's `version` and convert"
         // Nodes of release 0.3 would quarantine the states that they cannot rebuild.
@@ -56,7 +56,7 @@ extension Engine {
 
     var ownForms: [FormReport] {
         var reports = runtimes.compactMapValues { kind in kind.form.map { FormReport(kind: kind.name, id: $0.id) } }
-        for replica in replicas where hasOtherForm(replica, on: node) && reports[replica.kind]?.obstacle == nil {
+        for replica in replicas.shards where hasOtherForm(replica, on: node) && reports[replica.kind]?.obstacle == nil {
             reports[replica.kind] = form(of: replica, on: node)
         }
         return reports.values.sorted { $0.kind < $1.kind }

@@ -29,31 +29,31 @@ extension Engine {
     func divideMemory() {
         guard now >= memoryBudget.nextDivision else { return }
         memoryBudget.nextDivision = now + .seconds(1)
-        let shards = replicas.filter { $0.isShard }
+        let shards = Array(replicas.shards)
         limitTimers(of: shards)
         // One shard at a time, as it takes a pass over the slots.
-        _ = shards.contains { $0.shard!.freeSpareSlots() }
-        let used = shards.map { $0.shard!.entityMemoryBytes }
+        _ = shards.contains { $0.shard.freeSpareSlots() }
+        let used = shards.map { $0.shard.entityMemoryBytes }
         guard used != memoryBudget.used else { return }
         memoryBudget.used = used
         let total = settings.entityMemoryBytes ?? EngineSettings.defaultEntityMemoryBytes(of: .max)
         var evictions = MemoryBudget.evictionsPerTick
         for (replica, limit) in zip(shards, MemoryBudget.limits(used: used, total: total)) {
-            evictions -= replica.shard!.limitEntityMemory(to: limit, evicting: evictions)
+            evictions -= replica.shard.limitEntityMemory(to: limit, evicting: evictions)
         }
         if evictions == 0 { memoryBudget.nextDivision = now }
     }
 
     /// Each shard may use all the room that is left, so the node can exceed its limit by one second's new timers.
-    private func limitTimers(of shards: [Replica]) {
+    private func limitTimers(of shards: [ShardReplica]) {
         // An eighth is the default budget for entities.
-        let room = shards.reduce(settings.machineMemoryBytes / 8 * 7) { $0 - $1.shard!.chargedTimerBytes }
-        for replica in shards { replica.shard!.limitTimers(toAnother: room) }
+        let room = shards.reduce(settings.machineMemoryBytes / 8 * 7) { $0 - $1.shard.chargedTimerBytes }
+        for replica in shards { replica.shard.limitTimers(toAnother: room) }
     }
 
     /// The estimated bytes of all replicas, by what they are used for.
     var memoryInUse: [String: Int] {
-        let shards = replicas.compactMap { $0.shard?.memory() }
+        let shards = replicas.shards.map { $0.shard.memory() }
         return [
             "entities": shards.reduce(0) { $0 + $1.entities }, "timers": shards.reduce(0) { $0 + $1.timers },
             "keys": shards.reduce(0) { $0 + $1.keys }, "erasures": shards.reduce(0) { $0 + $1.erasures },

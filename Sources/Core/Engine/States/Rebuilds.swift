@@ -110,13 +110,13 @@ struct Rebuilds {
 /// Rebuilds states from their events, on this replica alone.
 extension Engine {
     func rebuild(_ entities: [[UInt8]], _ pending: OpenRequest, _ replica: Replica) {
-        guard replica.isShard, !entities.isEmpty, entities.count <= Rebuilds.entitiesMax else {
+        guard let replica = replica.asShard, !entities.isEmpty, entities.count <= Rebuilds.entitiesMax else {
             return reject(pending, .malformed("1 to \(Rebuilds.entitiesMax) entities of a shard are rebuilt at once"))
         }
         // States made by other code would be wrong.
         guard mayServe(replica) else { return reject(pending, unserved(replica)) }
         if !replica.rebuilds.resume(pending, entities) {
-            for entity in entities { replica.shard!.rebuild(entity) }
+            for entity in entities { replica.shard.rebuild(entity) }
             // It would judge the states before this rebuild.
             if replica.comparison.target != nil { replica.comparison.end(now: now) }
             replica.rebuilds.add(pending, entities, replacements: replica.checkpoints.replacements)
@@ -128,26 +128,26 @@ extension Engine {
     /// Few at a time, so that other requests are not delayed.
     private static let rebuildsAtOnce = 16
 
-    func advanceRebuilds(of replica: Replica) {
+    func advanceRebuilds(of replica: ShardReplica) {
         if !replica.rebuilds.isEmpty { answerRebuilds(of: replica) }
-        guard replica.shard?.hasRebuilds ?? false, !replica.isInstalling else { return }
+        guard replica.shard.hasRebuilds, !replica.isInstalling else { return }
         let underWay = replica.callers.parked.keys.count { $0.isRebuild }
-        for load in replica.shard!.loadsForRebuilds(limit: Self.rebuildsAtOnce - underWay) { want(load, replica) }
+        for load in replica.shard.loadsForRebuilds(limit: Self.rebuildsAtOnce - underWay) { want(load, replica) }
     }
 
-    private func answerRebuilds(of replica: Replica) {
+    private func answerRebuilds(of replica: ShardReplica) {
         let replacements = replica.checkpoints.replacements
         for caller in replica.rebuilds.takeCallers(where: { $0.replacements != replacements }) {
             if let origin = caller.origin { respond(to: origin, .failed(.rebuildReplaced)) }
         }
         // An erasure ends the rebuild of its entity.
-        for entity in replica.rebuilds.callers.flatMap(\.waiting) where !replica.shard!.isRebuilding(entity) {
+        for entity in replica.rebuilds.callers.flatMap(\.waiting) where !replica.shard.isRebuilding(entity) {
             replica.rebuilds.finish(entity, nil)
         }
         if !replica.hasUnsavedChanges {
             replica.rebuilds.advance(from: .unwritten, to: replica.checkpoints.stage == .idle ? .durable : .writing)
         }
-        let quarantined = replica.servingTerm == nil ? [] : replica.shard?.quarantines ?? []
+        let quarantined = replica.servingTerm == nil ? [] : replica.shard.quarantines
         func inDoubt(_ caller: Rebuilds.Caller) -> [UInt8]? {
             caller.entities.first { quarantined.contains($0) && !caller.unequal.contains($0) }
         }
@@ -160,26 +160,26 @@ extension Engine {
         }
     }
 
-    func expireRebuilds(of replica: Replica, arrivedBefore oldest: Instant) {
+    func expireRebuilds(of replica: ShardReplica, arrivedBefore oldest: Instant) {
         for (origin, report) in replica.rebuilds.expire(before: oldest, now: now) {
             respond(to: origin, report.map { .json($0) } ?? .failed(.rebuildUnfinished))
         }
     }
 
     /// An entity's events have been read, if they all exist.
-    func rebuildLoaded(_ load: LoadRequest, _ result: LoadResult, _ replica: Replica) {
+    func rebuildLoaded(_ load: LoadRequest, _ result: LoadResult, _ replica: ShardReplica) {
         let entity = load.entity
         // The next tick asks for further events.
         keepActive(replica)
-        guard !replica.shard!.isRebuilding(entity) else {
+        guard !replica.shard.isRebuilding(entity) else {
             // Too late: the journal has newer events.
-            if replica.rebuilds.isAwaited(entity) { replica.shard!.rebuild(entity) }
+            if replica.rebuilds.isAwaited(entity) { replica.shard.rebuild(entity) }
             return
         }
         if result.state?.state.isEmpty ?? true { quarantine.remove(entity, of: replica.group) }
         if replica.rebuilds.isAwaited(entity), !unorderedKinds.contains(replica.kind) {
             crashGuard.willLoad(entity, of: replica.kind)
-            if replica.shard!.isWrittenInVaryingOrder(entity) { unorderedKinds.insert(replica.kind) }
+            if replica.shard.isWrittenInVaryingOrder(entity) { unorderedKinds.insert(replica.kind) }
             crashGuard.didRun()
         }
         replica.rebuilds.finish(entity, result.state)
@@ -218,7 +218,7 @@ struct Quarantine {
 
 extension Engine {
     /// Logged once for each entity, so that the operator learns of it as well as the caller.
-    func noteQuarantine(of entity: [UInt8], _ reason: String, _ replica: Replica) {
+    func noteQuarantine(of entity: [UInt8], _ reason: String, _ replica: ShardReplica) {
         guard quarantine.insert(entity, of: replica.group, because: reason) else { return }
         notice("an entity is in quarantine", group: replica.group, detail: reason)
     }

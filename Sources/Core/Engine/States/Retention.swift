@@ -154,7 +154,7 @@ extension Engine {
 
     /// How many shards have records here that are not known to be in the archive.
     package var unarchivedShards: Int {
-        replicas.count { $0.isShard && (lastArchived(of: $0) ?? $0.lastRecord) < $0.lastRecord }
+        replicas.shards.count { (lastArchived(of: $0) ?? $0.lastRecord) < $0.lastRecord }
     }
 
     /// Reports how far the archive goes.

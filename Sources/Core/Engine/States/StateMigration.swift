@@ -92,53 +92,54 @@ extension Engine {
     func migrateStates() {
         guard !isStopping, !disk.isImpaired else { return }
         migrationBudget.refill(hasCallers: admission.count > 0)
-        let waiting = activeReplicas.filter(isMigrationDue)
+        let waiting = activeReplicas.shards.filter(isMigrationDue)
         for replica in waiting { keepActive(replica) }
-        guard let replica = activeReplicas.first(where: \.migration.isUnderWay) ?? waiting.first else { return }
+        guard let replica = activeReplicas.shards.first(where: \.migration.isUnderWay) ?? waiting.first else { return }
         guard isMigrationDue(replica) else { return replica.migration.abandon() }
         replica.migration.resume { entity in replica.callers.parked.keys.contains { $0.entity == entity } }
         advanceMigration(of: replica)
     }
 
     /// Whether the shard's checkpoint may have states made by other code. A kind that has never changed has none.
-    private func mayHaveOtherStates(_ replica: Replica) -> Bool {
+    private func mayHaveOtherStates(_ replica: ShardReplica) -> Bool {
         // Runs for every shard at every tick: read properties, do not copy the machine.
-        guard let version = replica.shard?.runtime.version else { return false }
-        return (version > 1 || replica.shard!.forms.isMixed) && replica.migration.codeID != replica.shard!.codeID
+        (replica.shard.runtime.version > 1 || replica.shard.forms.isMixed)
+            && replica.migration.codeID != replica.shard.codeID
     }
 
-    private func isMigrationDue(_ replica: Replica) -> Bool {
+    private func isMigrationDue(_ replica: ShardReplica) -> Bool {
         mayHaveOtherStates(replica) && !replica.isInstalling && mayServe(replica)
     }
 
-    private func advanceMigration(of replica: Replica) {
+    private func advanceMigration(of replica: ShardReplica) {
         guard replica.migration.mayAdvance else { return }
-        while !migrationBudget.isSpent, replica.shard!.dirtyEntities < settings.checkpointEntities,
+        while !migrationBudget.isSpent, replica.shard.dirtyEntities < settings.checkpointEntities,
             let entity = replica.migration.nextEntity()
         {
             load(entity, toMigrateIn: replica)
         }
         if let after = replica.migration.nextPage() {
             read(.states(at: .zero, after: after), of: replica, for: Origin(caller: .migration(replica.group)))
-        } else if replica.migration.awaitsCheckpoint, !replica.shard!.hasUnwrittenMigrations {
-            replica.migration.finish(codeID: replica.shard!.codeID)
+        } else if replica.migration.awaitsCheckpoint, !replica.shard.hasUnwrittenMigrations {
+            replica.migration.finish(codeID: replica.shard.codeID)
         }
     }
 
-    private func load(_ entity: [UInt8], toMigrateIn replica: Replica) {
-        guard let load = replica.shard!.migrate(entity) else { return noteUnsavedChanges(of: replica) }
+    private func load(_ entity: [UInt8], toMigrateIn replica: ShardReplica) {
+        guard let load = replica.shard.migrate(entity) else { return noteUnsavedChanges(of: replica) }
         replica.migration.beginLoad(of: entity)
         want(load, replica)
     }
 
     /// The journal has listed the stored states.
     func migrationListed(_ group: GroupID, _ response: Response) {
-        guard let replica = replica(group), let codeID = replica.shard?.codeID else { return }
+        guard let replica = shardReplica(group) else { return }
+        let codeID = replica.shard.codeID
         if replica.migration.listed(StateDigests(response), codeID: codeID) { advanceMigration(of: replica) }
     }
 
     /// Something of an entity has been loaded: either its state is there now, or its events are needed next.
-    func migrationLoaded(_ entity: [UInt8], _ result: LoadResult, _ replica: Replica) {
+    func migrationLoaded(_ entity: [UInt8], _ result: LoadResult, _ replica: ShardReplica) {
         migrationBudget.spend(result.state?.unappliedCount ?? 0)
         guard replica.migration.endLoad(of: entity) else { return }
         load(entity, toMigrateIn: replica)
@@ -147,6 +148,7 @@ extension Engine {
 
     /// Whether the serving code made all states in the shard's checkpoint, so that their events may be trimmed.
     func isMigrated(_ replica: Replica) -> Bool {
-        !replica.isShard || (mayServe(replica) && !mayHaveOtherStates(replica))
+        guard let replica = replica.asShard else { return true }
+        return mayServe(replica) && !mayHaveOtherStates(replica)
     }
 }

@@ -24,21 +24,22 @@ struct VersionActivation {
 extension Engine {
     /// Whether this node's program may decide and answer there.
     func mayServe(_ replica: Replica) -> Bool {
+        guard let replica = replica.asShard else { return true }
         // Runs with every command: read properties, do not copy the machine.
-        let isOwn = replica.shard?.runsServingCode ?? true
+        let isOwn = replica.shard.runsServingCode
         if isOwn, replica.activation.last == nil { return true }
         if replica.isAbsent { return false }
-        guard replica.isShard, !settings.broken.contains(.serveAnyVersion) else { return true }
-        return isOwn && version(activatedIn: replica) == replica.shard!.version
+        guard !settings.broken.contains(.serveAnyVersion) else { return true }
+        return isOwn && version(activatedIn: replica) == replica.shard.version
     }
 
     /// The version that serves the shard, or will once an entry that this leader appended is committed: no decision of
     /// other code may follow that entry.
-    func version(activatedIn replica: Replica) -> UInt32 {
+    func version(activatedIn replica: ShardReplica) -> UInt32 {
         guard let activated = replica.activation.last, activated.term == replica.raft.term,
             !settings.broken.contains(.decideBehindActivation)
-        else { return replica.shard!.version }
-        return max(activated.version, replica.shard!.version)
+        else { return replica.shard.version }
+        return max(activated.version, replica.shard.version)
     }
 
     /// The version of the kind's code on a node, as far as this one knows; nil if the node does not run the kind.
@@ -49,18 +50,18 @@ extension Engine {
     }
 
     /// Whether a majority of the shard's voters run this version or a newer one.
-    private func isRunByMajority(_ version: UInt32, _ replica: Replica) -> Bool {
+    private func isRunByMajority(_ version: UInt32, _ replica: ShardReplica) -> Bool {
         isMajority(of: replica) { self.version(of: replica.kind, on: $0).map { $0 >= version } ?? false }
     }
 
-    private func isMajority(of replica: Replica, where counts: (NodeID) -> Bool) -> Bool {
+    private func isMajority(of replica: ShardReplica, where counts: (NodeID) -> Bool) -> Bool {
         let voters = replica.raft.configuration.voters
         return 2 * voters.count { ($0 == node || peers[$0]?.isConnected ?? false) && counts($0) } > voters.count
     }
 
     /// Whether a node may lead the shard: its code is the serving version, or the next one.
     func mayServe(_ replica: Replica, on peer: NodeID) -> Bool {
-        guard replica.isShard else { return true }
+        guard let replica = replica.asShard else { return true }
         guard runs(replica.kind, on: peer) else { return false }
         guard !settings.broken.contains(.serveAnyVersion) else { return true }
         let served = version(activatedIn: replica)
@@ -69,9 +70,9 @@ extension Engine {
     }
 
     /// Whether a node's code does not serve the shard yet, and may be activated.
-    private func runsNextCode(_ replica: Replica, on peer: NodeID) -> Bool {
+    private func runsNextCode(_ replica: ShardReplica, on peer: NodeID) -> Bool {
         guard let version = version(of: replica.kind, on: peer) else { return false }
-        if version > replica.shard!.version { return isRunByMajority(version, replica) }
+        if version > replica.shard.version { return isRunByMajority(version, replica) }
         guard hasOtherForm(replica, on: peer), let form = form(of: replica, on: peer), form.obstacle == nil else {
             return false
         }
@@ -80,14 +81,14 @@ extension Engine {
 
     /// Activates this program's code, or hands the shard to a node that may serve it. Called from time to time while
     /// this node leads.
-    func settleVersion(of replica: Replica) {
+    func settleVersion(of replica: ShardReplica) {
         replica.activation.isDue = false
-        guard replica.servingTerm != nil, !isStopping, replica.isShard else { return }
+        guard replica.servingTerm != nil, !isStopping else { return }
         // Read as in `mayServe`.
-        let own = replica.shard!.runtime.version
+        let own = replica.shard.runtime.version
         if replica.isAbsent { return handOver(replica, isForVersion: true) }
         if mayServe(replica) {
-            if recordsForm(replica), replica.shard!.forms.newest?.version != own { activate(replica) }
+            if recordsForm(replica), replica.shard.forms.newest?.version != own { activate(replica) }
             settleKeys(of: replica)
             beginWork(of: replica)
         } else if runsNextCode(replica, on: node), own >= version(activatedIn: replica) {
@@ -101,11 +102,11 @@ extension Engine {
         if isBehind || !mayServe(replica) { handOver(replica, isForVersion: true) }
     }
 
-    private func activate(_ replica: Replica) {
+    private func activate(_ replica: ShardReplica) {
         replica.activation.isDue = true
         guard !disk.isImpaired, !isFenced(replica) else { return }
-        let (own, term) = (replica.shard!.runtime.version, replica.raft.term)
-        if own > replica.shard!.version {
+        let (own, term) = (replica.shard.runtime.version, replica.raft.term)
+        if own > replica.shard.version {
             if replica.activation.last?.term != term { _ = append(own, to: replica) }
         } else if replica.activation.formTerm != term,
             propose(.form, in: replica) != nil
@@ -118,13 +119,13 @@ extension Engine {
         }
     }
 
-    private func recordsForm(_ replica: Replica) -> Bool {
-        replica.shard!.runtime.form != nil && formatFloor >= FormatVersion.forms
+    private func recordsForm(_ replica: ShardReplica) -> Bool {
+        replica.shard.runtime.form != nil && formatFloor >= FormatVersion.forms
     }
 
     /// Appends the entry that activates a version; nil if that is not possible now.
-    private func append(_ version: UInt32, to replica: Replica) -> LogIndex? {
-        let isOwnForm = version == replica.shard!.runtime.version && recordsForm(replica)
+    private func append(_ version: UInt32, to replica: ShardReplica) -> LogIndex? {
+        let isOwnForm = version == replica.shard.runtime.version && recordsForm(replica)
         guard let (index, term) = propose(isOwnForm ? .form : .activation(version: version), in: replica) else {
             return nil
         }
@@ -135,7 +136,7 @@ extension Engine {
 
     /// An operator need not wait until most nodes run a version. If this node runs another one, it stops deciding and
     /// hands the shard over.
-    func activate(_ version: UInt32, isDryRun: Bool, _ pending: OpenRequest, _ replica: Replica) {
+    func activate(_ version: UInt32, isDryRun: Bool, _ pending: OpenRequest, _ replica: ShardReplica) {
         guard !isFenced(replica) else { return enqueue(pending, in: replica) }
         let shard = replica.name
         let served = self.version(activatedIn: replica)
@@ -162,7 +163,7 @@ extension Engine {
     }
 
     /// A request for a shard that this program's code does not serve. It waits for a node that does, if there is one.
-    func refuseVersion(_ pending: OpenRequest, _ replica: Replica) {
+    func refuseVersion(_ pending: OpenRequest, _ replica: ShardReplica) {
         if pending.work != nil { return reject(pending, .moving) }
         let isTemporary =
             runsNextCode(replica, on: node)
@@ -172,8 +173,8 @@ extension Engine {
     }
 
     /// Why this program does not serve the shard.
-    func unserved(_ replica: Replica) -> RequestFailure {
-        let shard = replica.shard!
+    func unserved(_ replica: ShardReplica) -> RequestFailure {
+        let shard = replica.shard
         if let problem = form(of: replica, on: node)?.problem { return .otherForm(replica.name, on: node, problem) }
         return shard.runtime.isAbsent
             ? .noRunner(of: replica.kind, advice: settings.optionalKinds[replica.kind])
@@ -201,7 +202,7 @@ extension Engine {
     func repeatKinds() {
         guard
             runtimes.contains(where: { $0.value.version > 1 || $0.value.form != nil })
-                || replicas.contains(where: \.isAbsent)
+                || replicas.shards.contains(where: \.isAbsent)
         else { return }
         broadcast(.kinds(ownKinds))
     }
