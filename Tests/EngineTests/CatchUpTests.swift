@@ -113,7 +113,7 @@ private final class LoadedCluster {
         try loaded.run(seconds: 5)
         if keepsLog {
             #expect(loaded.installations == 1 && loaded.lag(of: follower) < 3)
-            #expect(loaded.logLength < 10 && loaded.leader.replica(loaded.group)?.keptLog.isEmpty == true)
+            #expect(loaded.logLength < 10 && loaded.leader.replica(loaded.group)?.copies.hasClaims == false)
         } else {
             #expect(loaded.installations >= 1 && loaded.lag(of: follower) > 50)
         }

@@ -44,7 +44,7 @@ public final class Engine {
     var coordinator = Coordinator()
     var archiveWatch = ArchiveWatch()
     var copyBudget = CopyBudget()
-    var checkpointQueue = CheckpointQueue()
+    var copyQueue = CopyQueue()
     var commitPace: CommitPace
     var reporter: Reporter
     var addressBook: AddressBook

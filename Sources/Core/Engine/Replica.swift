@@ -34,13 +34,11 @@ class Replica {
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    final var sender = CheckpointSender()
+    final var copies = OutgoingCopies()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     final var receiver = CheckpointReceiver()
-    final var keptLog = KeptLog()
-    final var catchUps = CatchUpWatch()
     final var retention = Retention()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
@@ -182,7 +180,7 @@ extension Replica {
 
     /// Whether one of its parts has work in progress that needs every tick.
     var hasBusyParts: Bool {
-        if checkpoints.stage != .idle || sender.isSending || receiver.bufferedBytes > 0 { return true }
+        if checkpoints.stage != .idle || copies.isSending || receiver.bufferedBytes > 0 { return true }
         guard let replica = asShard else { return false }
         return replica.fence != nil || replica.migration.isUnderWay || !replica.rebuilds.isEmpty
             || replica.shard.hasRebuilds || replica.shard.hasScrubs

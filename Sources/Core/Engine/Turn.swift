@@ -1,6 +1,6 @@
 internal import DequeModule
 internal import HoldfastEntities
-public import HoldfastPrimitives
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastRaft
 internal import HoldfastShards
@@ -144,15 +144,6 @@ extension Engine {
         for item in waiting.retained { retainedStored(item.group, digest: item.digest) }
         for item in waiting.trims { replica(item.group)?.raft.trimmed(before: item.index) }
         for item in waiting.answers { respond(to: item.origin, item.response) }
-    }
-
-    /// Entries from the journal for a follower that is far behind; empty if they could not be read.
-    public func entriesLoaded(_ group: GroupID, for peer: NodeID, _ entries: [Entry], previousTerm: Term) {
-        guard let replica = replica(group) else { return }
-        if replica.isCopied(to: peer) { copyBudget.spend(entries.reduce(0) { $0 + $1.payload.count }) }
-        step(replica) { raft, outputs in
-            raft.entriesLoaded(entries, previousTerm: previousTerm, for: peer, now: now, into: &outputs)
-        }
     }
 
     /// Ends the turn: lets the groups send what they have, closes the batch and the frames, and hands everything out.

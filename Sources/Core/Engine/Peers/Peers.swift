@@ -48,6 +48,17 @@ struct Peers {
 
     /// Whether the node is connected and not silent.
     func isInReach(_ peer: NodeID) -> Bool { self[peer].map { $0.isConnected && !$0.isSuspected } ?? false }
+
+    /// Whether the node may lead a group: it is in reach, and its disk works.
+    func isFit(_ peer: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
+        isInReach(peer) && !self[peer]!.isImpaired(now: now, interval: settings.impairmentInterval)
+    }
+
+    /// When the node's last message arrived.
+    func lastHeard(from peer: NodeID) -> Instant? { self[peer]?.lastHeard }
+
+    /// The version of the wire protocol that the node speaks; the oldest until a stream is up.
+    func wireVersion(of peer: NodeID) -> UInt16 { self[peer]?.version ?? UInt16(FormatVersion.oldest) }
 }
 
 /// Another node: when its last message arrived, what it has reported about itself, and what waits to be sent to it.
@@ -284,10 +295,7 @@ extension Engine {
         if clock.isExchangeDue(now: now, interval: settings.clockInterval) { broadcast(.clock(wall)) }
     }
 
-    /// Whether a peer may lead a group: it is reachable, and its disk works.
-    func isFit(_ peer: NodeID) -> Bool {
-        peers.isInReach(peer) && !peers[peer]!.isImpaired(now: now, interval: settings.impairmentInterval)
-    }
+    func isFit(_ peer: NodeID) -> Bool { peers.isFit(peer, now: now, settings) }
 
     private func hear(_ peer: NodeID) {
         guard peers.add(peer).heard(now: now) else { return }
@@ -339,10 +347,10 @@ extension Engine {
         case .order(let order): obey(order)
         case .checkpointPiece(let group, let piece): received(piece, of: group, from: peer)
         case .checkpointProgress(let group, let index, let bytes):
-            checkpointProgressed(group, at: peer, index: index, bytes: bytes)
+            received(.bytes(bytes), of: index, in: group, from: peer)
         case .retainedPage(let group, let page): received(page, of: group, from: peer)
         case .retainedProgress(let group, let index, let through):
-            retainedProgressed(group, at: peer, index: index, through: through)
+            received(.retained(through: through), of: index, in: group, from: peer)
         case .checkpointWritten(let group, let index): replica(group)?.checkpoints.note(index, writtenOn: peer)
         case .crashNotice(let crashNotice): crashGuard.heard(crashNotice, from: peer, now: now)
         case .control: if let control = message.controlMessage { handle(control, from: peer) }

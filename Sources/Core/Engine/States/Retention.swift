@@ -38,14 +38,22 @@ struct Retention {
         case through(LogIndex)
     }
 
+    /// How far the log is trimmed, and how far it would be if no follower needed entries. Both name the first entry to keep.
+    struct Bounds {
+        var trimming: LogIndex
+        var wanted: LogIndex
+    }
+
     /// Entries before this one are trimmed, or about to be.
     private(set) var trimming: LogIndex = .zero
     /// What `trimming` would be if no follower needed entries.
-    private(set) var firstWanted: LogIndex = .zero
+    private var firstWanted: LogIndex = .zero
     /// A consumer is so far behind that entries are trimmed before it has read them.
     private(set) var isLeavingConsumers = false
     /// The last committed entry of this log that was reported to be in an archive.
     fileprivate var archived: (archive: UniqueID, through: LogIndex)?
+
+    var bounds: Bounds { Bounds(trimming: trimming, wanted: firstWanted) }
 
     /// - Returns: the first entry to keep; nil if there is nothing new to trim.
     mutating func trim(_ log: Log, _ settings: EngineSettings) -> LogIndex? {
@@ -111,7 +119,7 @@ extension Engine {
     }
 
     private func trim(_ replica: Replica) {
-        let isKept = !settings.broken.contains(.trimDuringCatchUp) || replica.sender.isSending
+        let isKept = !settings.broken.contains(.trimDuringCatchUp) || replica.copies.isSending
         let log = Retention.Log(
             kind: replica.kind, first: replica.raft.firstAvailable, applied: replica.raft.applied,
             checkpoint: replica.checkpoints.written,
@@ -119,7 +127,7 @@ extension Engine {
                 replica.checkpoints.written(on: $0, seenFrom: node)
             },
             consumed: consumers.consumed(of: replica), archived: lastArchived(of: replica),
-            needed: isKept ? replica.keptLog.first : nil)
+            needed: isKept ? replica.copies.firstClaimed : nil)
         let wasLeavingConsumers = replica.retention.isLeavingConsumers
         if let kept = replica.retention.trim(log, settings) {
             disk.batch.trim(replica.group, before: kept)

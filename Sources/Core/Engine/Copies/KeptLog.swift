@@ -1,5 +1,4 @@
 internal import DequeModule
-internal import HoldfastDirectory
 internal import HoldfastPrimitives
 internal import HoldfastRaft
 
@@ -7,8 +6,9 @@ internal import HoldfastRaft
 /// (hazard endless-copy).
 ///
 /// A follower needs every entry after the checkpoint. If those were trimmed during the copy, it would need another
-/// copy, and under steady load one after each. So it has a claim from the moment that the checkpoint is read until it
-/// has caught up. Claims are only in the leader's memory: the next leader sends one more copy if it lacks the entries.
+/// copy, and under steady load one after each. So it has a *claim* on the log from the time that the checkpoint is read
+/// until it has caught up. Claims are only in the leader's memory: the next leader sends one more copy if it lacks the
+/// entries.
 ///
 /// A claim only delays trimming. An erasure overwrites the kept entries like any others.
 struct KeptLog {
@@ -53,6 +53,7 @@ struct KeptLog {
     mutating func follow(_ peer: PeerProgress, isCopying: Bool, in raft: RaftGroup, bytesMax: Int) -> Verdict {
         guard var claim = claims.removeValue(forKey: peer.node) else { return .ended }
         defer { claims[peer.node] = claim }
+        assert(!claim.marks.isEmpty, "the size of a claim is measured from its first mark")
         if let offered = claim.offered {
             // The leader has the remaining entries in memory.
             if peer.matching >= max(offered, raft.windowBase) { return .ended }
@@ -65,48 +66,5 @@ struct KeptLog {
         }
         while claim.marks.count > 1, claim.marks[1].index <= peer.matching { claim.marks.removeFirst() }
         return raft.appendedBytes - claim.marks[0].bytes - claim.copyBytes > bytesMax ? .overLimit : .needed
-    }
-}
-
-extension Engine {
-    /// The claim leaves out what only other claims have kept. Otherwise two followers that start over in turns would
-    /// keep the log from ever being trimmed.
-    func keepLog(of replica: Replica, for peer: NodeID) {
-        let first = max(replica.raft.firstAvailable, replica.retention.trimming, replica.retention.firstWanted)
-        replica.keptLog.claim(from: first, for: peer, in: replica.raft)
-    }
-
-    /// Ends the claims that are no longer needed, or that cost too much.
-    func reviewKeptLog(of replica: Replica) {
-        let progress = replica.raft.progress
-        for peer in replica.keptLog.followers {
-            // A follower may fall silent for a moment while it installs the checkpoint.
-            guard let follower = progress.first(where: { $0.node == peer }), let heard = peers[peer]?.lastHeard,
-                now - heard < settings.plan.downAfter
-            else {
-                releaseLog(of: replica, from: peer)
-                continue
-            }
-            let verdict = replica.keptLog.follow(
-                follower,
-                isCopying: replica.sender.isSending(to: peer) || checkpointQueue.isReading(replica, for: peer),
-                in: replica.raft, bytesMax: settings.keptLogBytesMax)
-            let delaysTrimming = replica.keptLog.first(for: peer).map { $0 < replica.retention.firstWanted } ?? false
-            if verdict == .ended {
-                replica.keptLog.release(peer)
-            } else if delaysTrimming, verdict == .overLimit || disk.isFull {
-                let failure: CatchUpWatch.Failure = disk.isFull ? .diskFull : .logLimit
-                notice(
-                    "no longer keeps its log for a replica that is catching up", group: replica.group, node: peer,
-                    detail: failure.reason(leader: node))
-                replica.catchUps.note(failure, of: peer)
-                releaseLog(of: replica, from: peer)
-            }
-        }
-    }
-
-    private func releaseLog(of replica: Replica, from peer: NodeID) {
-        replica.keptLog.release(peer)
-        abandonTransfer(of: replica, to: peer)
     }
 }

@@ -18,10 +18,18 @@ package struct PieceLoad: Sendable {
     package func read() -> [UInt8]? { source.read(from: range.lowerBound, limit: range.count) }
 }
 
-/// Decides which pieces of a checkpoint a leader sends to followers whose next entry is trimmed (hazard snapshot).
+/// Decides what a leader sends next in each transfer of a checkpoint (hazard snapshot).
 ///
-/// The entries that the leader has kept before the checkpoint follow it, a page at a time. They are read after the
-/// checkpoint, so entities that it has erased are blank in them.
+/// A *transfer* goes to one follower, and has two phases. First the encoded checkpoint travels in chunks, called
+/// *pieces*. Then come the *retained* entries, which the leader has kept before the checkpoint for feeds and histories,
+/// one *page* at a time. They are read after the checkpoint, so entities that it has erased are blank in them.
+///
+/// These invariants bound the memory that a transfer needs on both nodes:
+///
+/// - no piece is read while `checkpointWindowBytes` are unacknowledged (`nextPieces`);
+/// - at most one read of pieces is in progress, which also keeps them in order (`nextPieces`);
+/// - a page is read only when all pieces and the previous page are acknowledged (`nextLoad`);
+/// - a transfer is complete only when the follower has acknowledged everything (`advance`).
 struct CheckpointSender {
     private struct Transfer {
         var point: SnapshotPoint
@@ -78,6 +86,7 @@ struct CheckpointSender {
             if transfer.sent == transfer.acknowledged { transfers[peer]!.lastProgress = now }
             return nil
         }
+        assert(transfer.acknowledged <= transfer.sent, "acknowledged bytes would be sent again")
         var end = transfer.sent
         // The limit on copies is checked only between loads, so one load stops at what `CopyBudget` can save up.
         let burst = max(settings.copyBytesPerSecondMax / 10, 1)
@@ -159,6 +168,7 @@ struct CheckpointSender {
         guard transfer.acknowledged == transfer.bytes.count, transfer.next > transfer.point.index else {
             return .windowMoved
         }
+        assert(!transfer.hasPage, "the follower has not stored the last page")
         transfers[peer] = nil
         return .complete(transfer.point)
     }

@@ -1,9 +1,10 @@
 internal import HoldfastPrimitives
-internal import HoldfastProtocol
-internal import HoldfastRaft
 
 /// Decides which followers of a leader cannot catch up: those that receive no more than the shard writes, and those
 /// whose copies keep failing.
+///
+/// It compares what was written with what was received in *periods* of ten seconds. It only reports, and changes nothing
+/// about a copy.
 struct CatchUpWatch {
     enum Failure {
         case unreadable, stalled, logLimit, diskFull
@@ -86,69 +87,5 @@ struct CatchUpWatch {
     func failures(of peer: NodeID) -> (count: Int, last: Failure)? {
         guard let follower = followers[peer], follower.failures >= Self.repeatsMin else { return nil }
         return follower.failure.map { (follower.failures, $0) }
-    }
-}
-
-extension Engine {
-    /// Measures the followers of the groups that this node leads. Unlike the coordinator, it also judges learners.
-    func findCatchUpProblems() -> [Problem] {
-        var found: [Problem] = []
-        for replica in replicas {
-            // A leader with a follower that is behind and in reach is always active.
-            let behind = replica.isActive ? replica.raft.progress.filter { isBehind($0, in: replica) } : []
-            replica.catchUps.keep(behind.map(\.node))
-            for follower in behind {
-                replica.catchUps.note(reading(of: follower, in: replica), of: follower.node)
-                guard let reason = whyBehind(follower.node, in: replica) else { continue }
-                found.append(
-                    Problem(
-                        .replicaBehind, nodes: [follower.node], subject: replica.kind,
-                        "node \(follower.node) cannot catch up with \(replica.name): \(reason)"))
-            }
-        }
-        return found
-    }
-
-    private func isBehind(_ follower: PeerProgress, in replica: Replica) -> Bool {
-        guard peers.isInReach(follower.node) else { return false }
-        if follower.matching < min(replica.raft.windowBase, replica.raft.firstAvailable.previous) { return true }
-        // Under a heavy load, a healthy voter may always lack more entries than a promotion allows.
-        let isCatchingUp = follower.isLearner || replica.keptLog.first(for: follower.node) != nil
-        return replica.raft.lastIndex - follower.matching
-            > (isCatchingUp ? settings.raft.promotionLagMax : ClusterStatus.voterLagMax)
-    }
-
-    private func reading(of follower: PeerProgress, in replica: Replica) -> CatchUpWatch.Reading? {
-        if let sent = replica.sender.bytesDelivered(to: follower.node) {
-            return CatchUpWatch.Reading(
-                isInBytes: true, written: replica.raft.appendedBytes, received: sent, throttled: copyBudget.timeSpent,
-                at: now)
-        }
-        guard !replica.raft.awaitsSnapshot(follower.node) else { return nil }
-        return CatchUpWatch.Reading(
-            isInBytes: false, written: replica.raft.lastIndex - .zero, received: follower.matching - .zero,
-            throttled: copyBudget.timeSpent, at: now)
-    }
-
-    /// Nil if the follower is catching up.
-    private func whyBehind(_ peer: NodeID, in replica: Replica) -> String? {
-        var reasons: [String] = []
-        if let rates = replica.catchUps.shortfall(of: peer) {
-            let cause =
-                if !isFit(peer) {
-                    "its disk is full or stalled"
-                } else if rates.isThrottled, replica.isCopied(to: peer) {
-                    "node \(node) has reached its --copy-bytes-per-second of \(settings.copyBytesPerSecondMax)"
-                } else {
-                    "the network, a disk or a CPU between node \(node) and the replica is too slow"
-                }
-            reasons.append(
-                "the log grows by \(rates.written) \(rates.isInBytes ? "bytes" : "entries") per second and the replica "
-                    + "receives \(rates.received), because \(cause)")
-        }
-        if let (count, last) = replica.catchUps.failures(of: peer) {
-            reasons.append("\(count) copies have failed, the last one because \(last.reason(leader: node))")
-        }
-        return reasons.isEmpty ? nil : reasons.joined(separator: "; ")
     }
 }

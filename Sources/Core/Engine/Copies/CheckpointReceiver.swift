@@ -14,10 +14,18 @@ package struct CheckpointArrival: Sendable {
     package func decode() -> ShardCheckpoint? { isLast ? incoming.finish(with: bytes) : incoming.add(bytes) }
 }
 
-/// Decides what a follower does with a leader's checkpoint: it has the pieces decoded and stored while they arrive, and
-/// then the retained entries. All that stays invisible until the installation.
+/// Decides what a follower does with a leader's checkpoint. `CheckpointSender` defines the terms.
 ///
-/// It acknowledges bytes only when their rows are stored, so the leader's window limits the memory that it needs.
+/// The pieces are decoded and stored while they arrive, in *parts* of some thousand rows. For each part, the transfer
+/// goes from `receiving` through `decoding` and `storing` back to `receiving`, and after the last one to `stored`. Then
+/// the retained entries are stored. The leader's *offer*, a Raft message, starts the *installation*, which replaces the
+/// replica's log and state in one transaction.
+///
+/// - Parts stay invisible until the installation, and are discarded with their transfer (`abandon`).
+/// - Bytes are acknowledged only when their rows are stored, so the leader's window limits the memory that a transfer
+///   needs (`storeNextPart`).
+/// - Pieces of different checkpoints or leaders are never mixed (`receive`).
+/// - Raft gets an offer only if the whole checkpoint is here, and its checksums are right (`check`).
 struct CheckpointReceiver {
     enum Action {
         case acknowledge(LogIndex, bytes: UInt64, to: NodeID)
@@ -58,7 +66,8 @@ struct CheckpointReceiver {
 
         /// The last byte is acknowledged only once everything is stored, as the leader then makes its offer.
         var acknowledgement: Action {
-            .acknowledge(index, bytes: UInt64(stored), to: leader)
+            assert(stored <= decoded && decoded <= received && received <= total, "bytes have skipped a stage")
+            return .acknowledge(index, bytes: UInt64(stored), to: leader)
         }
     }
 
@@ -194,6 +203,7 @@ struct CheckpointReceiver {
     /// - Returns: what is not stored yet; nil if that checkpoint is not here.
     mutating func beginInstallation(at index: LogIndex) -> ShardCheckpoint? {
         guard transfer?.stage == .stored, let state = transfer?.state, state.index == index else { return nil }
+        assert(transfer?.stored == transfer?.total, "an incomplete checkpoint would be installed")
         transfer = nil
         installing = index
         return state

@@ -1,159 +1,158 @@
-package import HoldfastPrimitives
+public import HoldfastPrimitives
+internal import HoldfastProtocol
 package import HoldfastRaft
 package import HoldfastShards
 
-/// The checkpoints that followers wait for. Each transfer takes a file here and buffers on both nodes, so a follower
-/// that needs thousands gets a few at a time.
-struct CheckpointQueue {
-    fileprivate var waiting: [EngineOutputs.CheckpointLoad] = []
-    fileprivate var reading: [EngineOutputs.CheckpointLoad] = []
-
-    static let transfersPerPeer = 4
-
-    func isReading(_ replica: Replica, for peer: NodeID) -> Bool {
-        reading.contains { $0.group == replica.group && $0.peer == peer }
-    }
-}
-
+/// Connects `OutgoingCopies`, `CopyQueue`, `CopyBudget` and `CheckpointReceiver` to Raft, the journal and the network.
 extension Engine {
-    // MARK: The leader
+    // MARK: The leader sends entries
+
+    /// Asks the journal for entries that have left memory, as soon as the budget allows.
+    func loadEntries(_ load: EngineOutputs.EntryLoad, of replica: Replica) {
+        guard copyBudget.isSpent, replica.raft.limitsCopy(to: load.peer) else { return outputs.entryLoads.append(load) }
+        copyBudget.postpone((load, replica.raft.term))
+    }
+
+    /// Entries from the journal for a follower that is far behind; empty if they could not be read.
+    public func entriesLoaded(_ group: GroupID, for peer: NodeID, _ entries: [Entry], previousTerm: Term) {
+        guard let replica = replica(group) else { return }
+        if replica.raft.limitsCopy(to: peer) { copyBudget.spend(entries.reduce(0) { $0 + $1.payload.count }) }
+        step(replica) { raft, outputs in
+            raft.entriesLoaded(entries, previousTerm: previousTerm, for: peer, now: now, into: &outputs)
+        }
+    }
+
+    /// Call it with each tick, before `advanceTransfers`.
+    func resumeCopies(after span: Span) {
+        for (load, term) in copyBudget.refill(after: span, bytesPerSecond: settings.copyBytesPerSecondMax) {
+            if let replica = replica(load.group), replica.raft.term == term { loadEntries(load, of: replica) }
+        }
+    }
+
+    // MARK: The leader sends a checkpoint
 
     func sendCheckpoint(of group: GroupID, to peer: NodeID) {
-        let load = EngineOutputs.CheckpointLoad(group: group, peer: peer)
-        if !checkpointQueue.waiting.contains(load) { checkpointQueue.waiting.append(load) }
+        copyQueue.add(EngineOutputs.CheckpointLoad(group: group, peer: peer))
         loadCheckpoints(for: peer)
     }
 
     private func loadCheckpoints(for peer: NodeID) {
-        var busy =
-            checkpointQueue.reading.count { $0.peer == peer } + activeReplicas.count { $0.sender.isSending(to: peer) }
-        while busy < CheckpointQueue.transfersPerPeer,
-            let next = checkpointQueue.waiting.firstIndex(where: { $0.peer == peer })
-        {
-            let load = checkpointQueue.waiting.remove(at: next)
-            guard maySendCheckpoint(of: load.group, to: peer) else {
-                replica(load.group)?.raft.snapshotFailed(to: peer)
+        let sending = activeReplicas.count { $0.copies.isSending(to: peer) }
+        while let load = copyQueue.takeNext(for: peer, sending: sending) {
+            guard let replica = replica(load.group) else { continue }
+            guard maySendCheckpoint(of: replica, to: peer) else {
+                replica.raft.snapshotFailed(to: peer)
                 continue
             }
-            if let replica = replica(load.group) { keepLog(of: replica, for: peer) }
-            checkpointQueue.reading.append(load)
+            replica.copies.claimLog(for: peer, in: replica.raft, replica.retention.bounds)
+            copyQueue.beginRead(load)
             outputs.checkpointLoads.append(load)
-            busy += 1
         }
     }
 
-    private func maySendCheckpoint(of group: GroupID, to peer: NodeID) -> Bool {
-        replica(group)?.raft.role == .leader && peers[peer]?.isConnected == true
+    private func maySendCheckpoint(of replica: Replica, to peer: NodeID) -> Bool {
+        replica.raft.role == .leader && peers[peer]?.isConnected == true
     }
 
-    /// The answer to `EngineOutputs.checkpointLoads`: the journal's newest checkpoint of the group, encoded, with the
+    /// The result of `EngineOutputs.checkpointLoads`: the journal's newest checkpoint of the group, encoded, with the
     /// XXH64 of the bytes; nil if it could not be read.
     package func checkpointRead(
         _ group: GroupID, for peer: NodeID, _ found: (point: SnapshotPoint, bytes: any CheckpointBytes, digest: UInt64)?
     ) {
-        checkpointQueue.reading.removeAll { $0.group == group && $0.peer == peer }
+        copyQueue.endRead(of: group, for: peer)
         guard let replica = replica(group) else { return }
-        if found == nil { replica.catchUps.note(.unreadable, of: peer) }
-        guard let found, maySendCheckpoint(of: group, to: peer) else {
-            return replica.raft.snapshotFailed(to: peer)
-        }
+        if found == nil { replica.copies.noteUnreadableCheckpoint(for: peer) }
+        guard let found, maySendCheckpoint(of: replica, to: peer) else { return replica.raft.snapshotFailed(to: peer) }
         notice("sends its checkpoint", group: group, node: peer)
         keepActive(replica)
-        let takesEntries = peers[peer].map { $0.version >= FormatVersion.retainedTransfers } ?? false
-        // The claim may have ended during the read.
-        if replica.keptLog.first(for: peer) == nil { keepLog(of: replica, for: peer) }
-        replica.keptLog.noteCopy(bytes: found.bytes.count, for: peer)
-        let first = takesEntries ? replica.keptLog.first(for: peer).map { max($0, replica.retention.trimming) } : nil
-        replica.sender.begin(found.point, found.bytes, digest: found.digest, first: first, to: peer, now: now)
-        sendPieces(of: replica, to: peer)
+        let withRetained = peers.wireVersion(of: peer) >= FormatVersion.retainedTransfers
+        replica.copies.begin(
+            found, to: peer, withRetained: withRetained, in: replica.raft, replica.retention.bounds, now: now)
+        let actions = replica.copies.nextReads(for: peer, in: replica.raft, budget: &copyBudget, now: now, settings)
+        perform(actions, of: replica)
     }
 
-    private func sendPieces(of replica: Replica, to peer: NodeID) {
-        let isCopy = replica.isCopied(to: peer)
-        if let load = replica.sender.nextPieces(
-            for: peer, isThrottled: isCopy && copyBudget.isSpent, now: now, settings)
-        {
-            if isCopy { copyBudget.spend(load.range.count) }
-            outputs.pieceLoads.append((replica.group, load))
-        }
-        if let range = replica.sender.nextLoad(for: peer, isThrottled: isCopy && copyBudget.isSpent, now: now) {
-            outputs.retainedLoads.append(
-                EngineOutputs.EntryLoad(
-                    group: replica.group, peer: peer, from: range.lowerBound, through: range.upperBound,
-                    bytesMax: settings.catchUpBytesMax))
-        }
-    }
-
-    /// The result of `EngineOutputs.pieceLoads`. The pieces use the bulk stream, so that heartbeats do not wait.
+    /// The result of `EngineOutputs.pieceLoads`.
     package func piecesLoaded(_ group: GroupID, _ load: PieceLoad, _ bytes: [UInt8]?) {
         guard let replica = replica(group) else { return }
-        guard let bytes else {
-            notice("cannot read the copy of its checkpoint", group: group, node: load.peer)
-            replica.catchUps.note(.unreadable, of: load.peer)
-            return abandonTransfer(of: replica, to: load.peer)
-        }
-        for piece in replica.sender.pieces(of: bytes, for: load, settings) {
-            post(.checkpointPiece(group, piece), to: load.peer, isBulk: true)
-        }
-        sendPieces(of: replica, to: load.peer)
+        let actions = replica.copies.piecesLoaded(
+            bytes, for: load, in: replica.raft, budget: &copyBudget, now: now, settings)
+        perform(actions, of: replica)
     }
 
-    /// The answer to `EngineOutputs.retainedLoads`; without entries if they could not be read.
+    /// The result of `EngineOutputs.retainedLoads`; without entries if they could not be read.
     package func retainedLoaded(_ load: EngineOutputs.EntryLoad, _ retained: RetainedEntries) {
         guard let replica = replica(load.group) else { return }
-        let bytes = retained.entries.reduce(0) { $0 + $1.payload.count }
-        replica.sender.pageRead(bytes: bytes, for: load.peer, now: now)
-        guard let page = replica.sender.page(of: retained, through: load.through, for: load.peer) else { return }
-        replica.keptLog.noteCopy(bytes: bytes, for: load.peer)
-        if replica.isCopied(to: load.peer) { copyBudget.spend(bytes) }
-        post(.retainedPage(load.group, page), to: load.peer, isBulk: true)
+        let actions = replica.copies.retainedLoaded(
+            retained, for: load, in: replica.raft, budget: &copyBudget, now: now)
+        perform(actions, of: replica)
     }
 
-    func retainedProgressed(_ group: GroupID, at peer: NodeID, index: LogIndex, through: LogIndex) {
-        guard let replica = replica(group),
-            let progress = replica.sender.acknowledge(through: through, of: index, from: peer, now: now)
-        else { return }
-        continueTransfer(of: replica, to: peer, after: progress)
+    func received(_ stored: OutgoingCopies.Acknowledgement, of index: LogIndex, in group: GroupID, from peer: NodeID) {
+        guard let replica = replica(group) else { return }
+        let actions = replica.copies.advance(
+            peer, to: stored, of: index, in: replica.raft, budget: &copyBudget, now: now, settings)
+        perform(actions, of: replica)
     }
 
-    func checkpointProgressed(_ group: GroupID, at peer: NodeID, index: LogIndex, bytes: UInt64) {
-        guard let replica = replica(group),
-            let progress = replica.sender.acknowledge(bytes, of: index, from: peer, now: now)
-        else { return }
-        continueTransfer(of: replica, to: peer, after: progress)
-    }
+    func abandonTransfer(of replica: Replica, to peer: NodeID) { perform(replica.copies.abandon(peer), of: replica) }
 
-    private func continueTransfer(of replica: Replica, to peer: NodeID, after progress: CheckpointSender.Progress) {
-        guard case .complete(let point) = progress else { return sendPieces(of: replica, to: peer) }
-        defer { loadCheckpoints(for: peer) }
-        guard let offer = replica.raft.snapshotOffer(at: point) else { return replica.raft.snapshotFailed(to: peer) }
-        send(offer, of: replica.group, to: peer, isBulk: true)
-        replica.raft.snapshotSent(to: peer, point: point)
-        replica.keptLog.noteOffer(at: point.index, to: peer)
-    }
-
-    /// Sends what waited for `CopyBudget`. After an abandoned transfer, the group asks again if it must.
+    /// The timed work of both sides. Call it with each tick.
     func advanceTransfers() {
-        for peer in Set(checkpointQueue.waiting.lazy.map(\.peer)).sorted() { loadCheckpoints(for: peer) }
+        for peer in copyQueue.waitingPeers { loadCheckpoints(for: peer) }
         for replica in activeReplicas {
             perform(replica.receiver.abandon(ifWithin: replica.raft.commit), in: replica.group)
             perform(replica.receiver.reminders, in: replica.group)
-            if !replica.keptLog.isEmpty { reviewKeptLog(of: replica) }
-            guard replica.sender.isSending else { continue }
-            for peer in replica.sender.followers {
-                let isStale = replica.sender.isStale(peer, now: now, settings)
-                if isStale { replica.catchUps.note(.stalled, of: peer) }
-                if isStale || replica.raft.role != .leader { abandonTransfer(of: replica, to: peer) }
-                sendPieces(of: replica, to: peer)
+            if replica.copies.hasClaims {
+                let actions = replica.copies.reviewClaims(
+                    in: replica.raft, replica.retention.bounds, queue: copyQueue, peers: peers,
+                    isDiskFull: disk.isFull, now: now, settings)
+                perform(actions, of: replica)
+            }
+            if replica.copies.isSending {
+                let actions = replica.copies.tick(in: replica.raft, budget: &copyBudget, now: now, settings)
+                perform(actions, of: replica)
             }
         }
     }
 
-    func abandonTransfer(of replica: Replica, to peer: NodeID) {
-        if replica.sender.abandon(peer) { replica.raft.snapshotFailed(to: peer) }
+    private func perform(_ actions: [OutgoingCopies.Action], of replica: Replica) {
+        for action in actions {
+            switch action {
+            case .readPieces(let load): outputs.pieceLoads.append((replica.group, load))
+            case .readRetained(let load): outputs.retainedLoads.append(load)
+            case .send(let message, let peer): post(message, to: peer, isBulk: true)
+            case .offer(let offer, let point, let peer):
+                send(offer, of: replica.group, to: peer, isBulk: true)
+                replica.raft.snapshotSent(to: peer, point: point)
+            case .fail(let peer): replica.raft.snapshotFailed(to: peer)
+            case .beginNext(let peer): loadCheckpoints(for: peer)
+            case .notice(let message, let peer, let detail):
+                notice(message, group: replica.group, node: peer, detail: detail)
+            }
+        }
     }
 
-    // MARK: The follower
+    /// Measures the followers of the groups that this node leads. Unlike the coordinator, it also judges learners.
+    func findCatchUpProblems() -> [Problem] {
+        var found: [Problem] = []
+        for replica in replicas {
+            // A leader with a follower that is behind and in reach is always active.
+            guard replica.isActive else {
+                replica.copies.forgetLaggards()
+                continue
+            }
+            let laggards = replica.copies.findLaggards(
+                in: replica.raft, peers: peers, throttled: copyBudget.timeSpent, now: now, settings)
+            for (follower, reason) in laggards {
+                let message = "node \(follower) cannot catch up with \(replica.name): \(reason)"
+                found.append(Problem(.replicaBehind, nodes: [follower], subject: replica.kind, message))
+            }
+        }
+        return found
+    }
+
+    // MARK: The follower receives a checkpoint
 
     func received(_ piece: CheckpointPiece, of group: GroupID, from peer: NodeID) {
         guard let replica = replica(group) else { return }
@@ -179,7 +178,7 @@ extension Engine {
         perform(replica.receiver.acknowledgeRetained(digest: digest), in: group)
     }
 
-    /// The answer to `EngineOutputs.checkpointArrivals`.
+    /// The result of `EngineOutputs.checkpointArrivals`.
     ///
     /// - Parameter part: the result of `CheckpointArrival.decode()`.
     package func checkpointDecoded(_ group: GroupID, _ arrival: CheckpointArrival, _ part: ShardCheckpoint?) {
@@ -224,8 +223,8 @@ extension Engine {
         }
     }
 
-    /// The group's log now continues after the staged checkpoint. The state machine restarts from it, and reads nothing from
-    /// the journal until the journal has it.
+    /// The group's log now continues after the staged checkpoint. The state machine restarts from it, and reads nothing
+    /// from the journal until the journal has it.
     func install(_ point: SnapshotPoint, in replica: Replica) {
         let first = replica.receiver.firstRetained ?? point.index.next
         guard var state = replica.receiver.beginInstallation(at: point.index) else {
@@ -264,6 +263,8 @@ extension Engine {
         }
     }
 
+    /// The installation is durable.
+    /// - Parameter first: the oldest retained entry that came with the checkpoint.
     func installed(_ group: GroupID, _ index: LogIndex, first: LogIndex) {
         guard let replica = replica(group), replica.receiver.endInstallation(at: index) else { return }
         replica.raft.retained(from: first)
