@@ -104,13 +104,11 @@ public final class Engine {
     let crashGuard: CrashGuard
     var quarantine = Quarantine()
     var problemList = ProblemList()
-    var consumers = ConsumerPositions()
+    var logReaders = LogReaders()
     var comparisons = ComparisonQueue()
     /// Kinds that this program writes in another order each time, as far as rebuilds have shown it.
     var unorderedKinds: Set<String> = []
-    /// Whether the last checkpoint began ahead of its turn.
-    var hasPreferredCheckpoint = false
-    var slicedCheckpoints = SlicedCheckpoints()
+    var checkpointScheduler = CheckpointScheduler()
     var migrationBudget = MigrationBudget()
     var memoryBudget = MemoryBudget()
     private(set) var isStopping = false

@@ -20,7 +20,7 @@ extension Engine {
         switch inquiry.request {
         case .status: respond(to: pending.origin, .json(status))
         case .pauseTrimming(let pause):
-            pauseTrimming(pause)
+            logReaders.pause(pause, now: now)
             // A trim that is being written would remove entries that the caller has counted on.
             let answer = (origin: pending.origin, response: Response.json(status))
             if !disk.onceDurable({ $0.answers.append(answer) }) { respond(to: answer.origin, answer.response) }

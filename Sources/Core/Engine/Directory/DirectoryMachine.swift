@@ -25,7 +25,7 @@ struct DirectoryMachine {
         self.applied = applied
     }
 
-    /// From a checkpoint as `Engine` writes it; nil if it is not the directory's.
+    /// From the result of `checkpoint(at:)`; nil if it is not the directory's.
     init?(checkpoint: ShardCheckpoint) {
         guard let row = checkpoint.entities.first, checkpoint.entities.count == 1, row.entity == Self.entity,
             let state = try? JSON.decode(DirectoryState.self, from: row.stored().state)
@@ -65,9 +65,17 @@ struct DirectoryMachine {
         proposed = .zero
     }
 
-    mutating func checkpointed() { dirtyEntries = 0 }
-
-    func encoded() -> [UInt8] { Self.encode(committed) }
+    /// The committed state, as a checkpoint with one row.
+    mutating func checkpoint(at point: SnapshotPoint) -> ShardCheckpoint {
+        assert(point.index == applied, "the state is not that of the checkpoint's entry")
+        dirtyEntries = 0
+        var checkpoint = ShardCheckpoint(
+            index: point.index, term: point.term, checksum: point.checksum, forgottenOpened: .min,
+            keysForgottenThrough: .zero, meta: [])
+        let stored = StoredState(revision: applied.rawValue, state: Self.encode(committed))
+        checkpoint.entities = [EntityRow(entity: Self.entity, stored: stored)]
+        return checkpoint
+    }
 
     static func record(of events: some Encodable, for request: String? = nil, at time: WallTime) -> EntryRecord {
         EntryRecord(
