@@ -95,6 +95,7 @@ public final class Engine {
     var flowWaiters = FlowWaiters()
     var messageGaps = MessageGaps()
     var reads = JournalReads()
+    var erasures = ErasureQueue()
     var wipes = Wipes()
     var erasureIndexing = ErasureIndexing()
     #if !DEBUG && !CHECKED_ACCESS

@@ -110,7 +110,7 @@ extension Engine {
             for (position, record) in records {
                 let index = first + replies.count
                 replica.shard.proposed(record, at: index, term: term)
-                if !reads.searches.isEmpty { noteForErasures(index, of: request.parts[position].entity, in: replica) }
+                if !erasures.isEmpty { noteForErasures(index, of: request.parts[position].entity, in: replica) }
                 replies.append((position, record.reply(at: index, term: term)))
             }
             if let spans, let commit = spans.startUntilAnswer("commit", of: pending) {

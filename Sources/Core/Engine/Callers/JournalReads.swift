@@ -42,8 +42,6 @@ public struct JournalRead: Sendable {
 struct JournalReads {
     private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
-    /// The reads that erasures wait for.
-    var searches = ErasureSearches()
 
     var isEmpty: Bool { byToken.isEmpty }
     var all: some Collection<OpenRead> { byToken.values }
@@ -65,10 +63,7 @@ struct JournalReads {
     mutating func renew(_ token: UInt64, now: Instant) { byToken[token]?.begun = now }
 
     /// Nil if the caller has given up.
-    mutating func end(_ token: UInt64) -> OpenRead? {
-        searches.remove(token)
-        return byToken.removeValue(forKey: token)
-    }
+    mutating func end(_ token: UInt64) -> OpenRead? { byToken.removeValue(forKey: token) }
 
     func tokens(where isWanted: (OpenRead) -> Bool) -> [UInt64] {
         byToken.compactMap { isWanted($0.value) ? $0.key : nil }.sorted()
@@ -153,16 +148,22 @@ extension Engine {
 
     /// The journal has read what was asked for under `token`, or could not.
     public func readEnded(_ token: UInt64, _ response: Response) {
-        guard let read = reads.end(token) else { return }
+        guard let read = endRead(token) else { return }
         guard read.dropsOrder, var page = StateDigests(response) else { return respond(to: read.origin, response) }
         page.dropOrder()
         respond(to: read.origin, .document(page.encoded()))
     }
 
+    /// Nil if the caller has given up. An erasure that waited for the read ends with it.
+    func endRead(_ token: UInt64) -> OpenRead? {
+        erasures.remove(token)
+        return reads.end(token)
+    }
+
     /// The callers are gone or have waited too long: the journal stops reading.
     func abandonReads(_ failure: RequestFailure, where isOver: (OpenRead) -> Bool) {
         for token in reads.tokens(where: isOver) {
-            guard let read = reads.end(token) else { continue }
+            guard let read = endRead(token) else { continue }
             outputs.readsAbandoned.append(token)
             respond(to: read.origin, .failed(failure))
         }
@@ -183,5 +184,16 @@ extension Engine {
         let all = WatchedEntity(kind: replica.kind, entity: [])
         // Once for many commits of a turn.
         if outputs.changes.last != all, watches.entities.contains(all) { outputs.changes.append(all) }
+    }
+}
+
+extension EntityHistory {
+    /// The failure for a caller who asks for events from before an erasure at this revision.
+    package func failure(ifErasedAt origin: UInt64?) -> RequestFailure? {
+        guard let origin, after < origin else { return nil }
+        return RequestFailure(
+            .invalid, .erased,
+            "the entity was erased at revision \(origin), and what it was before is gone, on purpose; ask for events after revision \(origin)"
+        )
     }
 }

@@ -113,7 +113,7 @@ extension Engine {
             switch replica.raft.propose(.record, record.payload, into: &replica.outputs) {
             case .appended(let index, let term):
                 replica.shard.proposed(record, at: index, term: term)
-                if !reads.searches.isEmpty { noteForErasures(index, of: command.entity, in: replica) }
+                if !erasures.isEmpty { noteForErasures(index, of: command.entity, in: replica) }
                 replica.callers.wait(forEntry: index, term, pending)
                 if let spans, let commit = spans.startUntilAnswer("commit", of: pending) {
                     disk.after.spans.append(spans.start("flush", commit))
