@@ -264,7 +264,7 @@ import Testing
     func `a query that is forwarded after a loss is marked as a retry`(version: UInt16) throws {
         let node = try LoneNode()
         node.turn { $0.peerConnected(NodeID(2), startCounter: 1, version: version) }
-        node.engine.crashGuard.suspects.insert(.execution(try execution(query())), now: node.engine.now)
+        node.engine.crashGuard.heard(.suspect(try execution(query())), from: NodeID(2), now: node.engine.now)
         node.engine.forward(passOn(query(), at: node), to: NodeID(2), of: GroupID(1))
         var reader = ByteReader(node.engine.peers[NodeID(2)]!.main.bytes)
         var attempts: [Attempt] = []
@@ -330,12 +330,16 @@ import Testing
     @Test func `a crash in a batch of trials affects only its own request, and the others are executed`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
-        node.engine.crashGuard.suspects.insert(.request(.key(Array("first".utf8))), now: node.engine.now)
+        // Only the keys become suspect, as the lost commands had another payload.
+        func lose(_ key: String) throws {
+            try #require(node.engine.crashGuard.lost(command(key, by: 2), now: node.engine.now) != nil)
+        }
+        try lose("first")
         _ = node.ask(command("first"))
         // More requests arrive during the first trial.
         var tokens: [UInt64] = []
         for number in 0..<5 {
-            node.engine.crashGuard.suspects.insert(.request(.key(Array("k\(number)".utf8))), now: node.engine.now)
+            try lose("k\(number)")
             tokens.append(node.ask(command("k\(number)")))
         }
         node.endTrial()
@@ -372,7 +376,7 @@ import Testing
     @Test func `without forking, a request that is known to have crashed a process is not executed`() throws {
         let node = try LoneNode()
         node.trialsTakeTime = true
-        node.engine.crashGuard.suspects.insert(.execution(try execution(query())), now: node.engine.now)
+        node.engine.crashGuard.heard(.suspect(try execution(query())), from: NodeID(2), now: node.engine.now)
         let named = node.ask(query())
         node.endTrial(.impossible)
         #expect(isUntried(node.responses[named]))

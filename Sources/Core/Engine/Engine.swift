@@ -164,8 +164,10 @@ public final class Engine {
         forwarded = ForwardedRequests(
             firstID: settings.broken.contains(.reuseForwardNumbers) ? 1 : identity.starts.count << 40 | 1)
         addressBook = AddressBook(recovery.peers, broken: settings.broken)
-        for runtime in runtimes { self.runtimes[runtime.name] = runtime }
-        crashGuard.builtInKinds = Set(runtimes.filter(\.isBuiltIn).map(\.name))
+        for runtime in runtimes {
+            self.runtimes[runtime.name] = runtime
+            crashGuard.register(runtime)
+        }
         for group in recovery.groups { start(group) }
         membership.restored(through: directoryReplica?.raft.lastIndex ?? .zero)
         directoryChanged()
@@ -266,7 +268,7 @@ extension Engine {
     public func register(_ runtime: KindRuntime) {
         guard runtimes[runtime.name] == nil else { return }
         runtimes[runtime.name] = runtime
-        if runtime.isBuiltIn { crashGuard.builtInKinds.insert(runtime.name) }
+        crashGuard.register(runtime)
         broadcast(.kinds(ownKinds))
         for replica in replicas.shards where replica.kind == runtime.name { replica.shard.begin(runtime) }
         directoryChanged()

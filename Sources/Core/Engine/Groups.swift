@@ -19,6 +19,8 @@ struct Groups {
     private(set) var directory: DirectoryReplica?
     /// Groups that were retired here and have no replica: they are never recreated from their first configuration.
     var tombstones: [GroupID: Tombstone] = [:]
+    /// The shards that keep entities in memory for trials or atomic requests; see `Engine.releasePins`.
+    var withPins: Set<GroupID> = []
     /// Low group numbers are looked up by index, without hashing, as each request and message needs one.
     private var first: [Replica?] = []
     private var others: [GroupID: Replica] = [:]

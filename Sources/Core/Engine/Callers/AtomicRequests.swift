@@ -32,11 +32,11 @@ extension Engine {
 
     /// Whether all states and keys are in memory. If not, the request waits for the journal, and is then submitted again.
     private func isLoaded(_ request: AtomicRequest, for pending: OpenRequest, in replica: ShardReplica) -> Bool {
-        crashGuard.groupsWithPins.insert(replica.group)
+        groups.withPins.insert(replica.group)
         let loads = replica.shard.loadsForAtomicRequest(to: request.parts.map(\.entity), key: pending.request.key)
         guard let first = loads.first else { return true }
         for load in loads {
-            screen(load, for: pending, replica)
+            crashGuard.note(load, of: replica.kind, for: pending.request, now: now)
             want(load, replica)
         }
         var pending = pending
@@ -171,7 +171,7 @@ extension Engine {
     ) throws(Failure) {
         for part in request.parts where !fireTimersBeforeRead(of: part.entity, in: replica) {
             // Like a single query, it is held up only by a timer that is on trial.
-            if !crashGuard.entitiesOnTrial.isEmpty { return reject(pending, .overloaded) }
+            if crashGuard.hasRequestsOnTrial { return reject(pending, .overloaded) }
         }
         guard screen(envelope, on: .newest, pending, replica) else { return }
         let (responses, barrier) = try responses(to: request, sentAs: envelope, replica)

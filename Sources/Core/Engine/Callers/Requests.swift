@@ -74,7 +74,7 @@ extension Engine {
     func submit(_ pending: OpenRequest, to replica: ShardReplica) {
         if pending.request.needsCode, !mayServe(replica) { return refuseVersion(pending, replica) }
         if replica.callers.hasLines, joinLine(pending, in: replica) { return }
-        if !crashGuard.entitiesOnTrial.isEmpty, waitBehindTrial(pending, in: replica) { return }
+        if crashGuard.hasRequestsOnTrial, waitBehindTrial(pending, in: replica) { return }
         switch pending.request {
         case .command(let command):
             if command.isAtomic { return submitAtomic(pending, to: replica) }
@@ -262,7 +262,7 @@ extension Engine {
             }
         }
         pending.wasParked = true
-        screen(load, for: pending, replica)
+        crashGuard.note(load, of: replica.kind, for: pending.request, now: now)
         want(load, replica)
         replica.callers.park(pending, until: load, isOrdered: pending.request.orderedEntity != nil)
     }
@@ -306,7 +306,9 @@ extension Engine {
             if request.isForTombstone {
                 // No code of an entity runs, and only a checkpoint waits for it.
                 replica.shard.loaded(tombstone: result.tombstone, for: request)
-            } else if screen(request, result, isCheckpoint: isCheckpoint, replica) {
+            } else if crashGuard.admits(
+                request, result, of: replica.kind, in: group, isCheckpoint: isCheckpoint, now: now)
+            {
                 accept(group, request, result, .none)
             }
         }

@@ -1,50 +1,57 @@
+internal import HoldfastEntities
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// Keeps application code that crashes one process from crashing the next one as well (hazard trapping-code).
 ///
-/// A command, a query or the load of a state may trap, or never return. That ends the process, another node takes over
-/// its shards, and the callers repeat their requests there. So an execution that was in flight when a process was lost
-/// first runs in a forked copy of this process: a *trial*. It is refused for good only on proof: two copies trapped in
-/// it, the second of which ran nothing else. Without proof it is tried again, and then refused as *not committed*
-/// (hazard weak-evidence).
+/// An *execution* is one run of an application's code: a command, a query or the load of a state. It may trap, or never
+/// return. That ends the process, another node takes over its shards, and the callers repeat their requests there. So
+/// an execution that was in flight when a process was lost first runs in a forked *copy* of this process, whose results
+/// are dropped. That is a *trial*; `TrialQueue` has its states.
 ///
 /// A fork stops the event loop, just when the cluster is short of a node. So a loss alone makes nothing suspect. There
 /// must be evidence against the execution itself:
 /// - It is one of the `suspects`, because a restarted process has named it, or because some node had forwarded it to
 ///   the lost process.
-/// - It is flagged as a retry after a loss, and `believesFlags` agrees that there was one.
+/// - Its request is *flagged* as a retry after a loss, and `believesFlags` agrees that there was one.
 ///
 /// For a built-in kind, only this node's own previous process and a crashed copy count as evidence.
 ///
-/// The rest of the engine has three duties:
-/// - It calls `Engine.screen` before a command, query or load. What needs a trial comes back when `Engine.tried`
-///   concludes it.
+/// Its invariants are:
+/// - An execution with evidence against it gets a trial before this process runs it (`attempt`, `screen`, `admits`).
+///   If the system cannot fork, one that is merely flagged runs without it (`ended`).
+/// - An execution is refused for good only on proof: two copies crashed in it, the second of which ran nothing else
+///   (`crashed`; hazard weak-evidence).
+/// - After three trials alone that prove nothing, a request fails as *not committed* (`crashed`).
+/// - An entity's later requests wait behind one that is on trial (`executionInLine`).
+///
+/// The engine has three duties:
+/// - It asks before each command, query and load. What needs a trial comes back when `ended` concludes it.
 /// - It brackets each execution with `willRun` or `willLoad` and `didRun`, which leave its name in a file that the next
 ///   process reads.
 /// - It reports peers as `lost`, and exchanges `CrashNotice`s with them.
+///
+/// It is a class, because the engine passes it new requests while it acts on the conclusions of `ended`.
 final class CrashGuard {
     /// What was running in processes that ended: known for certain.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    var suspects = Suspects()
-    /// The groups that keep entities in memory for trials or atomic requests.
-    var groupsWithPins: Set<GroupID> = []
+    private var suspects: Suspects
     /// The entities of `requests`.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
-    private(set) var entitiesOnTrial: Set<[UInt8]> = []
+    private var entitiesOnTrial: Set<[UInt8]> = []
     /// The kinds whose code is part of Holdfast.
-    var builtInKinds: Set<String> = []
+    private var builtInKinds: Set<String> = []
     private let startedAt: Instant
     /// When a peer last vanished or fell silent without announcing its end.
     private var lostPeerAt: Instant?
     /// The loads that flagged requests wait for. Such a load may be what ended the lost process.
     private var flaggedLoads: Set<Execution> = []
-    private var trials = Trials()
+    private var trials = TrialQueue()
     /// Names each execution for the next process of this node.
     private let recorder: (any ExecutionRecorder)?
     /// What the last process of this node was executing when it ended, if anything.
@@ -53,38 +60,10 @@ final class CrashGuard {
     private var leaving: Set<NodeID> = []
     private let broken: BrokenRules
 
-    private struct Trials {
-        /// To be tried together in one copy.
-        var waiting: [Candidate] = []
-        /// A copy ended in each of these: each is tried again, alone.
-        var repeated: [Candidate] = []
-        var together: [Candidate] = []
-        var alone: Candidate?
-        /// Loads for a checkpoint whose trial proved nothing; tried again later.
-        var postponed: [Candidate] = []
-        var resumesAt = Instant.zero
+    typealias Candidate = TrialQueue.Candidate
 
-        var all: [Candidate] { waiting + repeated + together + (alone.map { [$0] } ?? []) }
-    }
-
-    /// An execution that waits for a trial, or is in one.
-    struct Candidate {
-        var subject: Subject
-        var execution: Execution
-        /// Nothing is suspected of it: it only keeps its place behind an earlier request of its entity.
-        var isOnlyInLine = false
-        /// Trials of it alone that proved nothing.
-        var attempts = 0
-
-        var request: OpenRequest? { if case .request(let pending) = subject { pending } else { nil } }
-        /// The group whose checkpoint waits for this load.
-        var checkpoint: GroupID? { if case .load(let group, _, _, isCheckpoint: true) = subject { group } else { nil } }
-    }
-
-    enum Subject {
-        case request(OpenRequest)
-        case load(GroupID, LoadRequest, LoadResult, isCheckpoint: Bool)
-    }
+    /// What to do with a query.
+    enum Verdict { case run, test, refuse }
 
     /// The result of a subject's trials.
     enum Conclusion {
@@ -95,10 +74,8 @@ final class CrashGuard {
         case unclear
     }
 
-    private static let togetherMax = 1_024
     /// Trials of one execution alone.
     private static let attemptsMax = 3
-    private static let postponement: Span = .seconds(5)
     /// For how long after a loss the requests that were in flight may still be retried.
     private static let retryPeriod: Span = .seconds(30)
 
@@ -107,12 +84,14 @@ final class CrashGuard {
         self.lastExecution = lastExecution
         self.broken = broken
         startedAt = now
-        suspects.remembered = recorder?.remembered ?? []
+        suspects = Suspects(remembered: recorder?.remembered ?? [])
         guard let lastExecution else { return }
         suspects.insert(lastExecution.execution, lastExecution.request, now: now)
         // Another execution may crash this process before that one is tried. Then the next process must know both.
         recorder?.remember(lastExecution.execution.digest)
     }
+
+    func register(_ runtime: KindRuntime) { if runtime.isBuiltIn { builtInKinds.insert(runtime.name) } }
 
     // MARK: What is running
 
@@ -176,55 +155,86 @@ final class CrashGuard {
     ///
     /// Clients also flag a retry if this node was only slow to respond, so the flag counts only shortly after a loss.
     /// A new process cannot know whether there was one before its start.
-    func believesFlags(on kind: String, now: Instant) -> Bool {
+    private func believesFlags(on kind: String, now: Instant) -> Bool {
         guard !builtInKinds.contains(kind), !broken.contains(.ignoreSuspects) else { return false }
         return hasJustLostPeer(now: now) || now - startedAt < Self.retryPeriod
     }
 
     func hasJustLostPeer(now: Instant) -> Bool { lostPeerAt.map { now - $0 < Self.retryPeriod } ?? false }
 
-    /// A flagged request waits for this load, which therefore needs a trial too.
-    func flag(load: Execution) { flaggedLoads.insert(load) }
+    /// The attempt to tell the shard. The shard knows a command's earlier attempts, and asks for a trial only if it has
+    /// to decide one that is `.afterLoss`. It also records a command that crashes, so none is refused here.
+    @inline(__always)
+    func attempt(of command: EntityCommand, now: Instant) -> Attempt {
+        if wasRunning(Execution(command), command.request, now: now) { return .afterLoss }
+        return command.attempt == .afterLoss && !believesFlags(on: command.kind, now: now) ? .again : command.attempt
+    }
 
-    /// - Returns: whether the load was flagged.
-    func unflag(load: Execution) -> Bool { !flaggedLoads.isEmpty && flaggedLoads.remove(load) != nil }
+    /// - Parameter trial: the result of the request's trial, if it has had one.
+    @inline(__always)
+    func screen(_ query: EntityQuery, after trial: Trial, now: Instant) -> Verdict {
+        let wasRunning = wasRunning(Execution(query), now: now)
+        if trial == .fatal || (wasRunning && suspects.isProven(Execution(query), now: now)) { return .refuse }
+        let isFlagged = query.attempt == .afterLoss && believesFlags(on: query.kind, now: now)
+        return trial == .none && (wasRunning || isFlagged) ? .test : .run
+    }
 
-    /// Whether copies have crashed in this query. A command's crash is recorded in its shard instead.
-    func isRefused(_ query: Execution, now: Instant) -> Bool { suspects.isProven(query, now: now) }
+    /// A request waits for a load. If the request is suspect, the load may be what crashed, and needs a trial too.
+    func note(_ load: LoadRequest, of kind: String, for request: Request, now: Instant) {
+        if load.wantsState, isSuspect(request, now: now) { flaggedLoads.insert(.load(kind, load.entity)) }
+    }
+
+    /// Whether a loaded state may be decoded now. If not, it waits for its trial.
+    func admits(
+        _ request: LoadRequest, _ result: LoadResult, of kind: String, in group: GroupID, isCheckpoint: Bool,
+        now: Instant
+    ) -> Bool {
+        let load = Execution.load(kind, request.entity)
+        // A quarantined entity is read again at each load, and may have crashed a process long ago.
+        let isSuspect = wasRunning(load, now: now) || result.state?.isSuspicious ?? false
+        guard request.wantsState else { return true }
+        let wasFlagged = !flaggedLoads.isEmpty && flaggedLoads.remove(load) != nil
+        guard wasFlagged || isSuspect else { return true }
+        trials.add(.init(subject: .load(group, request, result, isCheckpoint: isCheckpoint), execution: load))
+        return false
+    }
+
+    var hasRequestsOnTrial: Bool { !entitiesOnTrial.isEmpty }
+
+    /// The request's execution, if it must wait behind a request on trial whose entity has the same ID.
+    func executionInLine(of pending: OpenRequest, now: Instant) -> Execution? {
+        // An atomic request can be tried only after all its entities are loaded. A suspect one gets its own trial.
+        guard !pending.request.isAtomic, !isSuspect(pending.request, now: now), pending.trial == .none,
+            let execution = Execution(pending.request), entitiesOnTrial.contains(execution.entity)
+        else { return nil }
+        return execution
+    }
+
+    private func isSuspect(_ request: Request, now: Instant) -> Bool {
+        guard request.isFlagged || !suspects.isEmpty, let execution = Execution(request) else { return false }
+        return wasRunning(execution, request.id, now: now)
+            || request.isFlagged && believesFlags(on: execution.kind, now: now)
+    }
 
     // MARK: Trials
 
-    func test(_ subject: Subject, _ execution: Execution, isOnlyInLine: Bool = false) {
-        if case .request = subject { entitiesOnTrial.insert(execution.entity) }
-        trials.waiting.append(Candidate(subject: subject, execution: execution, isOnlyInLine: isOnlyInLine))
+    /// Keeps the request until its trial has ended.
+    /// - Parameter isOnlyInLine: it comes from `executionInLine`.
+    func test(_ pending: OpenRequest, _ execution: Execution, isOnlyInLine: Bool) {
+        entitiesOnTrial.insert(execution.entity)
+        trials.add(.init(subject: .request(pending), execution: execution, isOnlyInLine: isOnlyInLine))
     }
 
     /// The copies to fork now.
-    func nextRuns() -> [TrialRun] {
-        var runs: [TrialRun] = []
-        if trials.together.isEmpty, !trials.waiting.isEmpty {
-            trials.together = Array(trials.waiting.prefix(Self.togetherMax))
-            trials.waiting.removeFirst(trials.together.count)
-            runs.append(TrialRun(count: trials.together.count, isAlone: false))
-        }
-        if trials.alone == nil, !trials.repeated.isEmpty {
-            trials.alone = trials.repeated.removeFirst()
-            runs.append(TrialRun(count: 1, isAlone: true))
-        }
-        return runs
-    }
+    func nextRuns() -> [TrialRun] { trials.nextRuns() }
 
-    func candidate(_ number: Int, of run: TrialRun) -> Candidate? {
-        if run.isAlone { return number == 0 ? trials.alone : nil }
-        return trials.together.indices.contains(number) ? trials.together[number] : nil
-    }
+    func candidate(_ number: Int, of run: TrialRun) -> Candidate? { trials.candidate(number, of: run) }
 
     /// A copy has ended. Calls `act` with each subject that is decided now.
     ///
     /// - Returns: groups whose checkpoints waited for one of the loads.
     func ended(_ run: TrialRun, _ end: TrialEnd, now: Instant, act: (Candidate, Conclusion) -> Void) -> [GroupID] {
-        let tried = run.isAlone ? trials.alone.map { [$0] } ?? [] : trials.together
-        if run.isAlone { trials.alone = nil } else { trials.together = [] }
+        let tried = trials.end(run)
         switch end {
         case .survived:
             for candidate in tried { conclude(candidate, isHarmless: true, now, act) }
@@ -235,18 +245,13 @@ final class CrashGuard {
             }
         case .ended(let survivors, let isProof):
             precondition((0...tried.count).contains(survivors), "\(survivors) of \(tried.count) executions survived")
-            if survivors + 1 < tried.count { trials.waiting.insert(contentsOf: tried[(survivors + 1)...], at: 0) }
+            if survivors + 1 < tried.count { trials.putBack(tried[(survivors + 1)...]) }
             for candidate in tried.prefix(survivors) { conclude(candidate, isHarmless: true, now, act) }
             guard survivors < tried.count else { break }
             let isProof = isProof || broken.contains(.condemnWithoutProof)
             crashed(tried[survivors], isProof: isProof, wasAlone: run.isAlone, now, act)
         }
-        // They need no copy of their own. With one, a busy entity's requests would never stop waiting for copies.
-        let inLine = Array(
-            trials.waiting.prefix {
-                trials.together.isEmpty && $0.isOnlyInLine && !suspects.contains(.execution($0.execution), now: now)
-            })
-        trials.waiting.removeFirst(inLine.count)
+        let inLine = trials.takeInLine { suspects.contains(.execution($0), now: now) }
         for candidate in inLine { act(candidate, .harmless) }
         listEntities()
         return Set(tried.compactMap(\.checkpoint)).sorted()
@@ -258,22 +263,26 @@ final class CrashGuard {
     private func crashed(
         _ candidate: Candidate, isProof: Bool, wasAlone: Bool, _ now: Instant, _ act: (Candidate, Conclusion) -> Void
     ) {
+        assert(candidate.attempts < Self.attemptsMax, "an execution would be tried forever")
         guard wasAlone else {
+            assert(candidate.attempts == 0, "an execution that has ended a copy shares another")
             // Other callers may send the same request without a flag before there is proof.
             if !suspects.isProven(candidate.execution, now: now) {
                 suspects.insert(.execution(candidate.execution), now: now)
             }
-            return trials.repeated.append(candidate)
+            return trials.repeatAlone(candidate)
         }
         if isProof {
-            let alike = takeRequests(like: candidate.subject)
+            let alike = candidate.request.map { crashed in
+                trials.takeRequests { $0.request.isSame(as: crashed.request) }
+            }
             suspects.insert(.execution(candidate.execution), now: now, isProven: candidate.execution.step == .query)
             recorder?.remember(candidate.execution.digest)
-            return act(candidate, .crashes(alike: alike))
+            return act(candidate, .crashes(alike: alike ?? []))
         }
         var candidate = candidate
         candidate.attempts += 1
-        guard candidate.attempts >= Self.attemptsMax else { return trials.repeated.append(candidate) }
+        guard candidate.attempts >= Self.attemptsMax else { return trials.repeatAlone(candidate) }
         conclude(candidate, isHarmless: false, now, act)
     }
 
@@ -282,49 +291,27 @@ final class CrashGuard {
     ) {
         guard isHarmless else {
             act(candidate, .unclear)
-            guard candidate.checkpoint != nil else { return }
-            if trials.postponed.isEmpty { trials.resumesAt = now + Self.postponement }
-            return trials.postponed.append(Candidate(subject: candidate.subject, execution: candidate.execution))
+            if candidate.checkpoint != nil { trials.postpone(candidate, now: now) }
+            return
         }
         suspects.remove(candidate.execution, candidate.request?.request.id)
         act(candidate, .harmless)
     }
 
-    private func takeRequests(like subject: Subject) -> [OpenRequest] {
-        guard case .request(let pending) = subject else { return [] }
-        var alike: [OpenRequest] = []
-        func isAlike(_ candidate: Candidate) -> Bool {
-            guard let other = candidate.request, other.request.isSame(as: pending.request) else { return false }
-            alike.append(other)
-            return true
-        }
-        trials.waiting.removeAll(where: isAlike)
-        trials.repeated.removeAll(where: isAlike)
-        return alike
-    }
-
     /// Whether loads for a group's checkpoint are still being tried.
     func isTryingLoads(of group: GroupID) -> Bool {
-        (trials.all + trials.postponed).contains { $0.checkpoint == group }
+        trials.hasLoads(of: group)
     }
 
     /// Requests whose trial has not ended.
-    var requests: [OpenRequest] { trials.all.compactMap(\.request) }
+    var requests: [OpenRequest] { trials.requests }
 
     /// - Returns: requests that arrived before `oldest` and still wait for a trial.
     func tick(now: Instant, oldest: Instant) -> [OpenRequest] {
-        var expired: [OpenRequest] = []
-        trials.waiting.removeAll { candidate in
-            guard let pending = candidate.request, pending.arrived < oldest else { return false }
-            expired.append(pending)
-            return true
-        }
-        if !trials.postponed.isEmpty, trials.resumesAt <= now {
-            trials.waiting += exchange(&trials.postponed, with: [])
-        }
+        let expired = trials.tick(now: now, oldest: oldest)
         if !expired.isEmpty { listEntities() }
         suspects.forget(now: now)
-        // A load is never answered if its replica is removed first.
+        // A load never ends if its replica is removed first.
         if !flaggedLoads.isEmpty { flaggedLoads = flaggedLoads.filter { believesFlags(on: $0.kind, now: now) } }
         return expired
     }

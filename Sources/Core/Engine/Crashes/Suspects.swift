@@ -5,8 +5,8 @@ internal import HoldfastPrimitives
 ///
 /// Each is remembered for ten minutes of monotonic time; if there are too many, the oldest are dropped.
 struct Suspects {
-    static let countMax = 4_096
-    static let memory: Span = .seconds(600)
+    private static let countMax = 4_096
+    private static let memory: Span = .seconds(600)
 
     enum Key: Hashable {
         case request(RequestID)
@@ -23,7 +23,9 @@ struct Suspects {
     private var order: Deque<Key> = []
 
     /// Digests of executions that crashed earlier processes of this node, or their copies.
-    var remembered: Set<UInt64> = []
+    private var remembered: Set<UInt64>
+
+    init(remembered: Set<UInt64> = []) { self.remembered = remembered }
 
     var isEmpty: Bool { entries.isEmpty && remembered.isEmpty }
 
