@@ -133,7 +133,7 @@ import Testing
         var settings = EngineSettings()
         if isBroken { settings.breakRules([.followDirectoryWhileFrozen, .trustOldReports]) }
         let (node, group) = (try LoneNode(settings: settings), GroupID(1))
-        try node.pass(.seconds(5)) { node.engine.coordinator.reports[group] != nil }
+        try node.pass(.seconds(5)) { node.engine.coordinator.leader(of: group) != nil }
         let (before, shard) = (node.engine.coordinator, try #require(node.engine.replica(group)))
         _ = try freeze(node)
         node.turn { engine in
@@ -145,7 +145,10 @@ import Testing
         for (_, request) in try freeze(node).requests(source: "test") { _ = node.ask(request.request) }
         try node.pass(.seconds(5)) { node.engine.replica(group)?.servingTerm != nil }
         node.engine.coordinator = before
-        #expect(node.engine.clusterReport().groups.contains { $0.group == group } == isBroken)
+        let seen = node.engine.observation(of: try #require(node.engine.directoryReplica))
+        #expect(
+            node.engine.coordinator.clusterReport(seen, node.engine.settings).groups.contains { $0.group == group }
+                == isBroken)
     }
 
     @Test func `a node that a recovery has begun to give up is ended, asked again, and named as a problem`() throws {

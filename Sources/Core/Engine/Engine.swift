@@ -40,8 +40,8 @@ public final class Engine {
         @exclusivity(unchecked)
     #endif
     var router = Router()
-    var membership = Membership()
-    var coordinator = Coordinator()
+    var membership: Membership
+    var coordinator: Coordinator
     var archiveWatch = ArchiveWatch()
     var copyBudget = CopyBudget()
     var copyQueue = CopyQueue()
@@ -160,6 +160,8 @@ public final class Engine {
         lastTick = now
         disk = Disk(now: now)
         commitPace = CommitPace(now: now)
+        membership = Membership(node: node, cluster: cluster, identity: identity, broken: settings.broken)
+        coordinator = Coordinator(node: node)
         reporter = Reporter(now: now)
         forwarded = ForwardedRequests(
             firstID: settings.broken.contains(.reuseForwardNumbers) ? 1 : identity.starts.count << 40 | 1)

@@ -119,7 +119,7 @@ extension Engine {
         health.coordinator = coordinatorInReach
         health.memory = memoryInUse
         health.starts = identity.starts.count
-        health.archiveRestorable = archiveRestorable
+        health.archiveRestorable = directoryReplica?.servingTerm.flatMap { archiveWatch.restorable(in: $0) }
         var lag: [NodeID: EngineHealth.PeerLag] = [:]
         for replica in replicas {
             health.uncommitted += replica.callers.entries.count

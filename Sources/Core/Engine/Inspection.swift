@@ -68,7 +68,7 @@ extension Engine {
     package var planning: [String] {
         guard let replica = directoryReplica, replica.servingTerm != nil else { return [] }
         let directory = replica.directory.committed
-        let report = clusterReport()
+        let report = coordinator.clusterReport(observation(of: replica), settings)
         var lines = report.nodes.map { "node \($0.node): silent for \($0.silence), heard for \($0.reachableFor)" }
         lines += report.groups.map { "group \($0.group) reports \($0)" }
         lines += report.pending.map { "under way: \($0)" }

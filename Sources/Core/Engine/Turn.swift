@@ -299,7 +299,7 @@ extension Engine {
         if let term = replica.servingTerm, !isServing || term != replica.raft.term {
             dropLeadership(replica)
             // While this node led, the directory may have recorded that the group went on without it.
-            membership.isFollowDue = true
+            membership.followWithNextTick()
         }
         if isServing, replica.servingTerm == nil, !replica.isShard || !needsMigration {
             replica.servingTerm = replica.raft.term

@@ -143,7 +143,7 @@ extension Engine {
                 named.caller = name
                 request = .command(named)
             } else if case .cluster(.directory(let body)) = request {
-                request = attributed(body, to: name)
+                request = .directory(body, from: name)
             }
             admit(OpenRequest(request: request, origin: .client(client, correlation: correlation), arrived: now))
         }

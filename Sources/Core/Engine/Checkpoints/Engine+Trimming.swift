@@ -68,7 +68,7 @@ extension Engine {
     /// Reports how far the archive goes.
     package func noteArchived(_ answer: ArchiveAnswer) {
         guard let archive = answer.record.archive else { return }
-        archiveWatch.inherited = (archive, answer.restorable, answer.delay.map { now + .milliseconds(-$0) })
+        archiveWatch.inherit(answer, of: archive, now: now)
         for position in answer.positions {
             guard let replica = replica(position.group) else { continue }
             replica.retention.noteArchived(position, in: archive, of: replica.raft)

@@ -1,164 +1,164 @@
 internal import HoldfastDirectory
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
-internal import HoldfastRaft
 
-/// What the coordinator knows of the archiver. In memory only: a new coordinator gives the archiver a whole lease to
-/// report, and nodes trim nothing new until it has.
+/// On the coordinator, gives the archive's lease to one archiver at a time, and passes its progress on to the nodes.
+///
+/// The directory's `ArchiveRecord` says who has the *lease*, and which archive is the cluster's. Everything else is only
+/// here, in memory, so that an idle cluster writes nothing. A lease is *running* while its archiver renews it. It is
+/// *free* once it has lapsed or was released, or when its archiver has failed for five seconds.
+///
+/// - Another archiver gets the lease only if it is free, and then under a new number (`apply`).
+/// - Only progress under the current lease counts (`apply`), and positions never outlive their archive (`proposed`).
+/// - A new coordinator gives the archiver a whole lease to report, and knows no positions until then, so nodes trim
+///   nothing new (`watch`).
 struct ArchiveWatch {
     /// The directory's term in which this node began to watch.
-    fileprivate var term: Term?
-    /// Nil if the lease was released.
-    fileprivate var renewed: Instant?
+    private var term: Term?
+    /// When the lease was last renewed; nil if it was released.
+    private var renewedAt: Instant?
     /// When the archive was last up to date, or when the watch began.
-    fileprivate var current = Instant.zero
+    private var upToDateAt = Instant.zero
     /// Since when the archiver that has the lease has reported errors.
-    fileprivate var failing: Instant?
+    private var failingSince: Instant?
     /// The last error of any archiver since the archive was up to date.
-    fileprivate var error: String?
-    fileprivate var positions: [GroupID: ArchivePosition] = [:]
+    private var error: String?
+    private var positions: [GroupID: ArchivePosition] = [:]
     /// As last reported by any archiver.
-    fileprivate var problems: [Problem] = []
-    fileprivate var restorable: Int64?
-    fileprivate var requests: [UniqueID: (request: RoundRequest, asked: Instant, isDone: Bool)] = [:]
+    private var reportedProblems: [Problem] = []
+    private var restorable: Int64?
+    private var requests: [UniqueID: (request: RoundRequest, askedAt: Instant, isDone: Bool)] = [:]
     /// What this node has last heard from a coordinator. It begins with that if it becomes one.
-    var inherited: (archive: UniqueID?, restorable: Int64?, behindSince: Instant?) = (nil, nil, nil)
+    private var inherited: (archive: UniqueID, restorable: Int64?, behindSince: Instant?)?
 
     /// An archiver that fails for this long must yield to another, which may be able to reach the store.
     private static let failingMax = Span.seconds(5)
 
-    fileprivate func isRunning(now: Instant) -> Bool {
-        renewed.map { now - $0 < ArchiveRequest.leaseLength } ?? false
+    /// On any node: the coordinator has responded to a request for positions.
+    mutating func inherit(_ response: ArchiveAnswer, of archive: UniqueID, now: Instant) {
+        inherited = (archive, response.restorable, response.delay.map { now + .milliseconds(-$0) })
     }
 
-    fileprivate func isLeaseFree(now: Instant) -> Bool {
-        !isRunning(now: now) || failing.map { now - $0 >= Self.failingMax } ?? false
+    /// Starts over in each term in which this node coordinates. Call it before `handle` and `problems`.
+    /// - Parameter archive: the cluster's, by the committed directory.
+    mutating func watch(in servingTerm: Term?, archive: UniqueID?, now: Instant) {
+        guard term != servingTerm else { return }
+        let inherited = inherited
+        self = ArchiveWatch()
+        self.inherited = inherited
+        term = servingTerm
+        renewedAt = now
+        upToDateAt = now
+        guard let inherited, inherited.archive == archive else { return }
+        restorable = inherited.restorable
+        upToDateAt = inherited.behindSince ?? now
     }
 
-    fileprivate var openRequests: [RoundRequest] {
-        requests.values.filter { !$0.isDone }.map(\.request).sorted { $0.id.description < $1.id.description }
-    }
-
-    fileprivate func obstacle(_ record: ArchiveRecord, now: Instant) -> String? {
-        record.archiver != nil && isRunning(now: now) ? error : "no archiver runs"
-    }
-
-    fileprivate mutating func heard(_ progress: ArchiveProgress, from archiver: String, now: Instant) {
-        for position in progress.positions ?? [] { positions[position.group] = position }
-        problems = progress.problems ?? problems
-        restorable = progress.restorable ?? restorable
-        for id in progress.doneRequests ?? [] { requests[id]?.isDone = true }
-        if let reason = progress.error {
-            failing = failing ?? now
-            error = "\(archiver): \(reason)"
-        } else if progress.positions != nil {
-            current = now
-            failing = nil
-            error = nil
-        }
-    }
-}
-
-/// Gives the archive's lease to one archiver at a time, and passes its positions on to the nodes.
-extension Engine {
-    func answer(_ request: ArchiveRequest, _ pending: OpenRequest, _ replica: DirectoryReplica) {
-        let directory = replica.directory
-        guard directory.newest.formatFloor >= FormatVersion.archives else {
-            return refuse(.archiveNeedsFormat, pending, replica)
-        }
-        watchArchive(replica)
-        let old = directory.newest.archiving
-        archiveWatch.requests = archiveWatch.requests.filter { now - $0.value.asked < ArchiveRequest.leaseLength }
-        let new = decide(request, old)
-        var answer = ArchiveAnswer(record: new)
-        answer.openRequests = archiveWatch.openRequests
-        answer.obstacle = archiveWatch.obstacle(new, now: now)
+    /// - Returns: the response. If its record differs from `old`, propose that and call `proposed`.
+    mutating func handle(_ request: ArchiveRequest, to old: ArchiveRecord, now: Instant) -> ArchiveAnswer {
+        assert(term != nil, "only the coordinator knows whether the lease is free")
+        requests = requests.filter { now - $0.value.askedAt < ArchiveRequest.leaseLength }
+        var response = ArchiveAnswer(record: apply(request, to: old, now: now))
+        response.openRequests = openRequests
+        response.obstacle = obstacle(response.record, now: now)
         switch request {
         case .archivePositions(let groups), .requestRound(_, let groups):
-            let delay = now - archiveWatch.current
-            answer.positions = groups.compactMap { archiveWatch.positions[$0] }
-            answer.restorable = archiveWatch.restorable
-            answer.delay = delay > ArchiveRequest.delayMax ? delay.milliseconds : nil
-            // Needs no confirmation: what was archived once stays so.
-            if case .archivePositions = request { return respond(to: pending.origin, .json(answer)) }
+            let delay = now - upToDateAt
+            response.positions = groups.compactMap { positions[$0] }
+            response.restorable = restorable
+            response.delay = delay > ArchiveRequest.delayMax ? delay.milliseconds : nil
         default: break
         }
-        let response = Response.json(answer)
-        guard new != old else {
-            return respondOnceConfirmed(response, after: directory.newestIndex, for: pending, in: replica)
-        }
-        guard let (index, _) = propose(.archiveChanged(new), pending, replica) else { return }
-        if new.archive != old.archive {
-            archiveWatch.positions = [:]
-            archiveWatch.error = nil
-            archiveWatch.problems = []
-            archiveWatch.restorable = nil
-        }
-        if old.archive == nil, archiveWatch.error == nil { archiveWatch.current = now }
-        if new.lease != old.lease {
-            archiveWatch.renewed = now
-            archiveWatch.failing = nil
-        }
-        respondOnceCommitted(response, at: index, for: pending, in: replica)
+        return response
     }
 
-    private func decide(_ request: ArchiveRequest, _ old: ArchiveRecord) -> ArchiveRecord {
+    /// The new record is in the directory's log.
+    mutating func proposed(_ new: ArchiveRecord, replacing old: ArchiveRecord, now: Instant) {
+        if new.archive != old.archive {
+            positions = [:]
+            error = nil
+            reportedProblems = []
+            restorable = nil
+        }
+        if old.archive == nil, error == nil { upToDateAt = now }
+        if new.lease != old.lease {
+            renewedAt = now
+            failingSince = nil
+        }
+    }
+
+    func problems(of record: ArchiveRecord, now: Instant) -> [Problem] {
+        assert(term != nil, "only the coordinator hears from the archiver")
+        guard let archiver = record.archiver else { return [] }
+        let delay = now - upToDateAt
+        // An archiver that ended before it began an archive has left nothing to wait for.
+        guard record.archive != nil || isRunning(now: now), delay > ArchiveRequest.delayMax else {
+            return reportedProblems
+        }
+        let reason = obstacle(record, now: now) ?? "\(archiver.name) is still copying"
+        let message = "the archive \(archiver.location) is at least \(delay.milliseconds / 1_000) s behind: \(reason)"
+        return reportedProblems + [Problem(.archiveBehind, nodes: [], message)]
+    }
+
+    /// As `ArchiveProgress.restorable`; nil unless this node watches in that term.
+    func restorable(in servingTerm: Term) -> Int64? { servingTerm == term ? restorable : nil }
+
+    /// Notes what the request says about the archiver.
+    /// - Returns: the record as it should be afterwards.
+    private mutating func apply(_ request: ArchiveRequest, to old: ArchiveRecord, now: Instant) -> ArchiveRecord {
         var new = old
         switch request {
         case .claimArchive(let archiver, let progress) where archiver.id == old.archiver?.id:
-            archiveWatch.renewed = now
-            if let progress, progress.lease == old.lease { archiveWatch.heard(progress, from: archiver.name, now: now) }
+            renewedAt = now
+            if let progress, progress.lease == old.lease { heard(progress, from: archiver.name, now: now) }
         case .claimArchive(let archiver, let progress):
             // One that reports progress must first learn that it has lost its lease.
-            guard progress == nil, old.archiver == nil || archiveWatch.isLeaseFree(now: now) else { break }
+            guard progress == nil, old.archiver == nil || isLeaseFree(now: now) else { break }
             new.archiver = archiver
             new.lease = old.lease &+ 1
         case .releaseArchive(let lease):
-            if lease == old.lease { archiveWatch.renewed = nil }
+            if lease == old.lease { renewedAt = nil }
         case .beginArchive(let archive, let lease):
-            let isWanted = old.archive == nil || archiveWatch.openRequests.contains { $0.purpose == .newArchive }
+            let isWanted = old.archive == nil || openRequests.contains { $0.purpose == .newArchive }
             if lease == old.lease, old.archiver != nil, isWanted { new.archive = archive }
         case .stopArchive(let archive):
-            if archive == old.archive, !archiveWatch.isRunning(now: now) {
+            if archive == old.archive, !isRunning(now: now) {
                 new.archive = nil
                 new.archiver = nil
             }
         case .requestRound(let request, _):
-            archiveWatch.requests[request.id] = (request, now, archiveWatch.requests[request.id]?.isDone ?? false)
+            requests[request.id] = (request, now, requests[request.id]?.isDone ?? false)
         case .archivePositions: break
         }
         return new
     }
 
-    private func watchArchive(_ replica: DirectoryReplica) {
-        guard archiveWatch.term != replica.servingTerm else { return }
-        let inherited = archiveWatch.inherited
-        archiveWatch = ArchiveWatch(term: replica.servingTerm, renewed: now, current: now, inherited: inherited)
-        guard let archive = inherited.archive, archive == directory?.archiving.archive else { return }
-        archiveWatch.restorable = inherited.restorable
-        archiveWatch.current = inherited.behindSince ?? now
-    }
-
-    func findArchiveProblems() -> [Problem] {
-        if settings.expectsArchive, directory?.isFounded == true, formatFloor < FormatVersion.archives {
-            return [Problem(.archiveBehind, nodes: [], DirectoryRefusal.archiveNeedsFormat.message)]
+    private mutating func heard(_ progress: ArchiveProgress, from archiver: String, now: Instant) {
+        for position in progress.positions ?? [] { positions[position.group] = position }
+        reportedProblems = progress.problems ?? reportedProblems
+        restorable = progress.restorable ?? restorable
+        for id in progress.doneRequests ?? [] { requests[id]?.isDone = true }
+        if let reason = progress.error {
+            failingSince = failingSince ?? now
+            error = "\(archiver): \(reason)"
+        } else if progress.positions != nil {
+            upToDateAt = now
+            failingSince = nil
+            error = nil
         }
-        guard let replica = directoryReplica, replica.servingTerm != nil, let record = directory?.archiving,
-            let archiver = record.archiver
-        else { return [] }
-        watchArchive(replica)
-        let isRunning = archiveWatch.isRunning(now: now)
-        let delay = now - archiveWatch.current
-        // An archiver that ended before it began an archive has left nothing to wait for.
-        guard record.archive != nil || isRunning, delay > ArchiveRequest.delayMax else { return archiveWatch.problems }
-        let reason = archiveWatch.obstacle(record, now: now) ?? "\(archiver.name) is still copying"
-        let message = "the archive \(archiver.location) is at least \(delay.milliseconds / 1_000) s behind: \(reason)"
-        return archiveWatch.problems + [Problem(.archiveBehind, nodes: [], message)]
     }
 
-    /// As `ArchiveProgress.restorable`; nil unless this node coordinates.
-    var archiveRestorable: Int64? {
-        guard let term = directoryReplica?.servingTerm, term == archiveWatch.term else { return nil }
-        return archiveWatch.restorable
+    private func isRunning(now: Instant) -> Bool { renewedAt.map { now - $0 < ArchiveRequest.leaseLength } ?? false }
+
+    private func isLeaseFree(now: Instant) -> Bool {
+        !isRunning(now: now) || failingSince.map { now - $0 >= Self.failingMax } ?? false
+    }
+
+    private var openRequests: [RoundRequest] {
+        requests.values.filter { !$0.isDone }.map(\.request).sorted { $0.id.description < $1.id.description }
+    }
+
+    private func obstacle(_ record: ArchiveRecord, now: Instant) -> String? {
+        record.archiver != nil && isRunning(now: now) ? error : "no archiver runs"
     }
 }

@@ -7,6 +7,15 @@ internal import HoldfastRaft
 internal import HoldfastShards
 
 /// The directory's state machine, which every member runs: for group 0 what `ShardMachine` is for a shard.
+///
+/// It has two states. `committed` follows the log. `newest` also has what this node has proposed as the coordinator, so
+/// that it can decide the next command without waiting for a commit.
+///
+/// - `committed` depends on the log alone (`apply`).
+/// - `newest` equals `committed` unless a proposal is open (`apply`, `lostLeadership`).
+/// - A response that rests on `newest` waits until `newestIndex` is committed. The engine keeps that rule.
+/// - A request with an ID takes effect once (`decide`).
+/// - No format is finalized that a member cannot read (`checkReaders`).
 struct DirectoryMachine {
     /// What is committed and applied here.
     private(set) var committed: DirectoryState
@@ -33,8 +42,48 @@ struct DirectoryMachine {
         self.init(restored: state, applied: checkpoint.index)
     }
 
+    /// Decides a command on the newest state.
+    /// - Parameters:
+    ///   - node: the coordinator.
+    ///   - runs: whether a node's program has a kind.
+    /// - Returns: the events, and the request ID to log with them. If there is neither, nothing is to be logged.
+    func decide(
+        _ command: DirectoryCommand, request id: UniqueID?, predecessor: NodeID?, on node: NodeID, peers: Peers,
+        _ settings: EngineSettings, runs: (String, NodeID) -> Bool
+    ) throws(DirectoryRefusal) -> (events: [DirectoryEvent], request: String?) {
+        let request = newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
+        if let request, newest.requests.contains(request) { return ([], nil) }
+        if case .finalizeFormat(let floor) = command { try checkReaders(of: floor, besides: node, peers) }
+        var events = try newest.decide(command) { kind, peer in runs(kind, peer) }
+        if let predecessor { events = newest.naming(events, after: predecessor) }
+        if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
+            events.append(.formatFinalized(floor: settings.formats.upperBound))
+        }
+        return (events, request)
+    }
+
+    /// A format is finalized only when every member is up and can read it: a committed entry that a member cannot read
+    /// ends that member.
+    private func checkReaders(of floor: UInt32, besides node: NodeID, _ peers: Peers) throws(DirectoryRefusal) {
+        guard floor > max(newest.formatFloor, FormatVersion.oldest) else { return }
+        var holdouts: [String] = []
+        for member in newest.members where member.id != node && member.status != .removed {
+            if !peers.isInReach(member.id) {
+                holdouts.append("node \(member.id) is away")
+            } else if peers.wireVersion(of: member.id) < floor {
+                holdouts.append("node \(member.id) runs an older program")
+            }
+        }
+        guard !holdouts.isEmpty else { return }
+        throw DirectoryRefusal(
+            .formatHoldout,
+            "format \(floor) cannot be finalized: \(holdouts.joined(separator: ", ")). Upgrade the older nodes, and "
+                + "start or remove those that are down")
+    }
+
     /// The events are in the log.
     mutating func proposed(_ events: DirectoryEvents, for request: String?, at index: LogIndex) {
+        assert(index > applied, "a proposal was applied before it was made")
         newest.apply(all: events)
         if let request { newest.remember(request: request) }
         proposed = index
@@ -42,6 +91,8 @@ struct DirectoryMachine {
 
     /// The entry that a reader must wait for to be shown `newest`.
     var newestIndex: LogIndex { max(proposed, applied) }
+
+    var hasProposals: Bool { proposed > applied }
 
     mutating func apply(_ entry: Entry) throws(MalformedBytes) {
         precondition(entry.index == applied.next, "directory entry \(entry.index) after \(applied)")
@@ -57,7 +108,7 @@ struct DirectoryMachine {
         committed.apply(all: events)
         if case .key(let key)? = record.request { committed.remember(request: String(decoding: key, as: UTF8.self)) }
         dirtyEntries += 1
-        if proposed <= applied { newest = committed }
+        if !hasProposals { newest = committed }
     }
 
     mutating func lostLeadership() {
@@ -89,223 +140,5 @@ struct DirectoryMachine {
             // Numbers, text and lists of them always encode.
             preconditionFailure("the directory cannot be written as JSON: \(error)")
         }
-    }
-}
-
-/// Answers requests about the cluster, and decides changes of the directory.
-extension Engine {
-    func dispatch(_ pending: OpenRequest, _ request: ClusterRequest) {
-        switch request {
-        case .shardMap:
-            // A node that is not in the directory it knows has an old directory, and may not know any kinds.
-            let isMember = directory?.member(node) != nil
-            respond(to: pending.origin, isMember ? .json(clusterMap(of: directory)) : .failed(.joining))
-        case .openSession:
-            reject(pending, .malformed("sessions need not be opened"))
-        case .replica(let inquiry):
-            // An older client's backup or archive would lose the tags, and its erasures would miss entries of runs.
-            if ignoresTags(pending.origin), let kind = directory?.kinds.first(where: \.isTagged) {
-                return reject(pending, .olderClient(kind.name))
-            }
-            dispatch(pending, inquiry)
-        case .status:
-            guard let replica = coordinatingReplica(for: pending) else { return }
-            // Until the founding commits, a status would report the oldest format.
-            guard replica.directory.committed.isFounded, let status = clusterStatus() else {
-                return reject(pending, .noOwner)
-            }
-            respondOnceConfirmed(.json(status), after: replica.applied, for: pending, in: replica)
-        case .directory(let json):
-            do throws(JSONError) { dispatch(pending, try DirectoryRequest(json: json)) } catch {
-                // The coordinator may run a newer program that knows it.
-                guard coordinatingReplica(for: pending) != nil else { return }
-                reject(pending, .malformed("the directory command cannot be read: \(error)"))
-            }
-        }
-    }
-
-    private func dispatch(_ pending: OpenRequest, _ request: DirectoryRequest) {
-        switch request {
-        case .recovery(let step): dispatch(pending, step)
-        case .change(var change):
-            guard let replica = coordinatingReplica(for: pending) else { return }
-            if case .registerKind(let name, _, _) = change.command, settings.taggedKinds.contains(name) {
-                change.isTagged = true
-            }
-            guard !change.isTagged || replica.directory.newest.formatFloor >= FormatVersion.atomicRequests else {
-                return reject(pending, RequestFailure(.invalid, .needsFinalize("a kind with tags")))
-            }
-            decide(
-                change.command, request: change.request, predecessor: change.predecessor, isTagged: change.isTagged,
-                pending, replica)
-        case .operatorLog(let request):
-            if let replica = coordinatingReplica(for: pending) { answer(request, pending, replica) }
-        case .archive(let request):
-            if let replica = coordinatingReplica(for: pending) { answer(request, pending, replica) }
-        }
-    }
-
-    /// The directory's replica, if this node is the coordinator. Otherwise the request is forwarded, queued or rejected.
-    private func coordinatingReplica(for pending: OpenRequest) -> DirectoryReplica? {
-        guard let replica = directoryReplica else {
-            reject(pending, .noOwner)
-            return nil
-        }
-        if replica.servingTerm != nil {
-            // A founder that has not yet written its first entry knows nothing about a cluster.
-            if replica.directory.newest.isFounded || pending.origin.caller == .announcement { return replica }
-            enqueue(pending, in: replica)
-        } else if let leader = replica.raft.leader, leader != node {
-            forward(pending, to: .directory)
-        } else {
-            enqueue(pending, in: replica)
-        }
-        return nil
-    }
-
-    /// Proposes a change of the directory; the caller gets the map as it is then.
-    /// - Parameter pending: nil for the coordinator's own plans.
-    func decide(
-        _ command: DirectoryCommand, request id: UniqueID? = nil, predecessor: NodeID? = nil, isTagged: Bool = false,
-        _ pending: OpenRequest?, _ replica: DirectoryReplica
-    ) {
-        let request = replica.directory.newest.formatFloor >= FormatVersion.directoryRequestIDs ? id?.description : nil
-        if let request, replica.directory.newest.requests.contains(request) { return record([], pending, replica) }
-        do throws(DirectoryRefusal) {
-            try checkReaders(of: command, replica.directory.newest)
-            let newest = replica.directory.newest
-            var events = try newest.decide(command) { kind, peer in runs(kind, on: peer) }
-            if let predecessor { events = newest.naming(events, after: predecessor) }
-            if case .found = command, !events.isEmpty, settings.formats.upperBound > newest.formatFloor {
-                events.append(.formatFinalized(floor: settings.formats.upperBound))
-            }
-            record(events, for: request, isTagged: isTagged, pending, replica)
-        } catch {
-            if let pending { refuse(error, pending, replica) }
-        }
-    }
-
-    private func answer(_ request: OperatorLogRequest, _ pending: OpenRequest, _ replica: DirectoryReplica) {
-        let directory = replica.directory
-        do throws(DirectoryRefusal) {
-            switch request {
-            case .recordAct(let act): record(try directory.newest.record(act, at: wall.milliseconds), pending, replica)
-            case .listActs:
-                try directory.newest.checkThatActsAreRecorded()
-                respondOnceConfirmed(
-                    .json(directory.newest.acts), after: directory.newestIndex, for: pending, in: replica)
-            }
-        } catch {
-            refuse(error, pending, replica)
-        }
-    }
-
-    /// A client's request to the directory. In an act, the name in its certificate replaces the caller that it claims.
-    func attributed(_ json: [UInt8], to caller: String?) -> Request {
-        guard case .operatorLog(.recordAct(var act))? = try? DirectoryRequest(json: json) else {
-            return .cluster(.directory(json))
-        }
-        act.caller = caller
-        return DirectoryRequest.operatorLog(.recordAct(act: act)).request
-    }
-
-    /// Proposes events that were decided on the newest state.
-    /// - Parameter request: is logged even without events, so that a late copy of the request changes nothing either.
-    func record(
-        _ events: [DirectoryEvent], for request: String? = nil, isTagged: Bool = false, _ pending: OpenRequest?,
-        _ replica: DirectoryReplica
-    ) {
-        guard !events.isEmpty || request != nil else {
-            guard let pending else { return }
-            // Nothing to do, judging by a state that may not be committed yet.
-            return respondOnceConfirmed(
-                .json(clusterMap()), after: replica.directory.newestIndex, for: pending, in: replica)
-        }
-        guard let (index, term) = propose(DirectoryEvents(events, isTagged: isTagged), for: request, pending, replica)
-        else { return }
-        if let pending { replica.callers.wait(forEntry: index, term, pending) }
-    }
-
-    /// - Returns: the entry; nil if the request was rejected.
-    func propose(
-        _ events: DirectoryEvents, for request: String? = nil, _ pending: OpenRequest?, _ replica: DirectoryReplica
-    )
-        -> (LogIndex, Term)?
-    {
-        let record = DirectoryMachine.record(of: events, for: request, at: wall)
-        switch replica.raft.propose(.record, record.encoded(), into: &replica.outputs) {
-        case .appended(let index, let term):
-            replica.directory.proposed(events, for: request, at: index)
-            touch(replica)
-            return (index, term)
-        case .overloaded: if let pending { reject(pending, .overloaded) }
-        case .notLeader, .transferring: if let pending { reject(pending, .moving) }
-        }
-        return nil
-    }
-
-    /// The refusal rests on a state that may not be committed yet. It waits for the commit, as a node may end because
-    /// of it.
-    func refuse(_ refusal: DirectoryRefusal, _ pending: OpenRequest, _ replica: DirectoryReplica) {
-        let failure = RequestFailure(.invalid, Failure.Code(refusal.code), refusal.message)
-        respondOnceConfirmed(.failed(failure), after: replica.directory.newestIndex, for: pending, in: replica)
-    }
-
-    /// A format is finalized only when every member is up and can read it: a committed entry that a member cannot read
-    /// ends that member.
-    private func checkReaders(of command: DirectoryCommand, _ directory: DirectoryState) throws(DirectoryRefusal) {
-        guard case .finalizeFormat(let floor) = command, floor > max(directory.formatFloor, FormatVersion.oldest) else {
-            return
-        }
-        var holdouts: [String] = []
-        for member in directory.members where member.id != node && member.status != .removed {
-            if !peers.isInReach(member.id) {
-                holdouts.append("node \(member.id) is away")
-            } else if peers[member.id]!.version < floor {
-                holdouts.append("node \(member.id) runs an older program")
-            }
-        }
-        guard !holdouts.isEmpty else { return }
-        throw DirectoryRefusal(
-            .formatHoldout,
-            "format \(floor) cannot be finalized: \(holdouts.joined(separator: ", ")). Upgrade the older nodes, and start or remove those that are down"
-        )
-    }
-
-    /// Whether the cluster still has the format of release 0.1, which this program does not write. Then this node serves no
-    /// shard and stores no state: a member that runs 0.2 would not recognize retries of commands in the newer format.
-    var needsMigration: Bool { directory.map { $0.isFounded && $0.formatFloor < FormatVersion.oldest } ?? false }
-
-    /// Asks the coordinator to raise the floor.
-    func migrateFormat() {
-        guard needsMigration else { return }
-        notice(
-            "migrates the cluster from the format of release 0.1",
-            detail: "nodes of 0.1 are refused afterwards. If this line repeats, upgrade the other nodes")
-        let command = DirectoryMachine.encode(DirectoryCommand.finalizeFormat(floor: FormatVersion.oldest))
-        dispatch(OpenRequest(request: .cluster(.directory(command)), origin: .none, arrived: now))
-    }
-
-    // MARK: Documents
-
-    /// With changes that are not committed, so only for an answer that waits for their commit.
-    func clusterMap() -> ClusterMap { clusterMap(of: directoryReplica?.directory.newest) }
-
-    private func clusterMap(of state: DirectoryState?) -> ClusterMap {
-        let replica = directoryReplica
-        let directory = state ?? DirectoryState()
-        let owners = directory.shards.map { record -> UInt32 in
-            if let replica = self.replica(record.group),
-                replica.raft.leader != nil || replica.raft.configuration.voters.contains(node)
-            {
-                return replica.raft.leader?.rawValue ?? 0
-            }
-            if let state = coordinator.reports[record.group] { return state.report.leader.rawValue }
-            return router.route(to: record.group, now: now, where: peers.isInReach)?.rawValue ?? 0
-        }
-        return ClusterMap(
-            cluster: cluster, node: node, directoryIndex: replica?.applied.rawValue ?? 0,
-            members: directory.members, kinds: directory.kinds, owners: owners,
-            pausedEffects: directory.pausedEffects, lineage: directory.recoveries.last?.lineage, problems: problems)
     }
 }

@@ -14,6 +14,7 @@ struct Peers {
     private var addressed: [Int] = []
 
     subscript(peer: NodeID) -> PeerState? { order.firstIndex(of: peer).map { all[$0] } }
+    var inReach: [NodeID] { order.filter(isInReach) }
     var connected: [NodeID] { zip(order, all).filter(\.1.isConnected).map(\.0) }
 
     /// The node's state, created if missing.
@@ -53,6 +54,29 @@ struct Peers {
     func isFit(_ peer: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
         isInReach(peer) && !self[peer]!.isImpaired(now: now, interval: settings.impairmentInterval)
     }
+
+    /// Whether the node's messages have arrived without a gap for long enough to give it shards.
+    func isSteady(_ peer: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
+        self[peer]?.heardSince.map { now - $0 >= settings.plan.steadyAfter } ?? false
+    }
+
+    func areSteady(_ members: [Member], besides node: NodeID, now: Instant, _ settings: EngineSettings) -> Bool {
+        members.allSatisfy { $0.id == node || $0.status == .removed || isSteady($0.id, now: now, settings) }
+    }
+
+    /// Each node as the planner sees it.
+    /// - Parameter since: the silence of a node that is out of reach counts from this time at the earliest.
+    func health(since: Instant, now: Instant) -> [NodeHealth] {
+        zip(order, all).map { peer, link in
+            let heard = link.lastHeard ?? since
+            return NodeHealth(
+                node: peer, silence: now - (isInReach(peer) ? heard : max(since, heard)),
+                reachableFor: link.heardSince.map { now - $0 } ?? .zero, kinds: link.kinds)
+        }
+    }
+
+    /// The highest start of the node's journal that a handshake has named; 0 if there was none.
+    func startCounter(of peer: NodeID) -> UInt64 { self[peer]?.startCounter ?? 0 }
 
     /// When the node's last message arrived.
     func lastHeard(from peer: NodeID) -> Instant? { self[peer]?.lastHeard }
@@ -295,6 +319,8 @@ extension Engine {
         if clock.isExchangeDue(now: now, interval: settings.clockInterval) { broadcast(.clock(wall)) }
     }
 
+    func isReachable(_ peer: NodeID) -> Bool { peer == node || peers.isInReach(peer) }
+
     func isFit(_ peer: NodeID) -> Bool { peers.isFit(peer, now: now, settings) }
 
     private func hear(_ peer: NodeID) {
@@ -360,7 +386,7 @@ extension Engine {
     private func handle(_ message: ControlMessage, from peer: NodeID) {
         switch message {
         case .problems(let found): problemList.heard(found, from: peer, now: now)
-        case .zone(let zone): if membership.heard(zone, from: peer) { coordinator.isAtRest = false }
+        case .zone(let zone): if membership.heard(zone, from: peer) { coordinator.wake() }
         case .reportDigest(let sum):
             if !coordinator.confirm(sum, of: peer, now: now, settings) { post(.reportsWanted, to: peer) }
         case .reportsWanted: reporter.repeatAll()

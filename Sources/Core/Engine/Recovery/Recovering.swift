@@ -124,7 +124,7 @@ extension Engine {
                     continue
                 }
                 if takeover.node == node {
-                    if replica(shard.group) == nil { create(shard, isBornHere: false) }
+                    if replica(shard.group) == nil { create(shard, as: .blank) }
                     if let replica = replica(shard.group) { takeOver(replica, takeover, epoch: record.epoch) }
                 } else if let replica = replica(shard.group), directory.mayRetire(shard.group, on: node, knowing: .zero)
                 {
@@ -146,14 +146,6 @@ extension Engine {
         return Problem(
             .recoveryUnfinished, nodes: lineage,
             "a recovery has given up \(Problem.list(nodes: lineage)) and frozen \(names), and is not finished")
-    }
-
-    /// Leaves out reports from before a group's takeover: their members are lost, but may have the higher index.
-    func sinceRecoveries(_ reports: [GroupReport]) -> [GroupReport] {
-        guard let epochs = directory?.recoveries.epochs, !settings.broken.contains(.trustOldReports) else {
-            return reports
-        }
-        return reports.filter { $0.term.epoch >= (epochs[$0.group] ?? 0) }
     }
 }
 
