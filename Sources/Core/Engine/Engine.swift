@@ -5,49 +5,38 @@ internal import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 
-/// A node's core: every group that has a replica here, the directory, and the callers who wait.
+/// A node's core: it connects the parts that make the node's decisions.
 ///
 /// It does no I/O and reads no clock: a shell feeds it frames, requests, ticks and completed writes, then calls `flush`
-/// and performs the outputs. Confined to one thread. The simulator drives the same code.
+/// and performs the outputs. It is confined to one thread. The simulator drives the same code.
 ///
-/// This file has the groups' life cycle and the order of a tick; `Turn.swift` has the order of a turn. The other files
-/// have one subject each. Most have a type that owns the subject's state and decides, and the engine's methods that
-/// carry the decision out. Some, such as `Requests.swift` and `Answers.swift`, have no type of their own, and work
-/// directly on the state of the engine and its replicas.
+/// A *part* is a type that owns the state of one subject, and decides about it. It gets values, and returns what is to
+/// be done. It knows neither the engine nor a `Replica`, so it cannot send, write or respond by itself.
+/// The parts of the node are stored here, and those of one group in its replica.
 ///
-/// Order: what a step wants on disk joins the next batch. Messages that rest on it are kept until that batch is durable
-/// (hazard durable-first); everything else leaves with the next `flush`.
+/// The directories `Checkpoints`, `Copies`, `Crashes`, `Directory` and `Erasure` have one part in each file, and
+/// the engine's methods that connect them in files named `Engine+….swift`. Smaller subjects have their type and those
+/// methods in one file. The path of a request has no type of its own: `Requests.swift`, `Answers.swift` and others in
+/// `Callers` work directly on the engine and its replicas, as does `Work.swift`.
+///
+/// The engine itself keeps the order of things:
+///
+/// - This file has the groups' life cycle and the order of a tick, and `Turn.swift` has the order of a turn.
+/// - What a step wants on disk joins the next batch. Messages that depend on it are kept until that batch is durable
+///   (`sendOnceDurable`; hazard durable-first). Everything else leaves with the next `flush`.
 public final class Engine {
     public let node: NodeID
     public let cluster: UniqueID
     let identity: FileIdentity
     let settings: EngineSettings
-    var generator: RandomGenerator
-    /// Random bits for values that must be unguessable; nil in a simulation, where a seed decides everything.
-    let entropy: (() -> UInt64)?
+    /// Every kind that this process can run.
+    private(set) var runtimes: [String: KindRuntime] = [:]
+    private(set) var isStopping = false
 
     // Release programs do not check exclusive access to what each request uses many times. No method may call out
     // while it changes one of these; tests and the simulator check that.
 
-    /// Every kind that this process can run.
-    private(set) var runtimes: [String: KindRuntime] = [:]
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var groups = Groups()
-    /// The newest committed directory that this node has applied.
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    var router = Router()
-    var membership: Membership
-    var coordinator: Coordinator
-    var archiveWatch = ArchiveWatch()
-    var copyBudget = CopyBudget()
-    var copyQueue = CopyQueue()
-    var commitPace: CommitPace
-    var reporter: Reporter
-    var addressBook: AddressBook
+    // MARK: Time and chance
 
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
@@ -61,7 +50,16 @@ public final class Engine {
     var clock: ClusterClock
     private var lastTick: Instant
     private var hasTicked = false
+    private var generator: RandomGenerator
+    /// Random bits for values that must be unguessable; nil in a simulation, where a seed decides everything.
+    private let entropy: (() -> UInt64)?
 
+    // MARK: The groups and the turn
+
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var groups = Groups()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
@@ -70,19 +68,28 @@ public final class Engine {
         @exclusivity(unchecked)
     #endif
     var due = DueWork()
-    /// Every step of a group borrows this array for its messages, so that it stays in the processor's cache.
+    /// Every step of a group borrows this array for its messages, so that it stays in the CPU's cache.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var stepMessages: [Outputs.Addressed] = []
+
+    // MARK: The disk and the network
+
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var disk: Disk
+    var commitPace: CommitPace
+    var messageGaps = MessageGaps()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var peers = Peers()
+    var addressBook: AddressBook
+
+    // MARK: Callers
+
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
@@ -91,34 +98,63 @@ public final class Engine {
         @exclusivity(unchecked)
     #endif
     var admission = Admission()
+    /// Follows the newest committed directory that this node has applied.
+    #if !DEBUG && !CHECKED_ACCESS
+        @exclusivity(unchecked)
+    #endif
+    var router = Router()
     var forwarded: ForwardedRequests
     var flowWaiters = FlowWaiters()
-    var messageGaps = MessageGaps()
     var reads = JournalReads()
-    var erasures = ErasureQueue()
-    var wipes = Wipes()
-    var erasureIndexing = ErasureIndexing()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var watches = Watches()
-    let crashGuard: CrashGuard
-    var quarantine = Quarantine()
-    var problemList = ProblemList()
+
+    // MARK: Checkpoints and copies
+
+    var checkpointScheduler = CheckpointScheduler()
     var logReaders = LogReaders()
+    var copyQueue = CopyQueue()
+    var copyBudget = CopyBudget()
+
+    // MARK: The directory's duties
+
+    var membership: Membership
+    var reporter: Reporter
+    var coordinator: Coordinator
+    var archiveWatch = ArchiveWatch()
+
+    // MARK: Erasure
+
+    var erasures = ErasureQueue()
+    var erasureIndexing = ErasureIndexing()
+    var wipes = Wipes()
+
+    // MARK: Crash protection
+
+    let crashGuard: CrashGuard
+
+    // MARK: Entities' states
+
+    var quarantine = Quarantine()
     var comparisons = ComparisonQueue()
     /// Kinds that this program writes in another order each time, as far as rebuilds have shown it.
     var unorderedKinds: Set<String> = []
-    var checkpointScheduler = CheckpointScheduler()
     var migrationBudget = MigrationBudget()
     var memoryBudget = MemoryBudget()
-    private(set) var isStopping = false
 
+    // MARK: What operators see
+
+    var problemList = ProblemList()
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
     #endif
     var tally = EngineCounters()
     var kindCounters: [String: KindCounters] = [:]
+
+    // MARK: What the shell sets
+
     /// Whether new requests must wait because the loop has other work. Asked before each one.
     #if !DEBUG && !CHECKED_ACCESS
         @exclusivity(unchecked)
@@ -184,6 +220,14 @@ public final class Engine {
 
     /// The time that shards use.
     var time: WallTime { clock.time }
+
+    /// 128 bits that no reader of the log can guess.
+    func salt() -> UniqueID {
+        guard let entropy else { return UniqueID(high: generator.next(), low: generator.next()) }
+        return UniqueID(high: entropy(), low: entropy())
+    }
+
+    func randomPeerInReach() -> NodeID? { peers.inReach.randomElement(using: &generator) }
 
     var replicas: [Replica] { groups.all }
     /// The replicas that a tick visits; see `Groups`.

@@ -267,28 +267,12 @@ extension Engine {
                     replica.tally.counts.committed += 1
                 }
                 tally.commitLatency.record((now - waiter.arrived).nanoseconds)
-                let response = committed(applied.reply, in: replica)
+                let response = replica.committed(applied.reply)
                 respond(to: waiter.origin, waiter.isReplay ? response.replayed(true) : response)
             } else {
                 respond(to: waiter.origin, .json(clusterMap()))
             }
         }
-    }
-
-    func committed(_ stored: StoredReply, in replica: Replica) -> Response {
-        if let refusal = refusal(stored.outcome) { return refusal }
-        return .committed(
-            Committed(
-                group: replica.group, shard: replica.shardNumber, index: stored.index, term: stored.term,
-                revision: stored.revision, reply: stored.outcome.json))
-    }
-
-    /// The answer to a command that did not take effect; nil for a reply.
-    func refusal(_ outcome: CommandResult) -> Response? {
-        guard let message = outcome.refusalMessage else { return nil }
-        if outcome.isFatal { return .failed(RequestFailure(.invalid, .fatal, message)) }
-        if outcome.isMismatch { return .failed(RequestFailure(.invalid, .revisionMismatch, message)) }
-        return .refused(Refused(json: outcome.json, message: message))
     }
 
     /// Follows the group into and out of leadership.

@@ -47,32 +47,16 @@ extension Engine {
         case .timer(let order):
             decide(FollowUp(EncodedMessage(name: order.command, payload: order.payload.bytes)), for: item, in: replica)
         case .perform(let order):
-            if let problem = problemWithFollowUp(of: order, in: replica) {
+            if let problem = replica.problemWithFollowUp(of: order) {
                 return replica.shard.giveBack(
                     item.id, because: problem, at: now, first: settings.effectPause, longest: settings.effectPauseMax)
             }
             outputs.effects.append(
                 EngineOutputs.EffectRun(
                     group: replica.group, work: item.id, effect: order.effect, payload: order.payload.bytes,
-                    entity: item.entity, key: key(of: item, order, in: replica)))
+                    entity: item.entity, key: replica.key(of: item, order)))
         default: break
         }
-    }
-
-    /// An effect waits for code that can read its `done` command. Otherwise its success could not be recorded, and it
-    /// would have to be performed again.
-    private func problemWithFollowUp(of order: EffectOrder, in replica: ShardReplica) -> String? {
-        guard let done = order.done else { return nil }
-        return replica.shard.runtime.entity.problem(reading: done.payload.bytes, named: done.command, isOwn: true)
-            .map { "its follow-up \(done.command) cannot be read: \($0)" }
-    }
-
-    /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3
-    /// has none, as programs of release 0.2 use the id alone.
-    private func key(of item: WorkItem, _ order: EffectOrder, in replica: ShardReplica) -> String {
-        let shard = order.shard.map { "\(replica.kind)/\($0)" } ?? replica.name
-        let id = "\(shard)-\(item.id)"
-        return order.nonce.map { "\(id)-\(String($0, radix: 16))" } ?? id
     }
 
     private func deliver(_ message: EntityMessage, of item: WorkItem, from replica: ShardReplica) {
@@ -81,7 +65,7 @@ extension Engine {
         var command = EntityCommand(
             kind: message.kind, entity: Array(message.id.utf8), name: message.command, payload: message.payload.bytes,
             request: .session(replica.shard.request(for: item, message, from: shard)),
-            attempt: wasInFlightAtFailover(item, in: replica) ? .afterLoss : .again)
+            attempt: replica.wasInFlightAtFailover(item) ? .afterLoss : .again)
         // Without the sender's id: the receiver records it, and an erasure of the sender would not find it there.
         command.caller = "\(replica.kind)/"
         command.previousMessage = replica.shard.predecessor(of: item.id)
@@ -95,21 +79,7 @@ extension Engine {
         let command = EntityCommand(
             kind: replica.kind, entity: Array(item.entity.utf8), name: followUp.command,
             payload: followUp.payload.bytes, request: nil)
-        submit(request(command, completing: item, in: replica), to: replica)
-    }
-
-    private func request(_ command: EntityCommand, completing item: WorkItem, in replica: ShardReplica) -> OpenRequest {
-        var command = command
-        if wasInFlightAtFailover(item, in: replica) { command.attempt = .afterLoss }
-        var pending = OpenRequest(
-            request: .command(command), origin: .work(replica.group, item.id, isDelivery: false), arrived: now)
-        pending.work = item.id
-        return pending
-    }
-
-    /// Whether a lost leader may have been deciding the item. It has no caller who could flag its retry.
-    private func wasInFlightAtFailover(_ item: WorkItem, in replica: ShardReplica) -> Bool {
-        replica.failoverTime.map { item.due ?? item.since < $0.milliseconds } ?? false
+        submit(replica.request(command, completing: item, now: now), to: replica)
     }
 
     /// Decides the overdue ones of `Entity.timersBeforeCommands`, ahead of all requests that wait for the entity.
@@ -124,7 +94,7 @@ extension Engine {
             tried.append(item.id)
             let command = EntityCommand(
                 kind: replica.kind, entity: entity, name: order.command, payload: order.payload.bytes, request: nil)
-            decide(command, request(command, completing: item, in: replica), replica)
+            decide(command, replica.request(command, completing: item, now: now), replica)
         } while replica.shard.hasOverdueTimer(entity, wall: time, at: now)
         return true
     }
@@ -276,6 +246,38 @@ extension Engine {
             propose(payload, in: replica) != nil
         else { return due.notes.append(replica) }
         replica.shard.notesRecorded()
+    }
+}
+
+extension ShardReplica {
+    /// An effect waits for code that can read its `done` command. Otherwise its success could not be recorded, and it
+    /// would have to be performed again.
+    fileprivate func problemWithFollowUp(of order: EffectOrder) -> String? {
+        guard let done = order.done else { return nil }
+        return shard.runtime.entity.problem(reading: done.payload.bytes, named: done.command, isOwn: true)
+            .map { "its follow-up \(done.command) cannot be read: \($0)" }
+    }
+
+    /// The id in `outbox list`, so that operators can find the effect, and the nonce. An effect from below format floor 3
+    /// has none, as programs of release 0.2 use the id alone.
+    fileprivate func key(of item: WorkItem, _ order: EffectOrder) -> String {
+        let shardName = order.shard.map { "\(kind)/\($0)" } ?? name
+        let id = "\(shardName)-\(item.id)"
+        return order.nonce.map { "\(id)-\(String($0, radix: 16))" } ?? id
+    }
+
+    fileprivate func request(_ command: EntityCommand, completing item: WorkItem, now: Instant) -> OpenRequest {
+        var command = command
+        if wasInFlightAtFailover(item) { command.attempt = .afterLoss }
+        var pending = OpenRequest(
+            request: .command(command), origin: .work(group, item.id, isDelivery: false), arrived: now)
+        pending.work = item.id
+        return pending
+    }
+
+    /// Whether a lost leader may have been deciding the item. It has no caller who could flag its retry.
+    fileprivate func wasInFlightAtFailover(_ item: WorkItem) -> Bool {
+        failoverTime.map { item.due ?? item.since < $0.milliseconds } ?? false
     }
 }
 

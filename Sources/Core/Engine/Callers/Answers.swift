@@ -3,6 +3,7 @@ internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastRaft
+internal import HoldfastShards
 
 /// Answers that change nothing: queries, refusals, replies without events.
 ///
@@ -123,6 +124,34 @@ extension Engine {
         case .unknown: tally.unknown += 1
         case .invalid: tally.invalid += 1
         }
+    }
+}
+
+extension Replica {
+    /// The response to a command whose entry is committed.
+    func committed(_ stored: StoredReply) -> Response {
+        if let refusal = stored.outcome.refusalResponse { return refusal }
+        return .committed(
+            Committed(
+                group: group, shard: shardNumber, index: stored.index, term: stored.term, revision: stored.revision,
+                reply: stored.outcome.json))
+    }
+
+    /// The response to a request that needs no entry.
+    func answered(_ value: [UInt8], _ revision: UInt64) -> Response {
+        .answered(
+            Answered(
+                group: group, shard: shardNumber, index: applied, term: raft.term, revision: revision, value: value))
+    }
+}
+
+extension CommandResult {
+    /// The response to a command that did not take effect; nil for a reply.
+    var refusalResponse: Response? {
+        guard let message = refusalMessage else { return nil }
+        if isFatal { return .failed(RequestFailure(.invalid, .fatal, message)) }
+        if isMismatch { return .failed(RequestFailure(.invalid, .revisionMismatch, message)) }
+        return .refused(Refused(json: json, message: message))
     }
 }
 

@@ -131,7 +131,7 @@ extension Engine {
         let refused = replies.first(where: \.reply.outcome.isRefusal)
         let result =
             refused.map { refusal($0.reply.outcome, at: $0.position, of: request) }
-            ?? .succeeded(replies.map { committed($0.reply, in: replica) })
+            ?? .succeeded(replies.map { replica.committed($0.reply) })
         let response = result.encoded.replayed(isReplayed)
         if isReplayed { replica.tally.counts.repeated += UInt64(replies.count) }
         // A run commits as a whole, so any of its entries stands for all.
@@ -156,7 +156,7 @@ extension Engine {
     }
 
     private func refusal(_ outcome: CommandResult, at position: Int, of request: AtomicRequest) -> AtomicResponse {
-        guard case .failed(var failed)? = refusal(outcome) else {
+        guard case .failed(var failed)? = outcome.refusalResponse else {
             return .refused(position: position, Refused(json: outcome.json, message: outcome.refusalMessage ?? ""))
         }
         // A trial runs all commands, so nobody knows which of them crashed.
@@ -197,7 +197,7 @@ extension Engine {
                     entity: part.entity, query: part.message.name, payload: part.message.payload, on: .newest)
             switch reading {
             case .answer(let answer, let after):
-                let response = answered(answer.json, answer.revision, in: replica)
+                let response = replica.answered(answer.json, answer.revision)
                 bytes += answer.json.count
                 guard bytes <= ByteReader.fieldBytesMax else {
                     throw RequestFailure.answerTooLarge(bytes, of: response).failure

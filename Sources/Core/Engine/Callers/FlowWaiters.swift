@@ -53,7 +53,7 @@ extension Engine {
     func waitForFlow(_ wait: FlowWait, _ pending: OpenRequest, _ replica: ShardReplica) {
         guard wait.index <= replica.applied else {
             // Either a later owner has committed the command, or the receipt is from before a restore.
-            let progress = FlowProgress(open: openItem(of: wait, in: replica), mayHaveRefusals: true)
+            let progress = FlowProgress(open: replica.openItem(of: wait), mayHaveRefusals: true)
             return respondOnceConfirmed(.json(progress), after: replica.applied, for: pending, in: replica)
         }
         // Without room, the caller gets the present state and asks again. Half, as a node that forwards waiters counts
@@ -83,13 +83,15 @@ extension Engine {
         let item = replica.shard.openItem(in: waiter.wait.filter)
         if let item, item.parked == nil, now < waiter.deadline { return flowWaiters.add(waiter) }
         var progress = FlowProgress(
-            open: item == nil ? nil : openItem(of: waiter.wait, in: replica),
+            open: item == nil ? nil : replica.openItem(of: waiter.wait),
             mayHaveRefusals: waiter.wait.index <= replica.refusalsThrough)
         if replica.shard.hasDroppedWork(of: waiter.wait.index) { progress.hasDrops = true }
         respond(to: waiter.origin, .json(progress))
     }
+}
 
-    private func openItem(of wait: FlowWait, in replica: ShardReplica) -> ShardWork? {
-        replica.shard.openItem(in: wait.filter).flatMap { ShardWork($0, replica.shard.attempts(of: $0.id)) }
+extension ShardReplica {
+    fileprivate func openItem(of wait: FlowWait) -> ShardWork? {
+        shard.openItem(in: wait.filter).flatMap { ShardWork($0, shard.attempts(of: $0.id)) }
     }
 }

@@ -108,7 +108,8 @@ extension Engine {
             }
         let token = reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
         var read = JournalRead(
-            token: token, group: replica.group, subject: subject, through: replica.applied, form: form(of: replica))
+            token: token, group: replica.group, subject: subject, through: replica.applied,
+            form: replica.asShard?.eventForm)
         read.pepper = pepper
         read.stateVersion = replica.asShard?.shard.runtime.version
         switch subject {
@@ -132,18 +133,6 @@ extension Engine {
         bounded.from = min(history.from, replica.applied.next)
         bounded.limit = min(history.limit, EntityHistory.limitMax)
         read(.history(bounded), of: replica, for: origin)
-    }
-
-    /// The form in which to show the shard's events: that of the code that serves it, so that all nodes show the same.
-    private func form(of replica: Replica) -> EventUpcaster? {
-        guard let shard = replica.asShard?.shard, !shard.runtime.upcasts.isEmpty else { return nil }
-        let runtime = shard.runtime
-        return EventUpcaster(runtime.upcasts, version: min(shard.version, runtime.version)) { runtime.eventNames }
-    }
-
-    /// Whether this program has that form. Otherwise the owner must answer.
-    func knowsForm(of replica: ShardReplica) -> Bool {
-        replica.shard.runtime.version >= replica.shard.version
     }
 
     /// The journal has read what was asked for under `token`, or could not.
@@ -185,6 +174,18 @@ extension Engine {
         // Once for many commits of a turn.
         if outputs.changes.last != all, watches.entities.contains(all) { outputs.changes.append(all) }
     }
+}
+
+extension ShardReplica {
+    /// The form in which to show the shard's events: that of the code that serves it, so that all nodes show the same.
+    fileprivate var eventForm: EventUpcaster? {
+        guard !shard.runtime.upcasts.isEmpty else { return nil }
+        let runtime = shard.runtime
+        return EventUpcaster(runtime.upcasts, version: min(shard.version, runtime.version)) { runtime.eventNames }
+    }
+
+    /// Whether this program has that form. Otherwise the leader must respond.
+    var knowsEventForm: Bool { shard.runtime.version >= shard.version }
 }
 
 extension EntityHistory {

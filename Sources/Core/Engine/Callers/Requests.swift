@@ -44,7 +44,7 @@ extension Engine {
         guard let replica = shardReplica(group) else { return forward(pending, to: group) }
         if pending.work != nil, replica.servingTerm == nil { return reject(pending, .moving) }
         if replica.isInstalling { return waitForOwner(pending, replica) }
-        if isLocal, pending.request.needsCode ? mayServe(replica) : knowsForm(of: replica) {
+        if isLocal, pending.request.needsCode ? mayServe(replica) : replica.knowsEventForm {
             return askLocally(pending, replica)
         }
         if replica.servingTerm != nil { return submit(pending, to: replica) }
@@ -128,11 +128,11 @@ extension Engine {
             } else {
                 replica.tally.counts.unchanged += 1
             }
-            let response = refusal(answer.outcome) ?? answered(answer.outcome.json, answer.revision, in: replica)
+            let response = answer.outcome.refusalResponse ?? replica.answered(answer.outcome.json, answer.revision)
             respondOnceConfirmed(response, after: after, for: pending, in: replica)
         case .done(let stored):
             replica.tally.counts.repeated += 1
-            respond(to: pending.origin, committed(stored, in: replica).replayed(pending.request.hasKey))
+            respond(to: pending.origin, replica.committed(stored).replayed(pending.request.hasKey))
         case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
         case .mustBeTried: test(pending, Execution(command), in: replica)
@@ -142,12 +142,6 @@ extension Engine {
             if failure.code == .overloaded, command.previousMessage == nil { makeRoom(in: replica) }
             reject(pending, RequestFailure(rejection: failure, by: replica.shard))
         }
-    }
-
-    /// 128 bits that no reader of the log can guess.
-    func salt() -> UniqueID {
-        guard let entropy else { return UniqueID(high: generator.next(), low: generator.next()) }
-        return UniqueID(high: entropy(), low: entropy())
     }
 
     /// Appends an entry that concerns the whole shard; nil if that is not possible now.
@@ -161,13 +155,6 @@ extension Engine {
             return
         }
         _ = propose(payload, in: replica)
-    }
-
-    func answered(_ value: [UInt8], _ revision: UInt64, in replica: ShardReplica) -> Response {
-        .answered(
-            Answered(
-                group: replica.group, shard: replica.shardNumber, index: replica.applied, term: replica.raft.term,
-                revision: revision, value: value))
     }
 
     private func askLocally(_ pending: OpenRequest, _ replica: ShardReplica) {
@@ -193,7 +180,7 @@ extension Engine {
         switch reading {
         case .answer(let answer, let after):
             replica.tally.counts.reads += 1
-            let response = answered(answer.json, answer.revision, in: replica)
+            let response = replica.answered(answer.json, answer.revision)
                 .withStateVersion(query.name.isEmpty ? replica.shard.runtime.version : nil)
             if isLocal { return respond(to: pending.origin, response) }
             respondOnceConfirmed(response, after: after, for: pending, in: replica)

@@ -19,8 +19,8 @@ internal import HoldfastShards
 /// For a built-in kind, only this node's own previous process and a crashed copy count as evidence.
 ///
 /// Its invariants are:
-/// - An execution with evidence against it gets a trial before this process runs it (`attempt`, `screen`, `admits`).
-///   If the system cannot fork, one that is merely flagged runs without it (`ended`).
+/// - A command, a query or a load from the journal with evidence against it gets a trial first (`attempt`, `screen`,
+///   `admits`). If the system cannot fork, one that is merely flagged runs without it (`ended`).
 /// - An execution is refused for good only on proof: two copies crashed in it, the second of which ran nothing else
 ///   (`crashed`; hazard weak-evidence).
 /// - After three trials alone that prove nothing, a request fails as *not committed* (`crashed`).
@@ -165,17 +165,17 @@ final class CrashGuard {
     /// The attempt to tell the shard. The shard knows a command's earlier attempts, and asks for a trial only if it has
     /// to decide one that is `.afterLoss`. It also records a command that crashes, so none is refused here.
     @inline(__always)
-    func attempt(of command: EntityCommand, now: Instant) -> Attempt {
-        if wasRunning(Execution(command), command.request, now: now) { return .afterLoss }
-        return command.attempt == .afterLoss && !believesFlags(on: command.kind, now: now) ? .again : command.attempt
+    func attempt(of command: EntityCommand, now: @autoclosure () -> Instant) -> Attempt {
+        if wasRunning(Execution(command), command.request, now: now()) { return .afterLoss }
+        return command.attempt == .afterLoss && !believesFlags(on: command.kind, now: now()) ? .again : command.attempt
     }
 
     /// - Parameter trial: the result of the request's trial, if it has had one.
     @inline(__always)
-    func screen(_ query: EntityQuery, after trial: Trial, now: Instant) -> Verdict {
-        let wasRunning = wasRunning(Execution(query), now: now)
-        if trial == .fatal || (wasRunning && suspects.isProven(Execution(query), now: now)) { return .refuse }
-        let isFlagged = query.attempt == .afterLoss && believesFlags(on: query.kind, now: now)
+    func screen(_ query: EntityQuery, after trial: Trial, now: @autoclosure () -> Instant) -> Verdict {
+        let wasRunning = wasRunning(Execution(query), now: now())
+        if trial == .fatal || (wasRunning && suspects.isProven(Execution(query), now: now())) { return .refuse }
+        let isFlagged = query.attempt == .afterLoss && believesFlags(on: query.kind, now: now())
         return trial == .none && (wasRunning || isFlagged) ? .test : .run
     }
 

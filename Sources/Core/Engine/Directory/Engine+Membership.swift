@@ -42,7 +42,7 @@ extension Engine {
         if replica.raft.leader != nil {
             membership.announcementSent(now: now)
             dispatch(pending)
-        } else if let peer = peers.inReach.randomElement(using: &generator) {
+        } else if let peer = randomPeerInReach() {
             // The directory's leader may not know this node's address yet. Then neither reaches the other, and only a
             // third node can pass the message on.
             membership.announcementSent(now: now)

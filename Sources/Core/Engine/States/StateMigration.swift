@@ -100,15 +100,8 @@ extension Engine {
         advanceMigration(of: replica)
     }
 
-    /// Whether the shard's checkpoint may have states made by other code. A kind that has never changed has none.
-    private func mayHaveOtherStates(_ replica: ShardReplica) -> Bool {
-        // Runs for every shard at every tick: read properties, do not copy the machine.
-        (replica.shard.runtime.version > 1 || replica.shard.forms.isMixed)
-            && replica.migration.codeID != replica.shard.codeID
-    }
-
     private func isMigrationDue(_ replica: ShardReplica) -> Bool {
-        mayHaveOtherStates(replica) && !replica.isInstalling && mayServe(replica)
+        replica.mayHaveOtherStates && !replica.isInstalling && mayServe(replica)
     }
 
     private func advanceMigration(of replica: ShardReplica) {
@@ -149,6 +142,14 @@ extension Engine {
     /// Whether the serving code made all states in the shard's checkpoint, so that their events may be trimmed.
     func isMigrated(_ replica: Replica) -> Bool {
         guard let replica = replica.asShard else { return true }
-        return mayServe(replica) && !mayHaveOtherStates(replica)
+        return mayServe(replica) && !replica.mayHaveOtherStates
+    }
+}
+
+extension ShardReplica {
+    /// Whether the shard's checkpoint may have states made by other code. A kind that has never changed has none.
+    fileprivate var mayHaveOtherStates: Bool {
+        // Runs for every shard at every tick: read properties, do not copy the machine.
+        (shard.runtime.version > 1 || shard.forms.isMixed) && migration.codeID != shard.codeID
     }
 }
