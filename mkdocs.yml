@@ -141,4 +141,6 @@ nav:
           - docs/internals/tour/move.md
           - docs/internals/tour/checkpoint.md
           - docs/internals/tour/upgrade.md
+          - docs/internals/tour/erasure.md
+          - docs/internals/tour/crash.md
           - docs/internals/tour/other-paths.md
