@@ -22,10 +22,11 @@ struct MessageGaps {
     /// By receiving kind: which shard sends under a client id.
     private var senders: [String: (kinds: Int, groups: [UInt64: GroupID])] = [:]
 
-    fileprivate mutating func sender(of client: UInt64, to kind: String, _ router: Router) -> GroupID? {
-        if let known = senders[kind], known.kinds == router.kinds.count { return known.groups[client] }
+    fileprivate mutating func sender(of client: UInt64, to kind: String, among kinds: [String: KindRecord]) -> GroupID?
+    {
+        if let known = senders[kind], known.kinds == kinds.count { return known.groups[client] }
         var groups: [UInt64: GroupID] = [:]
-        for sender in router.kinds.values {
+        for sender in kinds.values {
             for number in 0..<sender.shards {
                 let group = GroupID(sender.firstGroup.rawValue + UInt32(number))
                 for id in SentMessages.clients(of: ShardID(kind: sender.name, number: number), to: kind) {
@@ -33,7 +34,7 @@ struct MessageGaps {
                 }
             }
         }
-        senders[kind] = (router.kinds.count, groups)
+        senders[kind] = (kinds.count, groups)
         return groups[client]
     }
 }
@@ -45,7 +46,7 @@ extension Engine {
         for step in exchange(&replica.shard.messageSteps, with: []) ?? [] {
             switch step {
             case .received(let client, let number):
-                let sender = messageGaps.sender(of: client, to: replica.kind, router)
+                let sender = messageGaps.sender(of: client, to: replica.kind, among: router.kinds)
                 expect(MessageGaps.Gap(number: number, since: now), in: sender)
             case .answered(let message, let number):
                 let client = message.client(from: ShardID(kind: replica.kind, number: Int(replica.shardNumber)))

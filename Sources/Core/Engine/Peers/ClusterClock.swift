@@ -26,7 +26,7 @@ struct ClusterClock {
     private static func median(
         of own: WallTime, _ peers: Peers, _ members: Int, _ now: Instant, _ interval: Span
     ) -> WallTime {
-        let readings = ([own] + peers.all.compactMap { $0.time(now: now, interval: interval) }).sorted()
+        let readings = ([own] + peers.times(now: now, interval: interval)).sorted()
         return readings.count > members / 2 ? readings[(readings.count - 1) / 2] : own
     }
 

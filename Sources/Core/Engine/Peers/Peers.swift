@@ -75,6 +75,9 @@ struct Peers {
         }
     }
 
+    /// The current times of the clocks that have a recent reading.
+    func times(now: Instant, interval: Span) -> [WallTime] { all.compactMap { $0.time(now: now, interval: interval) } }
+
     /// The highest start of the node's journal that a handshake has named; 0 if there was none.
     func startCounter(of peer: NodeID) -> UInt64 { self[peer]?.startCounter ?? 0 }
 
