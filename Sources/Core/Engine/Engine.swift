@@ -234,7 +234,8 @@ public final class Engine {
     var activeReplicas: [Replica] { isStopping ? groups.all : groups.active }
     /// Makes the next tick visit the replica.
     func keepActive(_ replica: Replica) { groups.keepActive(replica) }
-    /// For the simulator: visits replicas at rest, and stores commit indexes, as rarely as a node with a thousand shards.
+    /// For the simulator: visits replicas at rest, and stores commit indexes, as rarely as a node with a thousand
+    /// shards.
     package func actAsLargeNode() {
         groups.sweepsSlowly = true
         commitPace.countMin = 1_000

@@ -44,7 +44,7 @@ struct Groups {
         index(nil, replica.group)
     }
 
-    /// Two visits by default, as a tick may be under way.
+    /// Two visits by default, as a tick may be in progress.
     mutating func keepActive(_ replica: Replica, visits: UInt8 = 2) {
         if replica.visits == 0 { active.append(replica) }
         replica.visits = max(replica.visits, visits)

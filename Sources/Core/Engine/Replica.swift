@@ -4,8 +4,8 @@ internal import HoldfastShards
 
 /// This node's member of one Raft group: a `ShardReplica` or the `DirectoryReplica`.
 ///
-/// A replica is not a part itself. It holds the parts that exist once for each group, and what the engine notes about the
-/// group between two steps. A function that needs a state machine takes one of the two subclasses.
+/// A replica is not a part itself. It holds the parts that exist once for each group, and what the engine notes about
+/// the group between two steps. A function that needs a state machine takes one of the two subclasses.
 ///
 /// Members are `final`, so that they are accessed in place. Those that each request uses many times are checked for
 /// exclusive access only in debug builds, as in `Engine`.

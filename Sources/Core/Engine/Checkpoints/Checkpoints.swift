@@ -5,7 +5,8 @@ internal import HoldfastRaft
 ///
 /// A *checkpoint* stores a group's state as of one log entry. It saves a restart from replaying the log, and allows
 /// trimming. Each replica writes its own: when `isDue`, and at each entry at which replicas are compared
-/// (`EngineSettings.comparisonInterval`). A replica is *dirty* while it has changes that no checkpoint has begun to store.
+/// (`EngineSettings.comparisonInterval`). A replica is *dirty* while it has changes that no checkpoint has begun to
+/// store.
 ///
 /// A checkpoint goes from the stage `idle` to `writing`, and back to `idle` once it is durable. A follower that lacks
 /// some states passes through `loading` first. Installing a leader's checkpoint ends any stage (`abandon`).

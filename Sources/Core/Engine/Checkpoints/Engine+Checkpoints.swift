@@ -103,8 +103,8 @@ extension Engine {
         disk.batch.checkpoint(replica.group, at: point, state)
     }
 
-    /// The journal has finished the sliced checkpoints up to this number, or dropped them with their replicas. The shell
-    /// calls it at least with each tick.
+    /// The journal has finished the sliced checkpoints up to this number, or dropped them with their replicas. The
+    /// shell calls it at least with each tick.
     package func slicesReported(through number: UInt64) {
         while let next = checkpointScheduler.takeFinished(through: number) {
             // The group's replica may be a new one, with another checkpoint at the same index.

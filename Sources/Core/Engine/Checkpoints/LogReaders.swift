@@ -6,7 +6,8 @@ internal import HoldfastProtocol
 /// - A report on the consumers counts for one tick, because there may be new ones (`endTick`).
 /// - A backup's pause expires, because the backup may have died (`pause`).
 struct LogReaders {
-    /// The last entry that every consumer has acknowledged, by kind and shard; nil without a report since the last tick.
+    /// The last entry that every consumer has acknowledged, by kind and shard; nil without a report since the last
+    /// tick.
     private var consumed: [String: [LogIndex]]?
     /// Until when each backup has paused trimming.
     private var pauses: [UInt64: Instant] = [:]

@@ -13,7 +13,8 @@ extension EngineSettings {
 ///
 /// An entry is *expired* if it is older than the entries that the settings retain. `trim` keeps an expired entry while:
 ///
-/// - no checkpoint after it is durable here and on a majority of the voters, so the state survives the loss of this disk;
+/// - no checkpoint after it is durable here and on a majority of the voters, so the state survives the loss of this
+///   disk;
 /// - the cluster has an archive that lacks it;
 /// - a consumer has not acknowledged it, up to `EngineSettings.unreadEntriesMax`;
 /// - a follower has a claim on it (`KeptLog`).
@@ -42,7 +43,8 @@ struct Retention {
         case through(LogIndex)
     }
 
-    /// How far the log is trimmed, and how far it would be if no follower needed entries. Both name the first entry to keep.
+    /// How far the log is trimmed, and how far it would be if no follower needed entries. Both name the first entry to
+    /// keep.
     struct Bounds {
         var trimming: LogIndex
         var wanted: LogIndex

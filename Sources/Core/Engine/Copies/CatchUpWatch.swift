@@ -3,8 +3,8 @@ internal import HoldfastPrimitives
 /// Decides which followers of a leader cannot catch up: those that receive no more than the shard writes, and those
 /// whose copies keep failing.
 ///
-/// It compares what was written with what was received in *periods* of ten seconds. It only reports, and changes nothing
-/// about a copy.
+/// It compares what was written with what was received in *periods* of ten seconds. It only reports, and changes
+/// nothing about a copy.
 struct CatchUpWatch {
     enum Failure {
         case unreadable, stalled, logLimit, diskFull

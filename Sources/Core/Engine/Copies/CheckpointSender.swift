@@ -1,7 +1,8 @@
 internal import HoldfastPrimitives
 internal import HoldfastRaft
 
-/// An encoded checkpoint, which may be too large for memory. The engine holds it during a transfer, and the shell reads it.
+/// An encoded checkpoint, which may be too large for memory. The engine holds it during a transfer, and the shell reads
+/// it.
 package protocol CheckpointBytes: AnyObject, Sendable {
     var count: Int { get }
 
@@ -179,6 +180,6 @@ struct CheckpointSender {
         transfers[peer].map { !$0.isReadingPage && now - $0.lastProgress > settings.checkpointPatience } ?? false
     }
 
-    /// - Returns: whether a transfer was under way.
+    /// - Returns: whether a transfer was in progress.
     mutating func abandon(_ peer: NodeID) -> Bool { transfers.removeValue(forKey: peer) != nil }
 }

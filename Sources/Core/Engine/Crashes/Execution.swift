@@ -2,7 +2,7 @@ internal import HoldfastEntities
 public import HoldfastPrimitives
 internal import HoldfastProtocol
 
-/// One run of an application's code for one entity: a command's decision, a query's answer, or the load of a state.
+/// One run of an application's code for one entity: a command, a query, or the load of a state.
 ///
 /// Executions with the same kind, entity, name and payload are equal, no matter who asks: if one crashed a process, the
 /// next one is expected to as well.

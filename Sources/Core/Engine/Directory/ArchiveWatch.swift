@@ -4,9 +4,9 @@ internal import HoldfastProtocol
 
 /// On the coordinator, gives the archive's lease to one archiver at a time, and passes its progress on to the nodes.
 ///
-/// The directory's `ArchiveRecord` says who has the *lease*, and which archive is the cluster's. Everything else is only
-/// here, in memory, so that an idle cluster writes nothing. A lease is *running* while its archiver renews it. It is
-/// *free* once it has lapsed or was released, or when its archiver has failed for five seconds.
+/// The directory's `ArchiveRecord` says who has the *lease*, and which archive is the cluster's. Everything else is
+/// only here, in memory, so that an idle cluster writes nothing. A lease is *running* while its archiver renews it. It
+/// is *free* once it has lapsed or was released, or when its archiver has failed for five seconds.
 ///
 /// - Another archiver gets the lease only if it is free, and then under a new number (`apply`).
 /// - Only progress under the current lease counts (`apply`), and positions never outlive their archive (`proposed`).

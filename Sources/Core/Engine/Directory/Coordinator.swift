@@ -4,12 +4,12 @@ internal import HoldfastProtocol
 
 /// The duties of the *coordinator*, the directory's leader: it collects the leaders' reports, and decides when to plan.
 ///
-/// A *report* describes a group's members and progress. The pure function `plan` compares the reports with the directory,
-/// and returns steps: commands for the directory, and *orders* for the groups' leaders. An order is *pending* until its
-/// group changes or its time is up. Commands never wait for any of this.
+/// A *report* describes a group's members and progress. The pure function `plan` compares the reports with the
+/// directory, and returns steps: commands for the directory, and *orders* for the groups' leaders. An order is
+/// *pending* until its group changes or its time is up. Commands never wait for any of this.
 ///
-/// Every node has this part, but it is *idle* unless the node coordinates. It is then either *planning*, several times a
-/// second, or *at rest*, and planning rarely, until `wake` or a changed report says that an input has changed.
+/// Every node has this part, but it is *idle* unless the node coordinates. It is then either *planning*, several times
+/// a second, or *at rest*, and planning rarely, until `wake` or a changed report says that an input has changed.
 ///
 /// - It keeps nothing that is not in the directory or repeated by the leaders, so a new coordinator can continue any
 ///   move (`follow`).
@@ -94,7 +94,8 @@ struct Coordinator {
 
     // MARK: Planning
 
-    /// Whether to plan now. Then it drops orders whose group has another configuration or leader, or that took too long.
+    /// Whether to plan now. Then it drops orders whose group has another configuration or leader, or that took too
+    /// long.
     mutating func beginPlan(now: Instant, _ settings: EngineSettings) -> Bool {
         // At rest only time can change the plan, by the load or by a pause that ends.
         let interval = max(settings.planInterval, isAtRest ? settings.plan.loadWindow / 4 : .zero)

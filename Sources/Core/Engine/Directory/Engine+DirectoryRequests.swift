@@ -58,7 +58,8 @@ extension Engine {
         }
     }
 
-    /// The directory's replica, if this node is the coordinator. Otherwise the request is forwarded, queued or rejected.
+    /// The directory's replica, if this node is the coordinator. Otherwise the request is forwarded, queued or
+    /// rejected.
     private func coordinatingReplica(for pending: OpenRequest) -> DirectoryReplica? {
         guard let replica = directoryReplica else {
             reject(pending, .noOwner)
@@ -191,8 +192,8 @@ extension Engine {
 }
 
 extension Request {
-    /// A client's request to the directory. In an audit record, the name in the client's certificate replaces the caller
-    /// that it claims.
+    /// A client's request to the directory. In an audit record, the name in the client's certificate replaces the
+    /// caller that it claims.
     static func directory(_ json: [UInt8], from caller: String?) -> Request {
         guard case .operatorLog(.recordAct(var act))? = try? DirectoryRequest(json: json) else {
             return .cluster(.directory(json))

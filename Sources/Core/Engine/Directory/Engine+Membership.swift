@@ -67,8 +67,9 @@ extension Engine {
         return directory.isFounded && directory.member(node) != nil
     }
 
-    /// Whether the cluster still has the format of release 0.1, which this program does not write. Then this node serves no
-    /// shard and stores no state: a member that runs 0.2 would not recognize retries of commands in the newer format.
+    /// Whether the cluster still has the format of release 0.1, which this program does not write. Then this node
+    /// serves no shard and stores no state: a member that runs 0.2 would not recognize retries of commands in the newer
+    /// format.
     var needsMigration: Bool { directory.map { $0.isFounded && $0.formatFloor < FormatVersion.oldest } ?? false }
 
     /// Asks the coordinator to raise the floor.
@@ -138,7 +139,7 @@ extension Engine {
         }
     }
 
-    /// The others may learn of the shard a moment later, and cannot vote before that. So it asks a few times.
+    /// The others may learn of the shard slightly later, and cannot vote before that. So it asks a few times.
     private static let campaignsMax = 10
 
     func campaignIfNewborn(_ replica: Replica) {

@@ -4,10 +4,10 @@ internal import HoldfastRaft
 
 /// This node as a member of the cluster: decides what it must tell the directory, and which replicas it should have.
 ///
-/// A process is first *restoring*, while it builds its replicas from the journal. Then it is *announcing*: it repeats an
-/// *announcement* of its start, or of the cluster's founding, until the directory has recorded it. From the end of the
-/// restoring on, it *follows* the directory: it creates the replicas that the directory asks for, and *retires* those that
-/// it has given up.
+/// A process is first *restoring*, while it builds its replicas from the journal. Then it is *announcing*: it repeats
+/// an *announcement* of its start, or of the cluster's founding, until the directory has recorded it. From the end of
+/// the restoring on, it *follows* the directory: it creates the replicas that the directory asks for, and *retires*
+/// those that it has given up.
 ///
 /// - Replicas are created and retired only by a directory that is at least as new as the one that created the present
 ///   ones (`isCurrent`).
@@ -76,7 +76,8 @@ struct Membership {
 
     /// The announcement, if it is time to send it. Call `announcementSent` if there is a node to send it to.
     ///
-    /// A founder that was killed before its first entry was durable founds its cluster again: no other node can know of it.
+    /// A founder that was killed before its first entry was durable founds its cluster again: no other node can know of
+    /// it.
     /// - Parameter isUnfounded: whether this node alone leads a directory that has no cluster yet.
     func dueAnnouncement(now: Instant, isUnfounded: Bool) -> DirectoryCommand? {
         guard let (command, sent) = announcement, sent.map({ now - $0 > Self.announcementInterval }) ?? true else {
@@ -147,7 +148,8 @@ struct Membership {
     /// For a shard without a replica here; nil if it needs none.
     func creation(of shard: ShardRecord, wasRetired: @autoclosure () -> Bool) -> Creation? {
         let isFirstVoter = shard.initialVoters.contains(node) && (!wasRetired() || broken.contains(.bornAgain))
-        // A first voter may learn of the shard only when it is about to be replaced. The group needs its vote until then.
+        // A first voter may learn of the shard only when it is about to be replaced. The group needs its vote until
+        // then.
         guard shard.replicas.contains(node) || (isFirstVoter && shard.reported.voters.contains(node)) else {
             return nil
         }

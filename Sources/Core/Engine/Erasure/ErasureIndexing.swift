@@ -4,8 +4,8 @@ internal import HoldfastShards
 /// Spreads the indexing that a shard's first erasure needs over many ticks, as a shard may have a million timers.
 ///
 /// An erasure names its entity by a keyed hash, so each replica must index its entities and timers by that hash once.
-/// The leader indexes before it proposes the erasure, and serves commands meanwhile. A follower learns the key only from
-/// that entry, so it *defers* the entry: it stops applying there until its index is complete. It still stores and
+/// The leader indexes before it proposes the erasure, and serves commands meanwhile. A follower learns the key only
+/// from that entry, so it *defers* the entry: it stops applying there until its index is complete. It still stores and
 /// acknowledges entries, and its other shards go on.
 ///
 /// All shards together spend `EngineSettings.indexingPerTick` in a tick. Beyond that, each step still gets a small

@@ -15,9 +15,11 @@ internal import HoldfastShards
 /// 3. The request waits in the `ErasureQueue`, and takes one `nextStep` in each tick until it is proposed. Those steps
 ///    index the shard (`ErasureIndexing`), and log the keys that do not fit the erasure's own entry.
 ///
-/// Each replica then applies the entry, and its next checkpoint overwrites the traces. `Wipes` reports when that is done.
+/// Each replica then applies the entry, and its next checkpoint overwrites the traces. `Wipes` reports when that is
+/// done.
 ///
-/// - No entry of the entity is missed: those that are too new for the search are collected here (`begin`, `noteAppended`).
+/// - No entry of the entity is missed: those that are too new for the search are collected here (`begin`,
+///   `noteAppended`).
 /// - A retry never erases what was written after its first attempt, because an erasure since then satisfies it
 ///   (`obstacle`).
 /// - Every condition is checked again in the step that proposes, as the search may take a minute (`nextStep`).

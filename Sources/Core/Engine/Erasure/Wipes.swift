@@ -29,8 +29,8 @@ struct WipeReport: Codable, Equatable {
 /// deletion may still contain it. The journal *wipes* those, and is *clean* when nothing is left. A shard's leader asks
 /// every node of the cluster, because a former replica has the entity until its rows are deleted.
 ///
-/// On each node, a *check* waits for the batches that the journal had been given, then for the journal to be clean once,
-/// and then sends its report. It sends the obstacle meanwhile, and lapses if the leader stops asking.
+/// On each node, a *check* waits for the batches that the journal had been given, then for the journal to be clean
+/// once, and then sends its report. It sends the obstacle meanwhile, and lapses if the leader stops asking.
 ///
 /// - A node reports that it is clean only after a wipe that followed those batches (`tick`).
 /// - A node counts as clean only by a report that covers the erasure, and for a replica, only by one that it made as a
