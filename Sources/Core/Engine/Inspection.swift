@@ -95,13 +95,13 @@ extension Engine {
             let queued = replica.callers.queue.reduce(0) { $0 + $1.origin.bytes }
             if queued != replica.callers.queueBytes {
                 return
-                    "group \(replica.group): \(queued) bytes wait for an owner, \(replica.callers.queueBytes) are counted"
+                    "group \(replica.group): \(queued) bytes wait for a leader, \(replica.callers.queueBytes) are counted"
             }
             if let answer = replica.callers.confirmed.first(where: {
                 $0.term != replica.raft.term || replica.raft.role != .leader
             }) {
                 return
-                    "group \(replica.group): an answer confirmed in term \(answer.term) waits in term \(replica.raft.term)"
+                    "group \(replica.group): a response confirmed in term \(answer.term) waits in term \(replica.raft.term)"
             }
         }
         for (pending, _) in admission.backlog { add(pending.origin) }

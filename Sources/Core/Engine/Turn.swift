@@ -71,8 +71,8 @@ extension Engine {
         if let fault = taken.fault {
             return fail(
                 "the log of \(replica.isShard ? replica.name : "the directory") contradicts the other nodes (\(fault)). "
-                    + "Was a disk rolled back to a snapshot? This folder may have entries that the others lack: "
-                    + "`holdfast journal export` reads them. Then run `holdfast node repair` with the node's options "
+                    + "Was a disk rolled back to a snapshot? This data directory may have entries that the others "
+                    + "lack: `holdfast journal export` reads them. Then run `holdfast node repair` with the node's options "
                     + "and a --seed")
         }
         persist(taken, of: replica)

@@ -126,7 +126,7 @@ extension Engine {
         case .failed(let failure) where isDelivery:
             // A recovery or restore lost the entry that completed it. Nobody knows the answer any more.
             if failure.failure.code == .alreadyAcknowledged, !settings.broken.contains(.guessLostAnswer) {
-                return park(item, because: "it was delivered before, and the answer is lost", in: replica)
+                return park(item, because: "it was delivered before, and the response is lost", in: replica)
             }
             // A command that crashes processes is recorded at the receiver, like a refusal.
             if failure.failure.code == .fatal { return conclude(item, refusal: failure.failure.message, in: replica) }

@@ -159,7 +159,7 @@ extension Response {
     /// A document of numbers, texts and lists of them, which always encode.
     package static func json(_ value: some Encodable) -> Response {
         do throws(JSONError) { return .document(try JSON.encode(value)) } catch {
-            return .failed(RequestFailure(.invalid, .unstorable, "the answer has no JSON: \(error)"))
+            return .failed(RequestFailure(.invalid, .unstorable, "the response has no JSON: \(error)"))
         }
     }
 }

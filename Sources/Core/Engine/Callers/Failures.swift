@@ -13,7 +13,7 @@ extension RequestFailure {
 
     static let leadershipLost = RequestFailure(
         .unknown, .ownerChanged,
-        "the shard's owner changed while the command was being replicated; it may have taken effect. "
+        "the shard's leader changed while the command was being replicated; it may have taken effect. "
             + "Send it again with the same request id to find out.")
 
     static func changeInDoubt(_ code: Failure.Code, _ reason: String) -> RequestFailure {
@@ -22,16 +22,16 @@ extension RequestFailure {
 
     static let notLeader = RequestFailure(
         .notCommitted, .ownerChanged,
-        "the shard's owner changed before the answer was confirmed; nothing happened. Send it again.",
+        "the shard's leader changed before the response was confirmed; nothing happened. Send it again.",
         retryAfterMilliseconds: 20)
 
     static let moving = RequestFailure(
-        .notCommitted, .ownerChanged, "the shard is moving to another owner; nothing happened. Send it again.",
+        .notCommitted, .ownerChanged, "the shard is moving to another leader; nothing happened. Send it again.",
         retryAfterMilliseconds: 20)
 
     static let overloaded = RequestFailure(
         .notCommitted, .overloaded,
-        "the node has more requests than it can answer; nothing happened. Send it again a little later.",
+        "the node has more requests than it can handle; nothing happened. Send it again a little later.",
         retryAfterMilliseconds: 100)
 
     /// Replies to commands are bounded when they are decided, so only reads get here.
@@ -43,13 +43,13 @@ extension RequestFailure {
         }
         return RequestFailure(
             .invalid, .tooLarge,
-            "the answer has \(bytes) bytes, and a message holds \(ByteReader.fieldBytesMax) at most; nothing happened. Ask for less at a time."
+            "the response has \(bytes) bytes, and a message holds \(ByteReader.fieldBytesMax) at most; nothing happened. Ask for less at a time."
         )
     }
 
     static let noOwner = RequestFailure(
         .notCommitted, .unavailable,
-        "no owner of the shard can be reached; nothing happened. Are a majority of its replicas up? "
+        "no leader of the shard can be reached; nothing happened. Are a majority of its replicas up? "
             + "`holdfast cluster status` shows it.", retryAfterMilliseconds: 100)
 
     static func noRunner(of kind: String, advice: String?) -> RequestFailure {
@@ -80,7 +80,7 @@ extension RequestFailure {
             .notCommitted, .noMajority,
             "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; nothing happened. If those nodes are restarting, wait. "
                 + "Otherwise start them. If they are lost for good, `holdfast cluster recover NODE…` shows which "
-                + "answered commands may be lost by going on without them.",
+                + "acknowledged commands may be lost by going on without them.",
             retryAfterMilliseconds: 1_000)
     }
 
@@ -122,12 +122,12 @@ extension RequestFailure {
 
     static let diskFull = RequestFailure(
         .notCommitted, .diskFull,
-        "the disk of the shard's owner is full, and no other replica has taken over yet; nothing happened. Free some space on "
+        "the disk of the shard's leader is full, and no other replica has taken over yet; nothing happened. Free some space on "
             + "that disk.", retryAfterMilliseconds: 500)
 
     static let diskStuck = RequestFailure(
         .notCommitted, .unavailable,
-        "disk writes of the shard's owner are stalled, and no other replica has taken over yet; nothing happened. Is "
+        "disk writes of the shard's leader are stalled, and no other replica has taken over yet; nothing happened. Is "
             + "another process holding a lock on its journal?", retryAfterMilliseconds: 500)
 
     static let joining = RequestFailure(
@@ -137,7 +137,7 @@ extension RequestFailure {
 
     static let lostForwarded = RequestFailure(
         .unknown, .ownerLost,
-        "the node that the command was passed on to was lost before it answered; it may have taken effect. "
+        "the node that the command was passed on to was lost before it responded; it may have taken effect. "
             + "Send it again with the same request id to find out.")
 
     static let untried = RequestFailure(
@@ -147,7 +147,7 @@ extension RequestFailure {
 
     static let fatalQuery = RequestFailure(
         .invalid, .fatal,
-        "the program's code crashes the process that answers this query, so it is not answered; nothing happened. Fix the entity's code, or "
+        "the program's code crashes the process that runs this query, so it is refused; nothing happened. Fix the entity's code, or "
             + "ask something else. The same query of this entity is refused for ten minutes.")
 
     static let uncommitted = RequestFailure(
@@ -157,7 +157,7 @@ extension RequestFailure {
 
     static let unconfirmed = RequestFailure(
         .notCommitted, .timedOut,
-        "a majority of the shard's replicas did not answer in time; nothing happened. Send it again.")
+        "a majority of the shard's replicas did not respond in time; nothing happened. Send it again.")
 
     static func malformed(_ message: String) -> RequestFailure { RequestFailure(.invalid, .malformed, message) }
 

@@ -74,7 +74,7 @@ extension Engine {
     /// The backup includes everything proposed before, so the answer comes when that is committed.
     func fence(_ replica: Replica, for backup: UInt64, _ milliseconds: UInt32, _ pending: OpenRequest) {
         guard let term = replica.servingTerm, let replica = replica.asShard else {
-            return refuseFence(pending, "node \(node) does not own it")
+            return refuseFence(pending, "node \(node) does not lead it")
         }
         if replica.fence?.backup != backup {
             guard !isFenced(replica) else { return refuseFence(pending, "another backup is under way") }
@@ -101,7 +101,7 @@ extension Engine {
             if !outbox.isEmpty { point.messages = outbox.reduce(0) { $0 + $1.count } }
             respondOnceConfirmed(.json(point), after: point.index, for: pending, in: replica)
         } else {
-            refuseFence(pending, "the time is over, or its owner has changed")
+            refuseFence(pending, "the time is over, or its leader has changed")
         }
         removeFence(of: replica)
     }

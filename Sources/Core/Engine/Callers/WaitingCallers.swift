@@ -238,12 +238,12 @@ struct UnconfirmedAnswer {
     /// The answer if this node no longer leads, and if the time is over.
     var deposed: RequestFailure {
         if case .decision = content { return .leadershipLost }
-        return isChange ? .changeInDoubt(.ownerChanged, "the shard's owner changed") : .notLeader
+        return isChange ? .changeInDoubt(.ownerChanged, "the shard's leader changed") : .notLeader
     }
     var expired: RequestFailure {
         if case .decision = content { return .uncommitted }
         return isChange
-            ? .changeInDoubt(.timedOut, "a majority of the shard's replicas did not answer in time") : .unconfirmed
+            ? .changeInDoubt(.timedOut, "a majority of the shard's replicas did not respond in time") : .unconfirmed
     }
 
     enum Content {

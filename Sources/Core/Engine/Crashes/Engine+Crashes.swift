@@ -133,7 +133,7 @@ extension Engine {
                 notice(
                     pending.request.isCommand
                         ? "refuses a command that crashes the process that decides it"
-                        : "refuses a query that crashes the process that answers it",
+                        : "refuses a query that crashes the process that runs it",
                     group: replica.group)
             }
             pending.trial = .fatal

@@ -101,7 +101,7 @@ extension Engine {
         if directory.member(node)?.status == .removed {
             fail(
                 "this node (\(node)) has been removed from the cluster; its data is kept. To bring the machine back, "
-                    + "start it with an empty folder: it joins as a new node",
+                    + "start it with an empty data directory: it joins as a new node",
                 .removed)
         }
     }

@@ -194,7 +194,8 @@ extension RequestFailure {
         .unknown, .timedOut, "the rebuild is not on disk yet, and goes on. Ask again to learn its result.")
 
     fileprivate static let rebuildReplaced = RequestFailure(
-        .unknown, .unavailable, "the owner's checkpoint has replaced this node's states during the rebuild. Ask again.")
+        .unknown, .unavailable, "the leader's checkpoint has replaced this node's states during the rebuild. Ask again."
+    )
 }
 
 /// The requested entities that this program cannot read, each with its reason, up to a limit.
