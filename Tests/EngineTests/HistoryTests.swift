@@ -31,6 +31,28 @@ import Testing
         #expect(outputs.readsAbandoned == [tokens[0], tokens[2]])
     }
 
+    @Test func `only a few pages of lists run at a time, and the others follow in their order`() throws {
+        let node = try LoneNode()
+        let list = Request.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(EntitySelection(limit: 1))))
+        let callers = (0..<JournalReads.listsMax + 3).map { _ in node.ask(list) }
+        func running() -> [UInt64] { node.engine.reads.tokens(where: \.isList) }
+        for (position, caller) in callers.enumerated() {
+            #expect(running().count == min(JournalReads.listsMax, callers.count - position))
+            #expect(node.responses[caller] == nil)
+            let oldest = try #require(running().first)
+            node.turn { $0.readEnded(oldest, .document([UInt8(position)])) }
+            #expect(node.responses[caller] == .document([UInt8(position)]))
+        }
+        #expect(node.engine.reads.isEmpty)
+
+        // Pages that wait expire like those that run, and leave their room behind.
+        let late = (0..<2 * JournalReads.listsMax).map { _ in node.ask(list) }
+        try node.pass(.seconds(10)) { late.allSatisfy { node.responses[$0] != nil } }
+        #expect(node.engine.reads.isEmpty && node.engine.admission.count == 0)
+        _ = node.ask(list)
+        #expect(running().count == 1)
+    }
+
     @Test func `a read ends when its client disconnects, and when it times out`() throws {
         let node = try LoneNode()
         var writer = ByteWriter()

@@ -1,6 +1,8 @@
+internal import DequeModule
 package import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol
+internal import HoldfastRaft
 public import HoldfastShards
 
 /// A read of the journal for a caller. The shell answers it with `Engine.readEnded`.
@@ -39,20 +41,55 @@ public struct JournalRead: Sendable {
 }
 
 /// Who waits for which `JournalRead`.
+///
+/// A page of a list begins with a copy of its shard's changed states, which takes the event loop some milliseconds. So
+/// only `listsMax` pages run at a time, and the others wait here without a copy. The loop then makes copies no faster than
+/// the journal's threads use them, however many scans arrive.
 struct JournalReads {
+    /// A page that has not begun. Its token lets it expire and be abandoned like any other read.
+    struct WaitingList {
+        var selection: EntitySelection
+        /// The term in which the read was confirmed.
+        var term: Term
+    }
+
+    /// As many as one aggregate asks for at once.
+    static let listsMax = 8
+
     private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
+    private var runningLists = 0
+    /// In the order of their arrival. Some may have ended already.
+    private var waitingLists: Deque<(token: UInt64, list: WaitingList)> = []
 
     var isEmpty: Bool { byToken.isEmpty }
     var all: some Collection<OpenRead> { byToken.values }
 
     /// - Parameter isInquiry: as in `OpenRead`.
     mutating func begin(
-        for origin: Origin, of group: GroupID, now: Instant, isInquiry: Bool = false, dropsOrder: Bool = false
+        for origin: Origin, of group: GroupID, now: Instant, isInquiry: Bool = false, dropsOrder: Bool = false,
+        isList: Bool = false
     ) -> UInt64 {
         defer { next += 1 }
-        byToken[next] = OpenRead(origin: origin, group: group, begun: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
+        byToken[next] = OpenRead(
+            origin: origin, group: group, begun: now, isInquiry: isInquiry, dropsOrder: dropsOrder, isList: isList)
+        if isList { runningLists += 1 }
         return next
+    }
+
+    var hasRoomForList: Bool { runningLists < Self.listsMax }
+
+    mutating func postpone(_ list: WaitingList, for origin: Origin, of group: GroupID, now: Instant) {
+        let token = begin(for: origin, of: group, now: now)
+        waitingLists.append((token, list))
+    }
+
+    /// Ends the wait of the oldest page whose caller is still there, if it can begin.
+    mutating func takeWaitingList() -> (list: WaitingList, read: OpenRead)? {
+        while hasRoomForList, let (token, list) = waitingLists.popFirst() {
+            if let read = end(token) { return (list, read) }
+        }
+        return nil
     }
 
     func contains(_ token: UInt64) -> Bool { byToken[token] != nil }
@@ -63,7 +100,11 @@ struct JournalReads {
     mutating func renew(_ token: UInt64, now: Instant) { byToken[token]?.begun = now }
 
     /// Nil if the caller has given up.
-    mutating func end(_ token: UInt64) -> OpenRead? { byToken.removeValue(forKey: token) }
+    mutating func end(_ token: UInt64) -> OpenRead? {
+        let read = byToken.removeValue(forKey: token)
+        if read?.isList == true { runningLists -= 1 }
+        return read
+    }
 
     func tokens(where isWanted: (OpenRead) -> Bool) -> [UInt64] {
         byToken.compactMap { isWanted($0.value) ? $0.key : nil }.sorted()
@@ -78,6 +119,8 @@ struct OpenRead {
     var isInquiry = false
     /// The answer is a page of `StateDigests`, which must not have `Digest.ordered`.
     var dropsOrder = false
+    /// A running page of a list or an aggregate.
+    var isList = false
     /// The search for an erasure has a longer time limit than a request, as a retry would start it over.
     var isErasure = false
 }
@@ -106,7 +149,9 @@ extension Engine {
             case .list(let selection, _, _): (false, selection.result == .idsWithoutEvents)
             case .entries, .digest, .checkpoint, .states: (true, false)
             }
-        let token = reads.begin(for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder)
+        let isList = if case .list = subject { true } else { false }
+        let token = reads.begin(
+            for: origin, of: replica.group, now: now, isInquiry: isInquiry, dropsOrder: dropsOrder, isList: isList)
         var read = JournalRead(
             token: token, group: replica.group, subject: subject, through: replica.applied,
             form: replica.asShard?.eventForm)
@@ -138,6 +183,7 @@ extension Engine {
     /// The journal has read what was asked for under `token`, or could not.
     public func readEnded(_ token: UInt64, _ response: Response) {
         guard let read = endRead(token) else { return }
+        if read.isList { beginWaitingLists() }
         guard read.dropsOrder, var page = StateDigests(response) else { return respond(to: read.origin, response) }
         page.dropOrder()
         respond(to: read.origin, .document(page.encoded()))
@@ -155,6 +201,17 @@ extension Engine {
             guard let read = endRead(token) else { continue }
             outputs.readsAbandoned.append(token)
             respond(to: read.origin, .failed(failure))
+        }
+        beginWaitingLists()
+    }
+
+    private func beginWaitingLists() {
+        while let (list, read) = reads.takeWaitingList() {
+            guard let replica = replica(read.group), replica.raft.term == list.term else {
+                respond(to: read.origin, .failed(.notLeader))
+                continue
+            }
+            load(.entities(list.selection), for: read.origin, from: replica)
         }
     }
 

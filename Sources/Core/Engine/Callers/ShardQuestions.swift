@@ -89,6 +89,9 @@ extension Engine {
     func load(_ wanted: ShardRead, for origin: Origin, from replica: Replica) {
         guard let shard = replica.asShard?.shard else { return respond(to: origin, .failed(.notLeader)) }
         switch wanted {
+        case .entities(let selection) where !reads.hasRoomForList:
+            let list = JournalReads.WaitingList(selection: selection, term: replica.raft.term)
+            reads.postpone(list, for: origin, of: replica.group, now: now)
         case .entities(var selection):
             selection.stateMembers = shard.runtime.stateMembers
             // Entities that changed since the checkpoint; the journal has all others.
