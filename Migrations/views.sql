@@ -1,6 +1,7 @@
 -- The journal's views. Change them here, and in docs/reference/journal-format.md: a journal that is opened for writing gets these
 -- definitions if its own differ. The views in the numbered migrations are those of older files, and stay as they are.
--- A released view keeps its columns, as scripts rely on them. New facts go into new views.
+-- A released view keeps its columns, as scripts rely on them. New facts go into new views. Those named
+-- `internal_…` are only steps of other views, and may change.
 -- A computed column needs a CAST: without a type, SQLite does not convert a text that a number is compared with.
 -- DuckDB knows only the types of tables' columns. In `(SELECT number UNION ALL SELECT id FROM file)`, the first row is the
 -- value, and the second lends it such a type.
@@ -117,7 +118,7 @@ shards AS MATERIALIZED (
       json_extract(event, '$.configurationsReported.configurations'), json_extract(event, '$.recovered.recovery.takeovers'))) AS s)
   WHERE group_id != 0 GROUP BY group_id),
 -- The actions since the checkpoints. An erased entry has none, but its third and fourth bytes from the end count its work.
--- A backup without checkpoints has them for its whole history, and SQLite moves them to temporary files. So they are
+-- A file without checkpoints has them for its whole history, and SQLite moves them to temporary files. So they are
 -- collected only if there are messages to count, and without their payloads.
 actions AS MATERIALIZED (
   SELECT
@@ -257,83 +258,181 @@ FROM (
 CROSS JOIN json_each(s.runs) AS v
 CROSS JOIN json_each(v.value) AS e;
 
--- Each counter's current balance: its stored state, plus the events since.
--- - An erasure leaves a gap in the revisions, and the id then starts at 0. So the sum runs from the newest back to the first gap.
--- - The halves of the amounts are added separately, as another order than the events' may overflow.
--- - Windows, unlike GROUP BY, let SQLite pass `WHERE entity = …` on to the indexes.
-CREATE VIEW counters AS
-SELECT
-  entity,
-  (SELECT CAST(CASE WHEN known = parts THEN ((high + (low >> 32)) << 32) | (low & 4294967295) END AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
-  (SELECT CAST(newest AS INTEGER) UNION ALL SELECT id FROM file) AS revision
-FROM (
-  SELECT
-    entity, revision, lead(revision) OVER back AS older, max(revision) OVER back AS newest, count(*) OVER back AS parts,
-    count(amount) OVER back AS known, sum(amount >> 32) OVER back AS high, sum(amount & 4294967295) OVER back AS low
-  FROM (
-    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS amount FROM entity_states
-    WHERE kind = 'counter' AND state != '{}'
-    UNION ALL
-    SELECT entity, revision + 0, json_extract(event, '$.incremented.by') FROM events_since_checkpoints WHERE kind = 'counter')
-  WINDOW back AS (PARTITION BY entity ORDER BY revision DESC ROWS UNBOUNDED PRECEDING))
-WHERE newest - revision + 1 = parts AND older IS NOT revision - 1 AND newest > 0;
+-- The views of counters and ledgers follow. Each has two parts: it returns the states of unchanged entities as they are
+-- stored, and applies the events since the checkpoint to the others. Only that second part sorts its rows.
+-- SQLite passes `WHERE entity = …` on to the indexes of both parts, as long as they keep these rules:
+-- - They use windows with `PARTITION BY entity` instead of GROUP BY, and UNION ALL instead of EXCEPT.
+-- - A SELECT with a window is a subquery in FROM. It is never directly a part of a UNION ALL, nor, because of
+--   SQLite 3.37 and 3.38, of a WITH.
+-- `+ 0` and a unary `+` remove a column's type, so that it is the same in all parts of a UNION ALL. SQLite optimizes
+-- less if the types differ.
 
--- Each ledger's current balance, which its newest event or else its stored state has.
-CREATE VIEW ledgers AS
+-- The rows of `entity_states` for counters and ledgers. If `is_current` is 1, `events_since_checkpoints` has no row for
+-- the entity. If it is 0, there may be such rows.
+CREATE VIEW internal_states AS
+-- Step 1: choose the shards whose changed IDs are listed, beginning with those that have the fewest new entries.
+-- Even a query for one ID has to build that list. The limit of 20,000 entries keeps this to some hundredths of a second.
+-- In the remaining shards, every state counts as changed.
+WITH shards AS MATERIALIZED (
+  SELECT
+    g.replica, g.kind, g.commit_index, c.log_index AS checkpoint_index, coalesce(b.first_position, 0) AS first_position,
+    g.commit_index = c.log_index AS is_idle,
+    sum(g.commit_index - c.log_index) OVER (ORDER BY g.commit_index - c.log_index, g.replica) <= 20000 AS is_listed,
+    EXISTS (SELECT 1 FROM staged_checkpoints AS p WHERE p.replica = g.replica AND p.is_complete) AS has_staged
+  FROM groups AS g JOIN checkpoints AS c ON c.replica = g.replica LEFT JOIN view_bounds AS b ON b.replica = g.replica
+  WHERE g.kind IN ('counter', 'ledger')),
+-- Step 2: list the IDs in those shards' committed entries after the checkpoint. An erased entry has no ID.
+changed AS NOT MATERIALIZED (
+  SELECT j.entity
+  FROM journal AS j NOT INDEXED CROSS JOIN shards AS g ON g.replica = j.replica
+  WHERE j.position >= (SELECT min(first_position) FROM shards WHERE is_listed AND NOT is_idle)
+    AND g.is_listed AND j.log_index > g.checkpoint_index AND j.log_index <= g.commit_index AND j.entity NOT NULL)
+-- Step 3: mark the states. One with `unapplied` events is not current, even in an idle shard.
+SELECT
+  g.kind, e.entity, e.revision, e.state,
+  CASE WHEN e.unapplied NOT NULL OR NOT g.is_listed THEN 0 WHEN g.is_idle THEN 1 ELSE e.entity NOT IN changed END AS is_current
+FROM shards AS g CROSS JOIN entities AS e ON e.replica = g.replica
+WHERE NOT g.has_staged
+  OR NOT EXISTS (SELECT 1 FROM staged_states AS s WHERE s.replica = e.replica AND s.entity = e.entity)
+UNION ALL
+-- States are staged only briefly, and only if they have changed lately, so they are not checked.
+SELECT g.kind, s.entity, s.revision, s.state, 0
+FROM shards AS g CROSS JOIN staged_states AS s ON s.replica = g.replica
+WHERE g.has_staged;
+
+-- Each counter's current balance: its stored state, plus the events since.
+CREATE VIEW counters AS
+-- Step 1: a changed counter has one term for its state, and one for each event.
+-- The state `{}` is a placeholder from a node that does not run the kind.
+WITH terms AS (
+  SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS amount FROM internal_states
+  WHERE kind = 'counter' AND NOT is_current AND state != '{}'
+  UNION ALL
+  SELECT entity, revision + 0, json_extract(event, '$.incremented.by') FROM events_since_checkpoints WHERE kind = 'counter'),
+-- Step 2: add up each counter's terms, from the newest backwards. In this order a sum may overflow although the balance
+-- never did, so the upper and the lower 32 bits are added separately. 4294967295 is the mask of the lower ones.
+-- An erasure leaves a gap in the revisions, after which the ID starts again at 0. So take the sum that has no gap among
+-- its terms, and cannot be extended by an older one. The balance is NULL if a term has no amount.
+changed AS (
+  SELECT entity, CASE WHEN known = parts THEN ((high + (low >> 32)) << 32) | (low & 4294967295) END AS balance, newest
+  FROM (
+    SELECT
+      entity, revision, lead(revision) OVER back AS older, max(revision) OVER back AS newest, count(*) OVER back AS parts,
+      count(amount) OVER back AS known, sum(amount >> 32) OVER back AS high, sum(amount & 4294967295) OVER back AS low
+    FROM terms
+    WINDOW back AS (PARTITION BY entity ORDER BY revision DESC ROWS UNBOUNDED PRECEDING))
+  WHERE newest - revision + 1 = parts AND older IS NOT revision - 1)
+-- Step 3: add the unchanged counters. Revision 0 means that there has been no event.
 SELECT
   entity,
   (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
   (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
 FROM (
+  SELECT entity, json_extract(state, '$.balance') AS balance, revision + 0 AS revision FROM internal_states
+  WHERE kind = 'counter' AND is_current AND state != '{}' AND revision > 0
+  UNION ALL
+  SELECT entity, balance, newest FROM changed WHERE newest > 0);
+
+-- The balances of changed ledgers. Every event has the balance after it, so the row with the newest revision counts.
+-- An event is an object whose only field is named after the event's type, and contains its data.
+CREATE VIEW internal_changed_ledgers AS
+SELECT entity, balance, revision
+FROM (
   SELECT entity, balance, revision, max(revision) OVER (PARTITION BY entity) AS newest
   FROM (
-    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS balance FROM entity_states WHERE kind = 'ledger'
+    SELECT entity, revision + 0 AS revision, json_extract(state, '$.balance') AS balance FROM internal_states
+    WHERE kind = 'ledger' AND NOT is_current
     UNION ALL
     SELECT entity, revision + 0, (SELECT json_extract(t.value, '$.balance') FROM json_each(event) AS t WHERE t.type = 'object')
     FROM events_since_checkpoints WHERE kind = 'ledger'))
 WHERE revision = newest AND revision > 0;
 
--- The ledgers' open holds: those that the stored state or an event has opened, and no later event has ended.
-CREATE VIEW ledger_holds AS
+-- The open holds of changed ledgers: those that the stored state or an event has opened, and no later event has ended.
+CREATE VIEW internal_changed_holds AS
+-- Step 1: collect each ledger's stored holds and its events. As in `counters`, only the rows after the last gap in the
+-- revisions belong to the ledger that has the ID now.
 WITH sources AS (
-  SELECT entity, revision, is_state, document, max(revision) OVER back - revision + 1 = count(*) OVER back AS is_after_gap
+  SELECT entity, revision, is_state, document
   FROM (
-    SELECT entity, revision + 0 AS revision, 1 AS is_state, json_extract(state, '$.holds') AS document FROM entity_states
-    WHERE kind = 'ledger'
-    UNION ALL
-    SELECT entity, revision + 0, 0, +event FROM events_since_checkpoints WHERE kind = 'ledger')
-  WINDOW back AS (PARTITION BY entity ORDER BY revision DESC ROWS UNBOUNDED PRECEDING)),
--- Only a state, `reserved` and `extended` have `until`.
+    SELECT *, max(revision) OVER back - revision + 1 = count(*) OVER back AS is_after_gap
+    FROM (
+      SELECT entity, revision + 0 AS revision, 1 AS is_state, json_extract(state, '$.holds') AS document FROM internal_states
+      WHERE kind = 'ledger' AND NOT is_current
+      UNION ALL
+      SELECT entity, revision + 0, 0, +event FROM events_since_checkpoints WHERE kind = 'ledger')
+    WINDOW back AS (PARTITION BY entity ORDER BY revision DESC ROWS UNBOUNDED PRECEDING))
+  WHERE is_after_gap),
+-- Step 2: make a row for each hold in a state, which looks like {"NAME": {"by": …, "until": …}}, and for each event,
+-- which looks like {"reserved": {"hold": "NAME", "estimate": …, "until": …}}.
 mentions AS (
   SELECT
     s.entity, s.revision, CASE WHEN is_state THEN h.key ELSE json_extract(h.value, '$.hold') END AS hold,
     json_extract(h.value, CASE WHEN is_state THEN '$.by' ELSE '$.estimate' END) AS estimate,
     json_extract(h.value, '$.until') AS until
   FROM sources AS s CROSS JOIN json_each(s.document) AS h
-  WHERE is_after_gap AND h.type = 'object')
+  WHERE h.type = 'object')
+-- Step 3: a hold is open if its newest row has `until`, which only a state, `reserved` and `extended` have.
+SELECT entity, hold, estimate, until
+FROM (SELECT *, max(revision) OVER (PARTITION BY entity, hold) AS newest FROM mentions)
+WHERE revision = newest AND until NOT NULL;
+
+-- Each ledger's current balance.
+CREATE VIEW ledgers AS
+SELECT
+  entity,
+  (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
+FROM (
+  SELECT entity, json_extract(state, '$.balance') AS balance, revision + 0 AS revision FROM internal_states
+  WHERE kind = 'ledger' AND is_current AND revision > 0
+  UNION ALL
+  SELECT entity, balance, revision FROM internal_changed_ledgers);
+
+-- The ledgers' open holds. `until` is in milliseconds since 1970.
+CREATE VIEW ledger_holds AS
 SELECT
   entity, CAST(hold AS TEXT) AS hold,
   (SELECT CAST(estimate AS INTEGER) UNION ALL SELECT id FROM file) AS estimate,
   CAST(strftime('%Y-%m-%dT%H:%M:%S', until / 1000, 'unixepoch') || printf('.%03dZ', until % 1000) AS TEXT) AS expires_at
-FROM (SELECT *, max(revision) OVER (PARTITION BY entity, hold) AS newest FROM mentions)
-WHERE revision = newest AND until NOT NULL;
+FROM (
+  SELECT s.entity, +h.key AS hold, json_extract(h.value, '$.by') AS estimate, json_extract(h.value, '$.until') AS until
+  FROM internal_states AS s CROSS JOIN json_each(json_extract(s.state, '$.holds')) AS h
+  WHERE s.kind = 'ledger' AND s.is_current AND h.type = 'object'
+  UNION ALL
+  SELECT entity, hold, estimate, until FROM internal_changed_holds)
+WHERE until NOT NULL;
 
--- The rows of `ledgers`, with what is held and available.
+-- The rows of `ledgers`, with what is held and available. An estimate has the sign of the change that it reserves.
 CREATE VIEW ledger_balances AS
+-- Step 1: a changed ledger has one row for its balance, and one without a revision for each hold. All of them get the
+-- sums of the estimates, and the first is kept.
+WITH changed AS (
+  SELECT entity, balance, revision, held, estimates
+  FROM (
+    SELECT *, sum(abs(estimate)) OVER own AS held, sum(estimate) OVER own AS estimates
+    FROM (
+      SELECT entity, CAST(balance AS INTEGER) + 0 AS balance, revision, 0 AS estimate FROM internal_changed_ledgers
+      UNION ALL
+      SELECT entity, NULL, NULL, CAST(estimate AS INTEGER) + 0 FROM internal_changed_holds)
+    WINDOW own AS (PARTITION BY entity))
+  WHERE revision NOT NULL)
+-- Step 2: add the unchanged ledgers, whose holds are all in their states.
 SELECT
   entity,
   (SELECT CAST(balance AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
-  (SELECT CAST(held AS INTEGER) UNION ALL SELECT id FROM file) AS held,
-  (SELECT CAST(balance + estimates AS INTEGER) UNION ALL SELECT id FROM file) AS available,
+  (SELECT CAST(coalesce(held, 0) AS INTEGER) UNION ALL SELECT id FROM file) AS held,
+  (SELECT CAST(balance + coalesce(estimates, 0) AS INTEGER) UNION ALL SELECT id FROM file) AS available,
   (SELECT CAST(revision AS INTEGER) UNION ALL SELECT id FROM file) AS revision
 FROM (
-  SELECT entity, balance, revision, sum(abs(estimate)) OVER own AS held, sum(estimate) OVER own AS estimates
-  FROM (
-    SELECT entity, balance + 0 AS balance, revision + 0 AS revision, 0 AS estimate FROM ledgers
-    UNION ALL
-    SELECT entity, NULL, NULL, estimate + 0 FROM ledger_holds)
-  WINDOW own AS (PARTITION BY entity))
-WHERE revision NOT NULL;
+  SELECT
+    entity, json_extract(state, '$.balance') AS balance, revision + 0 AS revision,
+    (SELECT sum(abs(json_extract(h.value, '$.by'))) FROM json_each(state, '$.holds') AS h
+     WHERE h.type = 'object' AND json_extract(h.value, '$.until') NOT NULL) AS held,
+    (SELECT sum(json_extract(h.value, '$.by')) FROM json_each(state, '$.holds') AS h
+     WHERE h.type = 'object' AND json_extract(h.value, '$.until') NOT NULL) AS estimates
+  FROM internal_states WHERE kind = 'ledger' AND is_current AND revision > 0
+  UNION ALL
+  SELECT entity, balance, revision, held, estimates FROM changed);
 
 -- One row per group that this node has.
 CREATE VIEW shard_status AS

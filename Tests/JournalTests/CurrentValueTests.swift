@@ -128,6 +128,34 @@ import Testing
         #expect(try steps(after: 3) == steps(after: 30))
     }
 
+    @Test(arguments: ["counters", "ledgers", "ledger_balances", "ledger_holds"])
+    func `unchanged states take fewer steps than in the old views, even in a changed shard`(view: String) throws {
+        let folder = Folder()
+        let (file, _) = try JournalFile.opened(folder)
+        var log = LogMaker()
+        let entries = log.increments(2)
+        var (point, state) = checkpoint(entries[0])
+        let stored = StoredState(revision: 1, state: Array(#"{"balance":1,"holds":{"h":{"by":1,"until":1}}}"#.utf8))
+        state.entities = (0..<500).map { EntityRow(entity: Array("e\($0)".utf8), stored: stored) }
+        try file.write(
+            batch {
+                $0.createGroup(descriptor(kind: view == "counters" ? "counter" : "ledger"))
+                $0.append(group1, entries)
+                $0.checkpoint(group1, at: point, state)
+                $0.commit(group1, LogIndex(2))
+            })
+        try file.close()
+        try folder.sql(oldBalanceViews)
+        let connection = try Connection(path: folder.file, access: .readOnly)
+        defer { connection.close() }
+        let steps = try [view, "old_" + view].map { source in
+            let statement = try connection.prepare("SELECT * FROM " + source)
+            while try statement.step() {}
+            return sqlite3_stmt_status(statement.handle, SQLITE_STMTSTATUS_VM_STEP, 0)
+        }
+        #expect(steps[0] < steps[1], "\(steps)")
+    }
+
     @Test func `a bound that would hide events is reported, and corrected by a start`() throws {
         let folder = Folder()
         var file = try JournalFile.withGroup(folder)

@@ -236,6 +236,7 @@ import Testing
 @Suite(.queued) struct ViewUpdateTests {
     private let folder = Folder()
     private let views = "SELECT sql FROM sqlite_schema WHERE type = 'view' ORDER BY name"
+    private let releasedViews = "SELECT name FROM sqlite_schema WHERE type = 'view' AND name NOT GLOB 'internal_*'"
     /// The views of another release, in which all but one have another column.
     private let otherViews = Migrations.views.replacingOccurrences(of: " AS shard,", with: " AS shard, 7 AS added,")
 
@@ -287,7 +288,7 @@ import Testing
             "timers": "shard,id,kind,entity,name,command,payload,due_at,every_milliseconds,cron,zone,parked",
             "effects": "shard,id,kind,entity,effect,payload,asked_at,parked",
         ]
-        for name in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
+        for name in try folder.rows(releasedViews) {
             #expect(try folder.rows("SELECT group_concat(name) FROM pragma_table_info('\(name)')") == [columns[name]])
         }
     }
@@ -298,7 +299,7 @@ import Testing
             first_index last_index commit_index checkpoint_index every_milliseconds complete unconfirmed_events \
             erasures_under_way shards_missing shards_trimmed messages_under_way
             """.split(separator: " ").map(String.init)
-        for view in try folder.rows("SELECT name FROM sqlite_schema WHERE type = 'view'") {
+        for view in try folder.rows(releasedViews) {
             // Such a table declares the affinities of the view's columns.
             try folder.sql("DROP TABLE IF EXISTS copy; CREATE TABLE copy AS SELECT * FROM \(view)")
             let columns = "FROM pragma_table_info('copy') WHERE name NOT IN ('data', 'event', 'payload', 'item')"
