@@ -31,9 +31,7 @@ extension EndToEnd {
                     #expect(property.exit == .code(1), "\(property)")
                     #expect(property.line == "basket: state.additions is new, but the version is still 1: raise it")
                     let apply = try await run(["check"] + source, change: "apply")
-                    let (code, text): (Int32, String) =
-                        source[0] == "--from" ? (0, "no stored states to compare") : (1, "2 states would change")
-                    #expect(apply.exit == .code(code) && apply.output.contains(text), "\(apply)")
+                    #expect(apply.exit == .code(1) && apply.output.contains("2 states would change"), "\(apply)")
                 }
                 let renamed = try await run(["check", "--data", launch.data], change: "rename")
                 #expect(renamed.exit == .code(1), "\(renamed)")

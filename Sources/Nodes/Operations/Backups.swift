@@ -55,16 +55,15 @@ public enum Backups {
     /// Like `take`, but the caller creates and removes the folder.
     /// - Parameter released: called after each pause, once the shards accept commands again.
     package static func copy(
-        _ cluster: Cluster, into folder: String, within limit: Duration, withStates: Bool = false,
-        released: () -> Void = {}, copying: @escaping OperationProgress,
-        verifying: @escaping OperationProgress = { _, _ in }
+        _ cluster: Cluster, into folder: String, within limit: Duration, released: () -> Void = {},
+        copying: @escaping OperationProgress, verifying: @escaping OperationProgress = { _, _ in }
     ) async throws -> Taken {
         let file = try JournalFile.openRecovered(directory: folder)
         let (cut, time): (ConsistentCut, String)
         do {
             let status = try await ConsistentCut.retrying(within: limit) { try await cluster.status() }
             (cut, time) = try await TrimmingPause.of(cluster, status) {
-                var copy = ClusterCopy(of: cluster, to: file, copiesStates: withStates, progress: copying)
+                var copy = ClusterCopy(of: cluster, to: file, progress: copying)
                 try await copy.copyCheckpoints(status)
                 for _ in 1...cutsMax {
                     let cut = try await ConsistentCut.take(of: cluster, within: limit)
@@ -192,8 +191,12 @@ public enum Backups {
         try Restoration.check(shards: options.shards, in: reader)
         let erasures = try options.erasuresFile.map(ErasureList.init(file:))
         let kinds = KindRuntime.withForms(options.kinds + SystemKinds.all)
+        // Only states that the restore may keep must equal those that this program's code computes.
+        let kept = Set(
+            try reader.shardsToRestore().filter { $0.checkpointIndex > .zero }.map { ShardID($0.shard)?.kind })
         let verified = try source.verify(
-            replaying: options.checksStates ? kinds : [], progress: options.progress(of: .verifying))
+            replaying: kinds.filter { options.checksStates && kept.contains($0.name) },
+            progress: options.progress(of: .verifying))
         var restoration = try Restoration(
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) }, erasures: erasures,
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,

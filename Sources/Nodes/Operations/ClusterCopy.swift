@@ -182,19 +182,23 @@ package struct TrimmingPause {
 /// Copies every shard's log up to a consistent cut into one journal, from the healthy replicas with the most history;
 /// among equals the owners come last.
 ///
-/// A replica has only its newest checkpoint, which a trimmed log needs and which must not be after the cut. So
-/// `copyCheckpoints` comes before the cut, and `copyLogs` after it.
+/// A replica has only its newest checkpoint, which must not be after the cut. So `copyCheckpoints` comes before the
+/// cut, and `copyLogs` after it. A trimmed log cannot do without its checkpoint. Any other shard has one so that the
+/// SQL views need not replay its history, and is copied without it if no replica sends one.
 struct ClusterCopy {
+    /// The name that a cluster's backup has in place of a node's.
+    static let nodeName = "backup"
+
     private let cluster: Cluster
     private var replicas: ReplicaLogs
     private let file: JournalFile
     private let progress: OperationProgress
-    /// Also copies the checkpoint of each shard that is not trimmed, unless it is newer than the cut.
-    private let copiesStates: Bool
     /// The logs that `copyCheckpoints` has begun, or that are copied up to an earlier cut.
     private var begun: [GroupID: Log] = [:]
     /// The replica of each group that has the most history.
     private var sources: [GroupID: NodeID] = [:]
+    /// The checkpoints of untrimmed shards that wait for their entries. Their rows are staged in the file.
+    private var staged: [GroupID: (node: NodeID, checkpoint: WholeCheckpoint)] = [:]
     /// Entries that are copied or trimmed, and all that are known.
     private var (entries, total): (Int64, Int64) = (0, 0)
     /// The cluster has had writes since the copy began.
@@ -209,11 +213,10 @@ struct ClusterCopy {
     /// entity's history, so it must go on to a later cut, which includes the erasure.
     var needsLaterCut: Bool { hasTooManyBlanks || blanks.values.contains { !$0.isEmpty } }
 
-    init(of cluster: Cluster, to file: JournalFile, copiesStates: Bool, progress: @escaping OperationProgress) {
+    init(of cluster: Cluster, to file: JournalFile, progress: @escaping OperationProgress) {
         self.cluster = cluster
         replicas = ReplicaLogs(of: cluster, timeLimit: .seconds(10))
         self.file = file
-        self.copiesStates = copiesStates
         self.progress = progress
     }
 
@@ -221,7 +224,6 @@ struct ClusterCopy {
     private struct Log {
         var name: String
         var group: GroupID
-        var isTrimmed = false
         var end = LogPlace()
         var batch = WriteBatch()
 
@@ -238,7 +240,8 @@ struct ClusterCopy {
         }
     }
 
-    /// Copies the trimmed logs up to their checkpoints. One that no replica sends now is left to `copyLogs`.
+    /// Copies the shards' checkpoints, and the trimmed logs up to them. A trimmed log that no replica sends now is left
+    /// to `copyLogs`.
     mutating func copyCheckpoints(_ status: ClusterStatus) async throws {
         total = status.shards.reduce(0) { $0 &+ Int64(clamping: $1.commit?.rawValue ?? 0) }
         replicas.avoidUnreachable(in: status)
@@ -246,7 +249,11 @@ struct ClusterCopy {
             var log = Log(shard.shard, shard.group, voters: shard.voters)
             for replica in await replicas.longestReplicas(of: shard) {
                 do {
-                    if replica.first > log.next { try await copyStart(of: &log, from: replica.node, through: nil) }
+                    if replica.first > log.next {
+                        try await copyStart(of: &log, from: replica.node, through: nil)
+                    } else if shard.group != .directory {
+                        try await stageCheckpoint(of: &log, from: replicas.nodes(of: shard).reversed())
+                    }
                     sources[shard.group] = replica.node
                     break
                 } catch is Failure {
@@ -255,6 +262,28 @@ struct ClusterCopy {
             }
             // Its batch is empty once the group is in the file.
             if log.batch.isEmpty { begun[shard.group] = log }
+        }
+    }
+
+    /// Stages the checkpoint of the first of the nodes that has one, and has not trimmed its log.
+    private mutating func stageCheckpoint(of log: inout Log, from nodes: [NodeID]) async throws {
+        let group = log.group
+        for node in nodes {
+            guard await replicas.replica(of: group, on: node)?.first == LogIndex(1) else { continue }
+            try write(&log.batch)
+            do {
+                var last = try await checkpoint(of: group, on: node, through: nil)
+                // Otherwise the last parts of all shards would be in memory together.
+                log.batch.stage(group, last.state)
+                try write(&log.batch)
+                let meta = last.state.meta
+                last.state = last.state.emptyPart
+                last.state.meta = meta
+                return staged[group] = (node, last)
+            } catch is Failure {
+                log.batch.stage(group, nil)
+                try write(&log.batch)
+            }
         }
     }
 
@@ -268,9 +297,11 @@ struct ClusterCopy {
         if !exchange(&hasIdentity, with: true) {
             var batch = WriteBatch()
             // No node has this number, so the copy cannot be used as a node's folder.
-            batch.adoptCluster(cut.cluster, node: NodeID(.max), name: "backup")
+            batch.adoptCluster(cut.cluster, node: NodeID(.max), name: Self.nodeName)
             try file.writeCopy(batch)
         }
+        // The views read the file from the first entry that is after a checkpoint, so all such entries come last.
+        for shard in cut.shards { try await completeCheckpoint(of: shard.group, through: shard.point.index) }
         let members = [cut.coordinator] + cut.directoryMembers.filter { $0 != cut.coordinator }
         try await copy(
             begun[.directory] ?? Log("directory", .directory, voters: members), through: cut.directory, from: members)
@@ -279,7 +310,27 @@ struct ClusterCopy {
                 begun[shard.group] ?? Log(shard.name, shard.group, voters: shard.voters), through: shard.point.index,
                 checksum: shard.point.checksum, from: shard.voters.filter { $0 != shard.owner } + [shard.owner])
         }
+        try file.tightenViewBounds()
         try file.reclaimAll()
+    }
+
+    /// Copies the entries up to a staged checkpoint. If its node fails, the checkpoint is dropped, and `copy` gets the
+    /// whole log from any replica.
+    private mutating func completeCheckpoint(of group: GroupID, through end: LogIndex) async throws {
+        guard let (node, start) = staged.removeValue(forKey: group), var log = begun[group] else { return }
+        let before = entries
+        do {
+            let replica = try await cluster.replicaStatus(of: group, on: node, timeout: .seconds(2))
+            if replica.committed > end { isThrottled = true }
+            // Only a recovery can have shortened the log since.
+            guard start.point.index <= end else { throw Failure(.unavailable, "its checkpoint is newer than the cut") }
+            try await copyEntries(of: &log, after: LogPlace(), upTo: start, from: node)
+        } catch is Failure {
+            entries = before
+            log.batch.stage(group, nil)
+            try write(&log.batch)
+        }
+        begun[group] = log
     }
 
     private mutating func copy(_ log: Log, through end: LogIndex, checksum: UInt64? = nil, from nodes: [NodeID])
@@ -288,10 +339,6 @@ struct ClusterCopy {
         var log = log
         let source = sources[log.group]
         let nodes = nodes.filter { $0 == source } + nodes.filter { $0 != source }
-        var states: WholeCheckpoint?
-        for node in nodes where copiesStates && log.group != .directory && log.next == LogIndex(1) && states == nil {
-            states = try? await checkpoint(of: log.group, on: node, through: end, isWhole: true)
-        }
         var failures: [String] = []
         for node in nodes {
             do {
@@ -306,11 +353,9 @@ struct ClusterCopy {
                     "\(log.name) on node \(node) differs from its leader's copy at entry \(end). Nothing was made. "
                         + "`holdfast journal verify --connect` finds the first difference.")
             }
-            if let states, !log.isTrimmed { log.batch.checkpoint(log.group, at: states.point, states.state) }
             // A node may have failed after some of the entries before its checkpoint.
             log.batch.stage(log.group, nil)
-            try file.writeCopy(log.batch)
-            log.batch.removeAll()
+            try write(&log.batch)
             begun[log.group] = log
             return
         }
@@ -337,28 +382,35 @@ struct ClusterCopy {
     }
 
     /// Replaces what is copied of a log by a node's checkpoint, and the entries that the node has kept before it.
-    ///
-    /// Both come from one node, the entries last: only there are the entities that the checkpoint has erased blank.
     private mutating func copyStart(of log: inout Log, from node: NodeID, through end: LogIndex?) async throws {
         let group = log.group
         let before = try await cluster.replicaStatus(of: group, on: node)
         // Another node may have sent some parts and entries.
         log.batch.stage(group, nil)
-        try file.writeCopy(log.batch)
-        log.batch.removeAll()
+        try write(&log.batch)
         let start = try await checkpoint(of: group, on: node, through: end)
         let replica = try await cluster.replicaStatus(of: group, on: node)
         if replica.committed > before.committed { isThrottled = true }
-        var batch = WriteBatch()
-        var place = try await replicas.start(of: group, on: node, upTo: start.point)
+        let place = try await replicas.start(of: group, on: node, upTo: start.point)
         entries &+= Int64(clamping: place.index - log.end.index)
+        try await copyEntries(of: &log, after: place, upTo: start, from: node)
+    }
+
+    /// Stages the entries up to a staged checkpoint, and makes both the beginning of the log.
+    ///
+    /// Both come from one node, the entries last: only there are the entities that the checkpoint has erased blank.
+    private mutating func copyEntries(
+        of log: inout Log, after first: LogPlace, upTo start: WholeCheckpoint, from node: NodeID
+    ) async throws {
+        let group = log.group
+        var (place, batch) = (first, WriteBatch())
         while place.index < start.point.index {
             let read = try await page(of: log, on: node, after: place, through: start.point.index)
             // Nodes do not tell the term of a trimmed entry. Only the first entry of a backup's log depends on it, by
             // not having a lower one.
+            let term = place.index == .zero ? Term.zero : read[0].term
             batch.stage(
-                group,
-                entries: RetainedEntries(previousTerm: read[0].term, previousChecksum: place.checksum, entries: read))
+                group, entries: RetainedEntries(previousTerm: term, previousChecksum: place.checksum, entries: read))
             place = LogPlace(of: read[read.count - 1])
             try writeIfFull(&batch)
         }
@@ -367,7 +419,6 @@ struct ClusterCopy {
         }
         batch.startLog(group, after: start)
         try file.writeCopy(batch)
-        log.isTrimmed = true
         log.end = place
     }
 
@@ -407,18 +458,18 @@ struct ClusterCopy {
     }
 
     private func writeIfFull(_ batch: inout WriteBatch) throws {
-        guard batch.payloadBytes >= JournalFile.copyBatchBytes else { return }
+        if batch.payloadBytes >= JournalFile.copyBatchBytes { try write(&batch) }
+    }
+
+    private func write(_ batch: inout WriteBatch) throws {
         try file.writeCopy(batch)
         batch.removeAll()
     }
 
     /// Stages the states and keys of a node's checkpoint, and returns its last part.
-    /// - Parameter isWhole: stages nothing, and returns all.
-    private func checkpoint(of group: GroupID, on node: NodeID, through end: LogIndex?, isWhole: Bool = false)
-        async throws -> WholeCheckpoint
+    private func checkpoint(of group: GroupID, on node: NodeID, through end: LogIndex?) async throws -> WholeCheckpoint
     {
-        var remote = RemoteCheckpoint(
-            of: group, on: node, in: cluster, partBytes: isWhole ? .max : RemoteCheckpoint.usualPartBytes)
+        var remote = RemoteCheckpoint(of: group, on: node, in: cluster, partBytes: RemoteCheckpoint.usualPartBytes)
         while true {
             let (part, isLast) = try await remote.next()
             if let end, part.point.index > end {
@@ -431,6 +482,21 @@ struct ClusterCopy {
             var batch = WriteBatch()
             batch.stage(group, part.state)
             try file.writeCopy(batch)
+        }
+    }
+}
+
+extension JournalReader {
+    /// The shards, as a restore uses them. Those of a cluster's backup count as having no checkpoint unless they are
+    /// trimmed. The restore then rebuilds their states, so its result does not depend on the code or the replica that
+    /// computed the states in the backup.
+    func shardsToRestore() throws -> [ShardStatus] {
+        let identity = try identity()
+        let isClusterBackup = identity.node == NodeID(.max) && identity.name == ClusterCopy.nodeName
+        return try shards().filter { $0.group != .directory }.map { shard in
+            var shard = shard
+            if isClusterBackup, shard.firstIndex == LogIndex(1) { shard.checkpointIndex = .zero }
+            return shard
         }
     }
 }

@@ -8,8 +8,9 @@ package import HoldfastShards
 
 /// Replays the logs of a new journal that have no checkpoint, as a follower would, and writes their checkpoints.
 ///
-/// A start holds all entries after the checkpoints in memory, so it could not begin with a long history. A cluster's
-/// backup and an export have no checkpoints, and a restore cannot keep those of shards that it changes.
+/// A start holds all entries after the checkpoints in memory, so it could not begin with a long history. From a
+/// cluster's backup or an export, only trimmed shards get their checkpoints, and a restore cannot keep those of other
+/// shards that it changes.
 package struct FirstCheckpoints {
     let kinds: [KindRuntime]
     private let progress: OperationProgress

@@ -30,7 +30,7 @@ extension SourceFacts {
         let identity = try reader.identity()
         let isCopy = identity.node == NodeID(.max)
         let isAlone = directory.members.count == 1 && directory.members[0].id == identity.node
-        self.init(isOneMoment: isAlone || (isCopy && (identity.name == "backup" || !isPartial)))
+        self.init(isOneMoment: isAlone || (isCopy && (identity.name == ClusterCopy.nodeName || !isPartial)))
         guard !isOneMoment else { return }
         since = directory.acts.last { ["recover", "restore", "import"].contains($0.action) }?.time
         for shard in shards where shard.commitIndex < shard.lastIndex {

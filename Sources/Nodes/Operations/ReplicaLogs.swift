@@ -50,7 +50,8 @@ package struct ReplicaLogs: Sendable {
             .filter { !silent.contains($0) }
     }
 
-    private mutating func replica(of group: GroupID, on node: NodeID) async -> ReplicaStatus? {
+    /// Nil if the node has no replica, or does not respond.
+    mutating func replica(of group: GroupID, on node: NodeID) async -> ReplicaStatus? {
         do { return try await cluster.replicaStatus(of: group, on: node, timeout: Self.statusLimit) } catch {
             if [.timedOut, .unavailable].contains(error.code) { silent.insert(node) }
             return nil

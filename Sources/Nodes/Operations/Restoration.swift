@@ -76,7 +76,7 @@ package struct Restoration {
             taggedKinds: Set(kinds.filter(\.isTagged).map(\.name)))
         if !multiplied.isEmpty { summary.multiplied = multiplied }
         var replicas: [String: ShardStatus] = [:]
-        for shard in try source.shards() where shard.group != .directory { replicas[shard.shard] = shard }
+        for shard in try source.shardsToRestore() { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
@@ -348,8 +348,8 @@ package struct Restoration {
         guard let replica = replicas[shard.name] else { return }
         // A log that does not begin with entry 1 needs its checkpoint.
         let isTrimmed = replica.firstIndex > LogIndex(1)
-        var checkpoint =
-            isTrimmed || !splitter.changes(kind: shard.kind) ? try source.residentCheckpoint(of: replica.group) : nil
+        let keepsCheckpoint = isTrimmed || (replica.checkpointIndex > .zero && !splitter.changes(kind: shard.kind))
+        var checkpoint = keepsCheckpoint ? try source.residentCheckpoint(of: replica.group) : nil
         var eraser = try eraser(of: replica, shard.id, from: isTrimmed ? checkpoint : nil)
         if isTrimmed {
             guard let start = checkpoint.take() else {

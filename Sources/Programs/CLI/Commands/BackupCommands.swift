@@ -49,9 +49,7 @@ struct ClusterBackup: AsyncParsableCommand {
                 + "`holdfast outbox list` is empty.")
     }
 
-    static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool, withStates: Bool = false) async throws
-        -> Backups.Taken
-    {
+    static func make(_ path: String, from cluster: ClusterOptions, isQuiet: Bool) async throws -> Backups.Taken {
         let folder = try NewFolder(path, for: "backup")
         defer { folder.discard() }
         let copying = ProgressBar("copying", isQuiet: isQuiet)
@@ -60,7 +58,7 @@ struct ClusterBackup: AsyncParsableCommand {
         do {
             let made = try await cluster.withCluster {
                 try await Backups.copy(
-                    $0, into: folder.draft, within: cluster.limit, withStates: withStates,
+                    $0, into: folder.draft, within: cluster.limit,
                     // Not earlier, as callers wait for this process while shards are paused.
                     released: ProcessPriority.lower, copying: copying.show, verifying: verifying.show)
             }

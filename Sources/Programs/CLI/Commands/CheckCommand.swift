@@ -34,7 +34,7 @@ struct CheckCommand: AsyncParsableCommand {
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-check-\(UUID().uuidString)")
             .path
         defer { try? FileManager.default.removeItem(atPath: path) }
-        _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json, withStates: true)
+        _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json)
         try check(try BackupSource(path).reader)
     }
 
@@ -251,7 +251,7 @@ extension KindReview {
         if entities == 0, !StableName.isReserved(kind) {
             report(
                 "no stored states to compare, so a change of `apply`\(hasForm ? "" : " or of a stored property") would go "
-                    + "unnoticed. Nodes store states within a minute of a command; a cluster's backup has none")
+                    + "unnoticed. Nodes store states within a minute of a command")
         }
         return lines
     }

@@ -26,6 +26,14 @@ enum ViewBounds {
     }
 }
 
+extension JournalFile {
+    /// For a copy that is complete. Otherwise its bounds lag behind until the next flush of positions, which never comes.
+    package func tightenViewBounds() throws(JournalError) {
+        try requireHealthy()
+        try transaction { () throws(JournalError) in try updateBounds(ofIdleGroupsToo: true) }
+    }
+}
+
 /// All of these run in the open transaction.
 extension JournalFile {
     /// - Parameter includesIdle: also those without a record after their checkpoint. The views read from the lowest bound
