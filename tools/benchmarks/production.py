@@ -16,6 +16,7 @@ from report import Run
 from systems import DEPLOYED, Holdfast
 
 CONNECTIONS = 64
+BALANCES = "SELECT sum(balance) FROM counters"
 
 
 class Secured(Holdfast):
@@ -113,6 +114,42 @@ def views(run: Run) -> None:
             time.sleep(0.1 + number % 10 * 0.017)
     run.figure("from an answer until the first journal's views have it, ms", [lag[0] for lag in lags])
     run.figure("until those of all three have it, ms", [lag[-1] for lag in lags])
+
+
+def _query_ratios(run: Run, ours: tuple[Path, str], theirs: tuple[Path, str]) -> list[float]:
+    """For each round, the CPU time that `sqlite3` takes for a query on a file, divided by that for another."""
+    def seconds(file: Path, query: str) -> float:
+        return costs_of("sqlite3", "-readonly", file, query)["processor s"]
+
+    return [seconds(*ours) / seconds(*theirs) for _ in run.rounds]
+
+
+def balances(run: Run) -> None:
+    """A sum over the view `counters` against one over the stored states, for a million counters."""
+    with Holdfast(run, 1) as node:
+        node.touch(run.size(1_000_000), callers=1024)
+        node.stop()
+        journal = node.data / "journal.db"
+        states = "SELECT sum(state->>'balance') FROM entity_states WHERE kind = 'counter'"
+        run.figure(
+            "a sum over `counters` against one over `entity_states`, CPU time",
+            _query_ratios(run, (journal, BALANCES), (journal, states)))
+
+
+def backup_balances(run: Run) -> None:
+    """A sum over the view `counters` in a backup of 20,000 counters, with ten events each against one each."""
+    backups = {events: run.folder / f"backup-{events}" for events in (1, 10)}
+    with Holdfast(run, 1) as node:
+        for events in range(1, 11):
+            node.touch(run.size(20_000), callers=1024)
+            if events in backups:
+                # A stop writes the checkpoints, as a minute of waiting would.
+                node.stop()
+                node.start_node()
+                node.command("cluster", "backup", "--to", backups[events], "--timeout", 60)
+    run.figure(
+        "a sum over `counters` in a backup with ten times the history, CPU time",
+        _query_ratios(run, (backups[10] / "shards.db", BALANCES), (backups[1] / "shards.db", BALANCES)))
 
 
 class Cold(Holdfast):
