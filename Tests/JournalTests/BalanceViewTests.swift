@@ -1,8 +1,10 @@
 import CHoldfastSQLite
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastMigrations
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 import TestSupport
@@ -10,10 +12,11 @@ import Testing
 
 @testable import HoldfastJournal
 
-/// Compares the views of counters and ledgers with those of release 0.7.0, between many random steps.
+/// Compares the views of counters and ledgers with those of release 0.7.0, between many random steps. Aggregates are
+/// compared with SQLite's own evaluation for each entity, which is how that release computed them.
 @Suite(.queued) struct BalanceViewTests {
     @Test(arguments: 1...(isLongRun ? 20 : 2))
-    func `the views equal the old ones through kills, trimming, expiry and erasure`(seed: UInt64) throws {
+    func `views and aggregates equal the old ones through kills, trimming, expiry and erasure`(seed: UInt64) throws {
         // A low limit on the list of changed IDs leaves some shards out of it.
         let run = try BalanceRun(seed: seed, listedMax: seed % 2 == 0 ? 6 : 20_000)
         for step in 0..<300 {
@@ -21,9 +24,12 @@ import Testing
             try run.noteCases()
             guard step % 2 == 0 else { continue }
             try #require(try run.difference() == nil, "seed \(seed), step \(step)")
+            if step % 10 == 0 { try run.compareAggregates(step / 10) }
         }
         try run.finish()
-        let cases = ["kill", "trim", "erasure", "expired", "unapplied", "staged", "current beside changed"]
+        let cases = [
+            "kill", "trim", "erasure", "expired", "unapplied", "staged", "current beside changed", "aggregate",
+        ]
         #expect(Set(cases).subtracting(run.seen) == [], "seed \(seed)")
     }
 }
@@ -222,6 +228,36 @@ private final class BalanceRun {
             WHERE is_current AND entries_behind > 0
             """
         if try !rows(current).isEmpty { seen.insert("current beside changed") }
+    }
+
+    /// Over the checkpoints' states. Some of those are quarantined, so the expressions read no field.
+    func compareAggregates(_ number: Int) throws {
+        let lists = try JournalReader(directory: folder.path)
+        defer { lists.close() }
+        let condition = ["id GLOB 'e1-*'", "id LIKE 'E0-%' AND revision > 1", "id GLOB '*[1-4]'"][number % 3]
+        let key = ["substr(id, 1, instr(id, '-'))", "revision % 3", "substr(id, -1)"][number / 3 % 3]
+        var grouping = Grouping()
+        for shard in shards {
+            var selection = EntitySelection([.condition: condition], as: .groups(by: key, sum: "revision"), limit: 1)
+            while true {
+                let page = try lists.entities(shard.group, selection, changed: []).get()
+                for group in page.groups ?? [] { grouping.add(group.aggregate, to: group.key) }
+                guard let next = page.next else { break }
+                selection.after = Array(next.utf8)
+            }
+        }
+        let found = grouping.sorted.map { group -> JSONValue in
+            [group.key, .integer(Int64(group.aggregate.count)), .integer(Int64(group.aggregate.sum))]
+        }
+        let row = try reader.prepare(
+            """
+            SELECT json_array(\(key), count(*), sum(revision)) FROM (SELECT entity AS id, revision FROM entity_states)
+            WHERE \(condition) GROUP BY \(key) ORDER BY \(key)
+            """)
+        var expected: [JSONValue] = []
+        while try row.step() { expected.append(try JSONValue.parse(row.bytes(0))) }
+        if !expected.isEmpty { seen.insert("aggregate") }
+        #expect(found == expected, "\(condition), by \(key)")
     }
 
     /// The first query whose rows or types differ; nil if there is none.
