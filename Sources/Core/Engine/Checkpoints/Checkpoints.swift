@@ -4,7 +4,7 @@ internal import HoldfastRaft
 /// Decides when a replica's next checkpoint is due, and tracks which ones are durable on the group's members.
 ///
 /// A *checkpoint* stores a group's state as of one log entry. It saves a restart from replaying the log, and allows
-/// trimming. Each replica writes its own: when `isDue`, and at each entry at which replicas are compared
+/// trimming. Each replica writes its own: when `isDue`, and if it is idle at an entry at which replicas are compared
 /// (`EngineSettings.comparisonInterval`). A replica is *dirty* while it has changes that no checkpoint has begun to
 /// store.
 ///
@@ -12,8 +12,8 @@ internal import HoldfastRaft
 /// some states passes through `loading` first. Installing a leader's checkpoint ends any stage (`abandon`).
 ///
 /// - A replica has at most one checkpoint in progress (`begin`, `beginForComparison`).
-/// - A change is never left without a checkpoint that becomes due for it (`noteChanges`). The simulator checks that
-///   through `Engine.accountProblem`.
+/// - If the node has the kind's code, a checkpoint becomes due for every change (`noteChanges`). The simulator checks
+///   that through `Engine.accountProblem`.
 /// - `written`, on which trimming and erasure rely, names only a checkpoint that is durable (`noteDurable`).
 struct Checkpoints {
     /// The defaults of `EngineSettings.checkpointEntries` and the like. The first one reached causes a checkpoint.

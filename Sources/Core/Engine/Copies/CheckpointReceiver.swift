@@ -23,9 +23,10 @@ package struct CheckpointArrival: Sendable {
 ///
 /// - Parts stay invisible until the installation, and are discarded with their transfer (`abandon`).
 /// - Bytes are acknowledged only when their rows are stored, so the leader's window limits the memory that a transfer
-///   needs (`storeNextPart`).
+///   needs. Only the last rows wait in memory for the installation (`storeNextPart`).
 /// - Pieces of different checkpoints or leaders are never mixed (`receive`).
-/// - Raft gets an offer only if the whole checkpoint is here, and its checksums are right (`check`).
+/// - Raft gets an offer beyond its commit index only if the whole checkpoint is here, with the right checksums
+///   (`check`).
 struct CheckpointReceiver {
     enum Action {
         case acknowledge(LogIndex, bytes: UInt64, to: NodeID)

@@ -3,9 +3,9 @@ internal import HoldfastRaft
 
 /// Limits the bytes per second that this node sends to new replicas, so that moves leave disk and network to commands.
 ///
-/// It is a token bucket that may go into debt, because the size of a read is known only afterwards. No read for a new
-/// replica begins while the budget is spent: `postpone` keeps reads of entries, and `OutgoingCopies` asks again for
-/// those of a checkpoint with each tick.
+/// It is a token bucket that may go into debt, because the size of a read is known only afterwards. Nothing is read to
+/// be sent to a new replica while the budget is spent: `postpone` keeps reads of entries, and `OutgoingCopies` asks
+/// again for a checkpoint's pieces with each tick. Encoding a checkpoint does not wait for it.
 struct CopyBudget {
     /// A read of entries, with the term of the leader that asked for it.
     typealias Read = (load: EngineOutputs.EntryLoad, term: Term)

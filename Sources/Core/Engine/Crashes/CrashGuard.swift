@@ -14,17 +14,19 @@ internal import HoldfastShards
 /// must be evidence against the execution itself:
 /// - It is one of the `suspects`, because a restarted process has named it, or because some node had forwarded it to
 ///   the lost process.
-/// - Its request is *flagged* as a retry after a loss, and `believesFlags` agrees that there was one.
+/// - Its request is *flagged* as a retry after a loss, and `believesFlags` agrees that there was one. A new leader
+///   flags the messages and timers that were in flight at its failover.
 ///
 /// For a built-in kind, only this node's own previous process and a crashed copy count as evidence.
 ///
 /// Its invariants are:
 /// - A command, a query or a load from the journal with evidence against it gets a trial first (`attempt`, `screen`,
 ///   `admits`). If the system cannot fork, one that is merely flagged runs without it (`ended`).
-/// - An execution is refused for good only on proof: two copies crashed in it, the second of which ran nothing else
-///   (`crashed`; hazard weak-evidence).
+/// - An execution is refused for good only on proof: after a shared copy has ended in it, a copy that ran nothing else
+///   crashed in it (`crashed`; hazard weak-evidence).
 /// - After three trials alone that prove nothing, a request fails as *not committed* (`crashed`).
-/// - An entity's later requests wait behind one that is on trial (`executionInLine`).
+/// - An entity's later requests wait behind one that is on trial, until a copy has ended in that one
+///   (`executionInLine`). Atomic requests and local reads do not wait.
 ///
 /// The engine has three duties:
 /// - It asks before each command, query and load. What needs a trial comes back when `ended` concludes it.

@@ -3,7 +3,8 @@ internal import HoldfastPrimitives
 
 /// Executions and requests that were running in processes that ended.
 ///
-/// Each is remembered for ten minutes of monotonic time; if there are too many, the oldest are dropped.
+/// Each is remembered for ten minutes of monotonic time; if there are too many, the oldest are dropped. What crashed an
+/// earlier process of this node stays suspect until it survives a trial.
 struct Suspects {
     private static let countMax = 4_096
     private static let memory: Span = .seconds(600)
@@ -15,7 +16,7 @@ struct Suspects {
 
     private struct Entry {
         var until: Instant
-        /// Whether a forked copy has crashed in it.
+        /// Whether it is a query in which a forked copy has crashed. The refusal of a command is logged instead.
         var isProven: Bool
     }
 
@@ -52,7 +53,7 @@ struct Suspects {
         return entry.isProven && entry.until > now
     }
 
-    /// The newest executions in which copies have crashed.
+    /// The newest queries in which copies have crashed.
     func proven(limit: Int, now: Instant) -> [Execution] {
         order.suffix(limit).compactMap { key in
             guard case .execution(let execution) = key, isProven(execution, now: now) else { return nil }

@@ -17,7 +17,8 @@ internal import HoldfastShards
 ///
 /// - At most one shared and one single copy run at a time, so harmless executions never wait for one that has already
 ///   failed to return (`nextRuns`).
-/// - Waiting candidates keep their order, so the requests of an entity do too (`putBack`, `takeInLine`).
+/// - Waiting candidates keep their order, so the requests of an entity do too, except for one that is `repeated`
+///   (`putBack`, `takeInLine`).
 struct TrialQueue {
     enum Subject {
         case request(OpenRequest)

@@ -11,7 +11,8 @@ internal import HoldfastRaft
 ///
 /// - Replicas are created and retired only by a directory that is at least as new as the one that created the present
 ///   ones (`isCurrent`).
-/// - A replica is retired only after its group has removed it, and never while it leads (`mustRetire`).
+/// - Except in a recovery, a replica is retired only after its group has removed it, and never while it leads
+///   (`mustRetire`).
 /// - A replica that was retired here never starts from its group's first members again (`creation`; hazard
 ///   removed-server).
 /// - A start that a recovery has lost is announced again (`follow`).
