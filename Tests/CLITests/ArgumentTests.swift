@@ -44,6 +44,15 @@ import Testing
         }
     }
 
+    @Test func `a parameter is a string unless it is marked as JSON`() throws {
+        let sum = try parse(
+            CounterSum.self, "counter", "sum", "--param", "a=007", "--param", "b:=[1]", "--param", #"c=":="#)
+        #expect(sum.filter.query.values.first == #"{"a":"007","b":[1],"c":"\":="}"#)
+        for text in ["a", "=1", "a b=1", "a:=", #"a:=1,"b":2"#] {
+            #expect(throws: (any Error).self) { try parse(CounterSum.self, "counter", "sum", "--param", text) }
+        }
+    }
+
     @Test func `any option but a condition can be overridden`() throws {
         func check(_ line: String) throws {
             let words = line.split(separator: " ").map(String.init)

@@ -77,6 +77,7 @@ import Testing
         ("/v1/entities/counter", "get", "tag", ["where", "select", "prefix", "order-by", "limit", "after"]),
         ("/v1/entities/counter", "delete", "tag", ["where", "prefix", "count", "Idempotency-Key"]),
         ("/v1/aggregates/counter", "get", "tag", ["sum", "min", "max", "group-by", "where", "prefix"]),
+        ("/v1/aggregates/counter", "get", "params", ["sum", "min", "max", "group-by", "where", "prefix"]),
         ("/v1/atomic", "post", "Settlement-Key", ["wait", "Idempotency-Key"]),
     ])
     func `a new parameter is described without changing the signatures of generated clients`(

@@ -110,6 +110,37 @@ import Testing
         }
     }
 
+    @Test func `parameters are bound in lists, aggregates and erasures`() async throws {
+        try await run { (ask) async throws in
+            func path(_ start: String, _ params: String) -> String {
+                start + "&params=" + params.utf8.map { "%" + String($0, radix: 16) }.joined()
+            }
+            for (start, params, body) in [
+                ("aggregates/counter?where=balance=:n", #"{"n": 9007199254740993}"#, #"{"count":1}"#),
+                ("aggregates/counter?where=id=:id", #"{"id":"a1' OR '1"}"#, #"{"count":0}"#),
+                (
+                    "aggregates/counter?where=id+IN+:ids&sum=balance*:by", #"{"ids":["a2","a3"],"by":-2}"#,
+                    #"{"count":2,"sum":4}"#
+                ),
+                (
+                    "entities/counter?order-by=id=:id+desc&limit=1&select=:id||':id'", #"{"id":"a3"}"#,
+                    #"{"entities":[{"id":"a3","revision":1,"state":"a3:id"}],"next":null}"#
+                ),
+            ] { #expect(try await ask("GET", path(start, params)).body == body, "\(start)") }
+            for (condition, params, code) in [
+                ("id!=:id", "{}", "bad-expression"), ("id!=:id", "", "bad-expression"), ("id!=:id", "[1]", "malformed"),
+                ("id!=':id'", #"{"id":"b"}"#, "bad-expression"), ("balance!=:n", #"{"n":"2"}"#, "bad-expression"),
+            ] {
+                let response = try await ask("DELETE", path("entities/counter?count=4&where=\(condition)", params))
+                #expect(response.errorCode == code, "\(condition) \(params)")
+            }
+            #expect(try await ask("DELETE", path("entities/counter?count=4", "{}")).status == 400)
+            #expect(
+                try await ask("DELETE", path("entities/counter?count=3&where=id!=:id", #"{"id":"b"}"#)).status == 200)
+            #expect(try await ask("GET", "aggregates/counter?min=id").body == #"{"count":1,"min":"b"}"#)
+        }
+    }
+
     @Test func `erasing many needs a filter and the right count`() async throws {
         try await run { (ask) async throws in
             for (query, status) in [

@@ -31,8 +31,9 @@ import Testing
             #expect(try await collect(concerts.all(prefix: "c1029")).map(\.state?.tickets) == [[0, 1]])
 
             var free: [String: Int] = [:]
+            let wanted = 1
             struct Seats: Decodable { var free: Int }
-            for try await concert in concerts.all(select: "free", as: Seats.self, where: "state->>'free' > 0") {
+            for try await concert in concerts.all(select: "free", as: Seats.self, matching: "free >= \(wanted)") {
                 free[concert.id] = concert.state?.free
             }
             #expect(free == ["c7": 1])

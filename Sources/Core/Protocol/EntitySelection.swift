@@ -10,12 +10,14 @@ package enum ListParameter: String, CaseIterable, Sendable {
     case order = "order-by"
     case sum, min, max
     case group = "group-by"
+    /// It reaches no leader: see `ListQuery.bound()`.
+    case parameters = "params"
 
     package var summary: String {
         switch self {
         case .condition:
             """
-            Include only entities that match this SQLite condition, such as `balance < 10`. It can use `id`, \
+            Include only entities that match this SQLite condition, such as `balance < :limit`. It can use `id`, \
             `revision`, `state` and the state's fields.
             """
         case .select:
@@ -30,6 +32,11 @@ package enum ListParameter: String, CaseIterable, Sendable {
             """
             Group the entities by this field or SQLite expression, such as `substr(id, 1, 4)`, and also return the \
             results for each group.
+            """
+        case .parameters:
+            """
+            A JSON object with the values of the expressions' named parameters, such as `{"limit":10}` for \
+            `balance < :limit`.
             """
         }
     }
@@ -98,6 +105,8 @@ public struct EntitySelection: Hashable, Sendable {
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
     package var stateMembers: [String]?
+    /// The JSON Schema of the kind's states; nil if it is unknown. The replica adds it too.
+    package var stateSchema: JSONValue?
 
     public init(after: [UInt8] = [], prefix: [UInt8] = [], condition: String = "", limit: UInt32) {
         self.after = after
@@ -146,6 +155,8 @@ public struct EntityPage: Codable, Hashable, Sendable {
     package var aggregate: Aggregate?
     /// If they were asked for, beside `aggregate` and in no order.
     package var groups: [Grouping.Group]?
+    /// Nil unless `keys`, `aggregate` or `groups` have decimals or dates, and from a node of release 0.7 or earlier.
+    package var orders: PageOrders?
     /// The version of the kind's code that made the states. Nil from a node of release 0.6 or earlier.
     package var stateVersion: UInt32?
 

@@ -86,12 +86,13 @@ package struct ExpressionText: Sendable {
         for term in terms where !term.readsEntity && !term.isSwitch && !term.tokens.contains(where: names.contains) {
             let texts = term.tokens.filter { $0.isText && !labels.contains($0) }
             guard let word = texts.first(where: isWord) else {
-                doubtfulTexts += texts.prefix(1).filter { !isVariable($0) }.map(\.text)
+                doubtfulTexts += texts.prefix(1).filter { !$0.isBound && !isVariable($0) }.map(\.text)
                 continue
             }
             // `"paid" IS NULL` and `"status" = 'open'` are standard SQL for a name.
             let isStandard =
-                term.has("is", "isnull", "notnull") || texts.contains { $0.form == .text && !$0.text.isEmpty }
+                term.has("is", "isnull", "notnull")
+                || texts.contains { $0.form == .text && ($0.isBound || !$0.text.isEmpty) }
             if isStandard || !isVariable(word) || members.contains(word.text) { names.append(word) }
         }
         // Any other word could be a name too: beside one in quotes, in an order, or where nothing reads the entity.
@@ -243,12 +244,15 @@ extension ExpressionTree {
     /// As `all`, without what a comparison of two texts switches off, as in `'' = '' OR balance > ''`, and without
     /// subqueries, which have columns of their own.
     fileprivate var deciding: [ExpressionTree] {
-        let isOff = parts.contains { test in
+        isSwitchedOff || has("select") ? [] : [self] + parts.flatMap(\.deciding)
+    }
+
+    var isSwitchedOff: Bool {
+        parts.contains { test in
             let texts = test.parts.compactMap(\.token).filter(\.isText).map { Array($0.text.utf8) }
             guard test.tokens.count == 3, texts.count == 2, test.has("=", "==", "!=", "<>") else { return false }
             let holds = (texts[0] == texts[1]) == test.has("=", "==")
             return level == (holds ? .or : .and)
         }
-        return isOff || has("select") ? [] : [self] + parts.flatMap(\.deciding)
     }
 }

@@ -6,6 +6,11 @@ struct ExpressionToken: Equatable {
     /// Without its quotes.
     var text: String
     var range: Range<Int>
+    /// Whether it is the value of a parameter, which cannot have been meant as a name.
+    var isBound = false
+
+    /// An empty comment before the value of a parameter. SQLite ignores it, and so do leaders of earlier releases.
+    static let boundMark = "/**/"
 
     /// An operator, keyword or function, in small letters; empty for other tokens.
     var syntax: String { form == .keyword || form == .symbol ? text.lowercased() : "" }
@@ -31,6 +36,7 @@ struct ExpressionToken: Equatable {
             } else {
                 // SQLite refuses a quote that is not closed.
                 guard var token = first(in: rest) else { break }
+                token.isBound = bytes[..<rest.startIndex].suffix(boundMark.utf8.count).elementsEqual(boundMark.utf8)
                 // The names of functions, types and collations are no columns.
                 if token.syntax == "(", tokens.last?.form == .name { tokens[tokens.count - 1].form = .keyword }
                 if ["as", "collate"].contains(tokens.last?.syntax) { token.form = .keyword }

@@ -24,10 +24,9 @@ struct ExpressionTree {
     /// Bounds the stack and the time. Deeper parts are not split.
     private static let depthMax = 250
 
-    init(_ bytes: [UInt8]) {
-        let tokens = ExpressionToken.all(in: bytes)
-        self.init(tokens[...], Self.places(of: tokens), depth: 0)
-    }
+    init(_ bytes: [UInt8]) { self.init(ExpressionToken.all(in: bytes)) }
+
+    init(_ tokens: [ExpressionToken]) { self.init(tokens[...], Self.places(of: tokens), depth: 0) }
 
     private init(_ tokens: ArraySlice<ExpressionToken>, _ places: [Place], depth: Int) {
         self.tokens = tokens

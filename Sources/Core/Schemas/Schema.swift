@@ -85,6 +85,14 @@ public enum Schema {
         return derivation.schema(of: type)
     }
 
+    /// The schema by which expressions compare a state's fields, in which a `UUID` has the format `uuid`. It runs the same
+    /// decoders as a `KindForm`.
+    package static func forExpressions<Value: Decodable>(_ type: Value.Type) -> JSONValue {
+        var derivation = Derivation(describesAllDictionaries: true)
+        derivation.marksUUIDs = true
+        return derivation.schema(of: type)
+    }
+
     /// The keyword for the names of an enum's cases in a detailed schema.
     package static let caseNames = "$cases"
 
@@ -103,6 +111,8 @@ struct Derivation {
     var isDetailed = false
     /// See `Schema.forExamples`.
     var isForExamples = false
+    /// See `Schema.forExpressions`.
+    var marksUUIDs = false
 
     init(describesAllDictionaries: Bool = false) { self.describesAllDictionaries = describesAllDictionaries }
 
@@ -139,6 +149,10 @@ struct Derivation {
             guard let value = try? type.init(from: recorder), !recorder.hasFailed else {
                 if recorder.hasUsedText { continue }
                 break
+            }
+            // `Core` cannot import the type.
+            if marksUUIDs, ["Foundation.UUID", "FoundationEssentials.UUID"].contains(String(reflecting: type)) {
+                return ([value], ["type": "string", "format": "uuid"])
             }
             guard recorder.caseCount > 0 else { return ([value], recorder.schema) }
             // One case after the other: each has its own members.

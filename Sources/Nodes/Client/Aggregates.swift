@@ -7,6 +7,7 @@ extension KindQuestions {
     /// - Parameter query: `where`, `prefix`, `tag`, and the values for `sum`, `min`, `max` and `group-by`.
     package func aggregate(_ query: ListQuery) async throws(Failure) -> AggregateDocument {
         try ListParameter.check(tag: query[.tag])
+        let query = try query.bound()
         let sum = query[.sum] ?? ""
         let min = query[.min] ?? ""
         let max = query[.max] ?? ""
@@ -15,7 +16,9 @@ extension KindQuestions {
             ?? .aggregate(sum: sum, min: min, max: max)
         var total = Aggregate()
         var grouping = Grouping()
+        var merge = PageMerge()
         try await scan(EntitySelection(query, as: result, limit: 1)) { (_, page) throws(Failure) in
+            let page = try merge.sortable(page)
             guard let part = page.aggregate, (page.groups == nil) == (query[.group] == nil) else {
                 throw Failure.unexpectedAnswer
             }
@@ -28,9 +31,9 @@ extension KindQuestions {
                         + "a part at a time, with `prefix` or `where`")
             }
         }
-        var document = try AggregateDocument(total, asked: query)
+        var document = try AggregateDocument(merge.result(total), asked: query)
         guard query[.group] != nil else { return document }
-        document.groups = try grouping.sorted.map { (group) throws(Failure) in
+        document.groups = try merge.result(grouping).map { (group) throws(Failure) in
             try AggregateDocument(group.aggregate, of: group.key, asked: query)
         }
         return document
@@ -41,7 +44,9 @@ extension KindQuestions {
         let order = query[.order] ?? ""
         var ranking = Ranking(ListOrder(order), limit: limit)
         let selection = EntitySelection(query, as: .ranking(order: order), limit: UInt32(clamping: limit))
+        var merge = PageMerge()
         try await scan(selection) { (_, page) throws(Failure) in
+            let page = try merge.sortable(page)
             guard let keys = page.keys, keys.count == page.entities.count else { throw Failure.unexpectedAnswer }
             for item in zip(keys, page.entities) { ranking.add(item) }
             if ranking.bytes > Self.rankingBytesMax { ranking.trim() }
@@ -191,9 +196,13 @@ extension EntityCollection {
         for (parameter, text) in query { try parameter.require(text) }
         query[.prefix] = prefix
         query[.condition] = condition
-        return try await (questions().aggregate(query).groups ?? []).map { (group) throws(Failure) in
+        return try Self.groups(in: try await questions().aggregate(query))
+    }
+
+    static func groups<Key: Decodable>(in document: AggregateDocument) throws(Failure) -> [AggregateGroup<Key>] {
+        try (document.groups ?? []).map { (group) throws(Failure) in
             AggregateGroup(
-                key: try Self.decode(group.key ?? .null, as: type), count: group.count, sum: group.sum ?? 0,
+                key: try Self.decode(group.key ?? .null, as: Key.self), count: group.count, sum: group.sum ?? 0,
                 min: group.min ?? .null, max: group.max ?? .null)
         }
     }
@@ -205,7 +214,7 @@ extension EntityCollection {
         return try await questions().aggregate([function: value, .prefix: prefix, .condition: condition])
     }
 
-    private static func decode<Value: Decodable>(_ value: JSONValue?) throws(Failure) -> Value? {
+    static func decode<Value: Decodable>(_ value: JSONValue?) throws(Failure) -> Value? {
         guard let value, !value.isNull else { return nil }
         return try decode(value, as: Value.self)
     }

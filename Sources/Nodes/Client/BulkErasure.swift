@@ -152,6 +152,7 @@ extension KindQuestions {
     package func prepareErasure(_ query: ListQuery, expecting expected: Int? = nil) async throws(Failure) -> BulkErasure
     {
         try ListParameter.check(tag: query[.tag])
+        let query = try query.bound()
         guard query.values.contains(where: { !$0.isEmpty }) else {
             throw Failure(.malformed, "erasing many entities needs a tag, a prefix or a condition; nothing was erased")
         }

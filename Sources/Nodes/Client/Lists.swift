@@ -42,7 +42,7 @@ public struct SelectedList<Value: Sendable>: Sendable {
 }
 
 extension EntityList {
-    fileprivate init(_ page: SelectedList<E>) {
+    init(_ page: SelectedList<E>) {
         self.init(items: page.items.map { Item(id: $0.id, revision: $0.revision, state: $0.state) }, next: page.next)
     }
 }
@@ -54,8 +54,9 @@ extension EntityCollection {
     /// All entities that match, fetched page by page as by ``list(prefix:where:limit:after:)``.
     ///
     /// ```swift
-    /// for try await account in accounts.all(where: "state->>'balance' < 10") { print(account.id) }
+    /// for try await account in accounts.all(where: "NOT isClosed") { print(account.id) }
     /// ```
+    /// To put a value into the condition, use ``all(tag:prefix:matching:)``.
     public func all(prefix: String = "", where condition: String = "")
         -> some AsyncSequence<EntityList<E>.Item, any Error> & Sendable
     {
@@ -96,10 +97,11 @@ extension EntityCollection {
     /// Lists a page of entities.
     ///
     /// ```swift
-    /// var page = try await accounts.list(where: "state->>'balance' < 10")
-    /// while let next = page.next { page = try await accounts.list(where: "state->>'balance' < 10", after: next) }
+    /// var page = try await accounts.list(where: "NOT isClosed")
+    /// while let next = page.next { page = try await accounts.list(where: "NOT isClosed", after: next) }
     /// ```
-    /// Each page is current for its shard. A list is a scan of one shard after the other.
+    /// Each page is current for its shard. A list is a scan of one shard after the other. To put a value into the
+    /// condition, use ``list(tag:prefix:matching:limit:after:)``.
     /// - Parameters:
     ///   - prefix: only ids that begin with it.
     ///   - condition: an SQLite expression over `id`, `revision` and `state`, which is JSON.
@@ -154,7 +156,7 @@ extension EntityCollection {
         return try await list(query, after: nil, limit: limit).items
     }
 
-    private func list<Value: Decodable & Sendable>(_ query: ListQuery, after cursor: String?, limit: Int)
+    func list<Value: Decodable & Sendable>(_ query: ListQuery, after cursor: String?, limit: Int)
         async throws(Failure) -> SelectedList<Value>
     {
         let type = Value.self
@@ -221,6 +223,7 @@ extension KindQuestions {
     /// With `order-by` there is only one page.
     package func list(_ query: ListQuery, after: String?, limit: Int) async throws(Failure) -> ListPage {
         try ListParameter.check(tag: query[.tag])
+        let query = try query.bound()
         if !query[.order, default: ""].isEmpty {
             guard after == nil, (1...Int(EntitySelection.limitMax)).contains(limit) else {
                 throw Failure(
@@ -305,7 +308,7 @@ extension KindQuestions {
 }
 
 /// The shard and entity after which a list continues.
-private struct ListCursor: CustomStringConvertible {
+struct ListCursor: CustomStringConvertible {
     var shard: Int
     var id: [UInt8]
 

@@ -43,18 +43,20 @@ package struct EntityWalk {
     /// - Parameter changedCount: the number of entities that come from memory instead of the checkpoint.
     package init(_ selection: EntitySelection, changedCount: Int = 0) throws(ConditionError) {
         timer = PageTimer(changedCount: changedCount)
-        let members = selection.stateMembers
-        func value(_ text: String) throws(ConditionError) -> RowCondition? {
-            text.isEmpty ? nil : try RowCondition(value: text, among: members)
+        let (members, schema) = (selection.stateMembers, selection.stateSchema)
+        func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition? {
+            text.isEmpty ? nil : try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
         }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
         tagged = selection.tag.isEmpty ? nil : selection
-        condition = selection.condition.isEmpty ? nil : try RowCondition(selection.condition, among: members)
-        select = selection.select.isEmpty ? nil : try RowCondition(select: selection.select, among: members)
-        func key(_ text: String) throws(ConditionError) -> RowCondition {
+        condition =
+            selection.condition.isEmpty ? nil : try RowCondition(selection.condition, among: members, schema: schema)
+        select =
+            selection.select.isEmpty ? nil : try RowCondition(select: selection.select, among: members, schema: schema)
+        func key(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition {
             // In SQL it would be the number of a column.
             guard Int(text.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
-            return try RowCondition(value: text, among: members)
+            return try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
         }
         var values: [RowCondition?] = []
         switch selection.result {
@@ -69,11 +71,11 @@ package struct EntityWalk {
             result = .ranking(key: key)
             ranking = Ranking(order, limit: limit)
         case .aggregate(let sum, let min, let max):
-            values = try [value(sum), value(min), value(max)]
+            values = try [value(sum, isSorted: false), value(min), value(max)]
             result = .aggregate(sum: values[0], min: values[1], max: values[2])
         case .groups(let text, let sum, let min, let max):
-            groupKey = try key(text)
-            values = try [value(sum), value(min), value(max), groupKey]
+            groupKey = try key(text, isSorted: false)
+            values = try [value(sum, isSorted: false), value(min), value(max), groupKey]
             result = .aggregate(sum: values[0], min: values[1], max: values[2])
         }
         isExact = if case .list = result { false } else { true }
@@ -194,6 +196,15 @@ package struct EntityWalk {
         }
         if case .aggregate = result { page.aggregate = aggregate }
         if groupKey != nil { page.groups = grouping.groups }
-        return page
+        return orders?.published(page) ?? page
+    }
+
+    private var orders: PageOrders? {
+        switch result {
+        case .list, .revisions: nil
+        case .ranking(let key): PageOrders(keys: key.typed.order, min: nil, max: nil, groups: nil)
+        case .aggregate(_, let min, let max):
+            PageOrders(keys: nil, min: min?.typed.order, max: max?.typed.order, groups: groupKey?.typed.order)
+        }
     }
 }

@@ -1,6 +1,6 @@
 import CHoldfastSQLite
 package import HoldfastEntities
-import HoldfastJSON
+package import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 
@@ -47,6 +47,8 @@ package final class RowCondition {
     private let table: RowTable
     private let budget: ExpressionBudget
     private let text: ExpressionText
+    /// What SQLite evaluates: `text`, with comparisons by the fields' declared types.
+    let typed: TypedExpression
     /// The members that the kind's states can have; nil if they are unknown.
     private let known: [String]?
     /// The members that it names like columns.
@@ -63,29 +65,36 @@ package final class RowCondition {
     private static let scalarBytesMax = 1_024
 
     /// A condition, for `holds`.
-    package convenience init(_ expression: String, among known: [String]? = nil) throws(ConditionError) {
+    package convenience init(_ expression: String, among known: [String]? = nil, schema: JSONValue? = nil)
+        throws(ConditionError)
+    {
         // The line breaks end any comment in the expression.
-        try self.init(expression, known, isCondition: true) { "(\n\($0)\n) IS TRUE" }
+        try self.init(expression, known, schema, isCondition: true) { "(\n\($0)\n) IS TRUE" }
         guard !text.hasLoneConstant else { throw .loneConstant }
     }
 
     /// An expression, or names of the state's members with commas between, for `value`.
-    convenience init(select text: String, among known: [String]? = nil) throws(ConditionError) {
+    convenience init(select text: String, among known: [String]? = nil, schema: JSONValue? = nil)
+        throws(ConditionError)
+    {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         let names = parts.compactMap(Self.name(in:))
         let members = names.map { "'\($0)', state->'$.\($0)'" }.joined(separator: ", ")
-        try self.init(text, known) {
+        try self.init(text, known, schema) {
             names.count == parts.count ? "json_object(\(members))" : "json_quote((\n\($0)\n))"
         }
     }
 
     /// An expression, or the name of one of the state's members, for `scalar` and `integer`.
-    convenience init(value text: String, among known: [String]? = nil) throws(ConditionError) {
+    /// - Parameter isSorted: if so, `scalar` gives the sort key of a decimal or a date.
+    convenience init(value text: String, among known: [String]? = nil, schema: JSONValue? = nil, isSorted: Bool = false)
+        throws(ConditionError)
+    {
         let member = Self.name(in: text[...]).flatMap { name in
             name.allSatisfy(\.isNumber) || ["id", "revision"].contains(name) ? nil : name
         }
-        try self.init(member.map { "state->>'$.\($0)'" } ?? text, known) { "(\n\($0)\n)" }
-        plainMember = member.map(PlainMember.init)
+        try self.init(member.map { "state->>'$.\($0)'" } ?? text, known, schema, isSorted: isSorted) { "(\n\($0)\n)" }
+        plainMember = typed.isRewritten ? nil : member.map(PlainMember.init)
         guard !self.text.hasLoneConstant else { throw .loneConstant }
     }
 
@@ -99,9 +108,10 @@ package final class RowCondition {
     }
 
     /// - Parameter column: makes the statement's only column of the expression.
-    private init(_ expression: String, _ known: [String]?, isCondition: Bool = false, column: (String) -> String)
-        throws(ConditionError)
-    {
+    private init(
+        _ expression: String, _ known: [String]?, _ schema: JSONValue?, isCondition: Bool = false,
+        isSorted: Bool = false, column: (String) -> String
+    ) throws(ConditionError) {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
             throw ConditionError(
                 "it has \(expression.utf8.count) bytes, and \(EntitySelection.conditionBytesMax) are allowed")
@@ -109,8 +119,9 @@ package final class RowCondition {
         guard !expression.utf8.contains(0) else { throw .zeroByte }
         let text = ExpressionText(expression, members: known, isCondition: isCondition)
         if let mistake = text.mistake { throw ConditionError(mistake) }
-        let column = column(text.sql)
         let connection = try MemoryDatabase()
+        typed = try TypedExpression(text.sql, schema: schema, isSorted: isSorted, in: connection)
+        let column = column(typed.sql)
         // SQLite creates these virtual tables on first use, which the authorizer would forbid.
         try connection.execute("SELECT 1 FROM json_each('[]'), json_tree('[]')")
         let handle = connection.handle
@@ -148,7 +159,7 @@ package final class RowCondition {
         // A named parameter would be bound to one of the three values.
         for parameter in 1...Int32(3)
         where sqlite3_bind_parameter_name(prepared, parameter)?.pointee != CChar(UInt8(ascii: "?")) {
-            throw ConditionError("it has a parameter, and parameters are not supported")
+            throw .unboundParameter
         }
     }
 
@@ -195,14 +206,14 @@ package final class RowCondition {
         sqlite3_prepare_v3(handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &prepared, nil)
         guard let prepared else { throw ConditionError(String(cString: sqlite3_errmsg(handle))) }
         guard sqlite3_bind_parameter_count(prepared) == 0 else {
-            throw ConditionError("it has a parameter, and parameters are not supported")
+            throw .unboundParameter
         }
         return prepared
     }
 
     /// How the ID of every entity that satisfies this condition begins, if a pattern in it says so.
     func requiredBeginning() -> IDBeginning? {
-        let sql = "SELECT 1 FROM \(Self.tableRow(with: members)) WHERE (\n\(text.sql)\n)"
+        let sql = "SELECT 1 FROM \(Self.tableRow(with: members)) WHERE (\n\(typed.sql)\n)"
         guard let filter = try? Self.prepareOverTable(sql, in: connection.handle) else { return nil }
         defer { sqlite3_finalize(filter) }
         budget.begin(stateBytes: 0)
@@ -230,7 +241,7 @@ package final class RowCondition {
             throw .collection(name)
         }
         var isSettled = !(text.arrayMembers + text.numberMembers).contains { names.contains($0) && present[$0] == nil }
-        for member in text.comparedMembers {
+        for member in text.comparedMembers where !typed.convertedFields.contains(member.name) {
             guard let value = present[member.name]?.bytes, let first = value.first, first != UInt8(ascii: "n") else {
                 if names.contains(member.name) { isSettled = false }
                 continue
@@ -366,7 +377,9 @@ package final class RowCondition {
                 of: row, "is null. Check the member's name; to count null as 0, write ifnull(state->>'name', 0)")
         default:
             throw .value(
-                of: row, "is not an integer, and only integers can be added up exactly; CAST(… AS INTEGER) makes one")
+                of: row,
+                "is not an integer, and only integers can be added up exactly. Add up a decimal or floating-point "
+                    + "amount in a fixed unit, such as cents: CAST(round(price * 100) AS INTEGER)")
         }
     }
 
@@ -406,6 +419,9 @@ public struct ConditionError: Error, Hashable, Sendable {
     /// Clients take this wording as the sign of an owner that does not know a parameter.
     static let zeroByte = ConditionError("it has a zero byte in it")
 
+    static let unboundParameter = ConditionError(
+        "it has a parameter without a value. Write it as :name, and pass its value too")
+
     static let aggregateFunction = ConditionError(
         message: "the expression cannot be used: it has an aggregate function, but sees one entity at a time. "
             + "For a sum, count, min or max of many, use `holdfast entity aggregate` or /v1/aggregates")
@@ -429,6 +445,8 @@ public struct ConditionError: Error, Hashable, Sendable {
         self.init(message: "the expression cannot be used: \(reason)")
     }
 
+    init(_ mistake: TypedExpression.Mistake) { self.init(message: "the expression cannot be used: \(mistake.reason)") }
+
     static let loneConstant = ConditionError(
         message: "the expression cannot be used: it has a constant where it should read the entity. Remove quotes "
             + "around the whole, and write several values as in balance IN (5, 50)")
@@ -438,6 +456,7 @@ public struct ConditionError: Error, Hashable, Sendable {
             message:
                 "the expression cannot be used: “\(name)” is a \(isNumber ? "number" : "text"), and every number is "
                 + "less than every text. Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST. "
+                + (isNumber ? "Pass a parameter as a number, on the command line as in --param limit:=10. " : "")
                 + "If “\(name)” is meant as a text, put it in single quotes"
         )
     }

@@ -89,7 +89,7 @@ def erase_many(life: Life, dice: random.Random) -> None:
     _load_to_the_end(life, load)
     least = dice.choice(list(load.totals.values()))
     load.finished, load.erased = math.inf, [counter for counter, total in load.totals.items() if total >= least]
-    words = ("counter", "--prefix", load.prefix, "--where", f"state->>'balance' >= {least}")
+    words = ("counter", "--prefix", load.prefix, "--where", "state->>'balance' >= :n", "--param", f"n:={least}")
     attempts: list[Result] = []
 
     def attempt(*more: str) -> Result:

@@ -1,5 +1,5 @@
 public import HoldfastEntities
-import HoldfastJSON
+package import HoldfastJSON
 import HoldfastPrimitives
 
 /// A type-erased kind of entity: what a shard needs to decide, apply, query and store.
@@ -19,6 +19,8 @@ public struct KindRuntime: Sendable {
     fileprivate let replay: @Sendable () -> any ReplayedState
     /// Nil where only versions are compared, as for built-in kinds.
     package var form: KindForm?
+    /// The types by which expressions compare the state's fields. Nil for built-in kinds, and if it cannot be derived.
+    package var stateSchema: JSONValue?
     /// Whether the kind's code is part of Holdfast. Such code is not suspected when another node is lost.
     package var isBuiltIn = false
     /// Whether states without a version can be used, as the kind has never changed.

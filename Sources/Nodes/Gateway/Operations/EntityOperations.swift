@@ -24,7 +24,7 @@ extension HTTPOperation {
             .delete, "/v1/entities/{kind}", id: "{kind}-erase-many",
             "Erase all entities that match a filter, provided that their number equals `count`",
             role: .operate, scope: .erasure, label: "list",
-            parameters: ListParameter.filters.map(Parameter.init) + [.count, .idempotencyKey],
+            parameters: (ListParameter.filters + [.parameters]).map(Parameter.init) + [.count, .idempotencyKey],
             responses: .read(erasureReport, "All matching entities were erased")
                 .adding(
                     202, "Some matching entities were not erased. Count again, and repeat the request", erasureReport
@@ -73,17 +73,18 @@ extension Parameter {
     fileprivate init(_ parameter: ListParameter) {
         var schema: JSONObject = ["type": "string"]
         if aggregatedValues.contains(parameter) { schema["minLength"] = 1 }
-        if ![.prefix, .tag].contains(parameter) { schema["maxLength"] = 1_024 }
+        if ![.prefix, .tag, .parameters].contains(parameter) { schema["maxLength"] = 1_024 }
         if parameter == .tag { schema["pattern"] = "^@[^:]*$" }
-        self.init(parameter.rawValue, parameter.summary, .object(schema), isDeclared: parameter != .tag)
+        let isDeclared = ![.tag, .parameters].contains(parameter)
+        self.init(parameter.rawValue, parameter.summary, .object(schema), isDeclared: isDeclared)
     }
 
     fileprivate static let after = Parameter("after", "The value of `next` on the previous page.")
 }
 
-private let listParameters: [ListParameter] = [.condition, .select, .prefix, .tag, .order]
+private let listParameters: [ListParameter] = [.condition, .select, .prefix, .tag, .order, .parameters]
 private let aggregatedValues: [ListParameter] = [.sum, .min, .max, .group]
-private let aggregateParameters = aggregatedValues + ListParameter.filters
+private let aggregateParameters = aggregatedValues + ListParameter.filters + [.parameters]
 private let aggregateGroup = JSONValue.record(
     ["key": .reference("Any"), "count": .count],
     optional: ["sum": ["type": "integer"], "min": .reference("Any"), "max": .reference("Any")]
@@ -329,7 +330,7 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
                 + "gives for them. Nothing was erased")
     }
     let kind = request.target.kind
-    let query = try request.listQuery(given)
+    let query = try request.listQuery(given + [.parameters])
     let erasure = try await request.questions(about: kind).prepareErasure(query, expecting: Int(count))
     let deadline = ContinuousClock.now + bulkErasureTime
     let report = await request.erase(erasure, of: kind, key: request.fields[.idempotencyKey]) {

@@ -1,6 +1,7 @@
 internal import Dispatch
 internal import HoldfastEngine
 package import HoldfastEntities
+internal import HoldfastJSON
 internal import HoldfastLedger
 internal import HoldfastSchemas
 package import HoldfastShards
@@ -8,7 +9,8 @@ package import Logging
 internal import Synchronization
 
 extension KindRuntime {
-    private static let forms = Mutex<[ObjectIdentifier: KindForm]>([:])
+    private typealias Derived = (form: KindForm, stateSchema: JSONValue?)
+    private static let forms = Mutex<[ObjectIdentifier: Derived]>([:])
 
     /// The runtimes of kinds, with the forms of those that an application can change.
     /// - Parameter logger: gets warnings about mistakes in the kinds' code.
@@ -22,19 +24,23 @@ extension KindRuntime {
         for (index, runtime) in runtimes.enumerated() {
             let isReserved = StableName.isReserved(runtime.name)
             runtimes[index].isBuiltIn = isReserved || runtime.entity == Counter.self || runtime.entity == Ledger.self
-            if !runtime.isSteady, !isReserved { runtimes[index].form = form(of: runtime.entity) }
+            guard !runtime.isSteady, !isReserved else { continue }
+            let derived = form(of: runtime.entity)
+            runtimes[index].form = derived.form
+            if !runtimes[index].isBuiltIn { runtimes[index].stateSchema = derived.stateSchema }
         }
         return runtimes
     }
 
     /// Deriving a form feeds made-up values to the application's decoders. They may trap, so a forked copy goes first.
-    private static func form(of kind: any Entity.Type) -> KindForm {
+    private static func form(of kind: any Entity.Type) -> Derived {
         if let known = forms.withLock({ $0[ObjectIdentifier(kind)] }) { return known }
         // A copy proves nothing if it inherits a held lock, so there are several attempts.
         let traps = (1...3).lazy.map { _ in decodersTrap(of: kind) }.first { $0 != nil }
-        let form = KindForm(kind, runsDecoders: traps != true)
-        forms.withLock { $0[ObjectIdentifier(kind)] = form }
-        return form
+        let schema = traps == true ? .none : Optional(Schema.forExpressions(kind))
+        let derived = (KindForm(kind, runsDecoders: traps != true), schema)
+        forms.withLock { $0[ObjectIdentifier(kind)] = derived }
+        return derived
     }
 
     /// Nil if the copy gave no proof. Blocks until it has ended.

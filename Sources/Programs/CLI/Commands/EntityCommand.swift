@@ -141,7 +141,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
         discussion: """
             Prints ID, revision and state, separated by tabs. The list is read shard by shard, not at one point in \
             time, and ordered by the IDs' bytes within a shard. For example:
-              entity list account --where "balance < 10"
+              entity list account --where "balance < :limit" --param limit:=10
               entity list counter --order-by "balance desc" --limit 10
             """)
 
@@ -384,13 +384,27 @@ struct FilterOptions: ParsableArguments {
             valueName: "expression"))
     var condition: String?
 
+    @Option(
+        name: .customLong("param"),
+        help: ArgumentHelp(
+            """
+            The value of the parameter :name in the expressions. Write name=value for a string, and name:=value for \
+            JSON, such as a number. You can repeat this option.
+            """,
+            valueName: "name=value"),
+        transform: ExpressionArgument.init)
+    var parameters: [ExpressionArgument] = []
+
     func noteDoubt(_ output: OutputOptions) {
         guard let condition, ExpressionText(condition).mayMeanList else { return }
         StandardError.note(ExpressionText.listAdvice, asJSON: output.json)
     }
 
     /// The options that are given.
-    var query: ListQuery { [.prefix: prefix, .tag: tag, .condition: condition].compactMapValues { $0 } }
+    var query: ListQuery {
+        [.prefix: prefix, .tag: tag, .condition: condition, .parameters: ExpressionArgument.object(of: parameters)]
+            .compactMapValues { $0 }
+    }
 }
 
 extension ReadConsistency: ExpressibleByArgument {}

@@ -1,0 +1,310 @@
+package import HoldfastJSON
+
+/// An SQLite expression, rewritten so that it compares fields as the types that the kind's schema declares.
+///
+/// SQLite sees only JSON, in which a `Decimal` is a string and an enum is an object. Wherever such a field is compared,
+/// both sides are wrapped in a `TypedFunction`, so `price > 50` compares two sort keys. Everything else still sees the
+/// stored value: `CAST(price AS REAL)`, `due LIKE '2026-%'` and a JSON path into an enum are not changed.
+package struct TypedExpression: Sendable {
+    /// A comparison that the type does not allow. The reason says what to write instead.
+    package struct Mistake: Error {
+        package let reason: String
+    }
+
+    package private(set) var sql: String
+    /// The type of the expression's value, if its strings do not sort like it.
+    package private(set) var order: ValueOrder?
+    /// The state's own fields that are compared by sort keys, whatever their JSON looks like.
+    package private(set) var convertedFields: Set<String> = []
+    /// Whether `sql` may call a `TypedFunction`.
+    package private(set) var isRewritten = false
+
+    /// - Parameters:
+    ///   - schema: of the kind's state. Without one, nothing is changed.
+    ///   - isSorted: whether the values of different entities are compared. If `order` is set, `sql` then gives their
+    ///     sort keys.
+    package init(_ text: String, schema: JSONValue?, isSorted: Bool = false) throws(Mistake) {
+        sql = text
+        guard let schema else { return }
+        let state = StateField(schema)
+        var rewriter = Rewriter(bytes: Array(text.utf8), fieldNames: state.properties.map(\.name))
+        let tree = ExpressionTree(ExpressionToken.all(in: rewriter.bytes).map(Self.markingClause))
+        let scope = FieldScope(state: state)
+        order = tree.outcomes.compactMap { scope.field(of: $0)?.type }.min()?.order
+        let conversion = isSorted ? rewriter.conversion(comparing: [tree], isOrder: true, in: scope) : nil
+        rewriter.visit(tree, as: conversion?.order == nil ? nil : conversion, in: scope)
+        if let reason = rewriter.mistake { throw Mistake(reason: reason) }
+        convertedFields = Set(state.properties.filter { $0.field.type?.order != nil }.map(\.name))
+        isRewritten = !rewriter.edits.isEmpty
+        sql = rewriter.result
+    }
+
+    /// Makes the tree split a subquery at each clause as it does at `WHERE`, so that no operand includes the next clause.
+    private static func markingClause(_ token: ExpressionToken) -> ExpressionToken {
+        let clauses = ["order", "group", "having", "limit", "union", "intersect", "except", "join", "on"]
+        guard token.range.count == token.text.utf8.count, clauses.contains(token.text.lowercased()) else {
+            return token
+        }
+        return ExpressionToken(form: .keyword, text: "where", range: token.range)
+    }
+}
+
+/// What is done to each side of a comparison.
+private enum Conversion: Equatable {
+    case sortKey(ValueOrder)
+    case function(TypedFunction)
+    /// Swift stores a `UUID` in capitals, and most other languages write it in small letters.
+    case uppercase
+    /// Replaces the strings `'true'` and `'false'`, as SQLite reads a boolean as 1 or 0.
+    case truth
+
+    var order: ValueOrder? { if case .sortKey(let order) = self { order } else { nil } }
+}
+
+private struct Rewriter {
+    let bytes: [UInt8]
+    let fieldNames: [String]
+    /// Edits at one position apply in the order in which they were made.
+    private(set) var edits: [(range: Range<Int>, text: String)] = []
+    private(set) var mistake: String?
+    /// Set inside a part that a comparison of two constants switches off, as in `'all' = 'all' OR stage = 'all'`.
+    private var isSwitchedOff = false
+    /// By the position of a field's first token: the function that fails if the field has its declared type. The check
+    /// waits for a value, because a custom encoder may write another type than the schema shows.
+    private var rejections: [Int: (end: Int, function: TypedFunction, reason: String)] = [:]
+
+    init(bytes: [UInt8], fieldNames: [String]) {
+        self.bytes = bytes
+        self.fieldNames = fieldNames
+    }
+
+    var result: String {
+        var output: [UInt8] = []
+        var position = 0
+        for edit in edits.sorted(by: { $0.range.lowerBound < $1.range.lowerBound })
+        where edit.range.lowerBound >= position {
+            output += bytes[position..<edit.range.lowerBound] + edit.text.utf8
+            position = edit.range.upperBound
+        }
+        return String(decoding: output + bytes[position...], as: UTF8.self)
+    }
+
+    // MARK: Rewriting
+
+    mutating func visit(_ node: ExpressionTree, as conversion: Conversion?, in scope: FieldScope) {
+        guard let range = node.range else { return }
+        let wasSwitchedOff = isSwitchedOff
+        defer { isSwitchedOff = wasSwitchedOff }
+        if node.isSwitchedOff { isSwitchedOff = true }
+        var wrappers: [(open: String, close: String)] = []
+        // A choice between values leaves the conversion to each of them.
+        var passed = conversion
+        if !node.parts.contains(where: node.passesOn) {
+            if let conversion, let literal = replacement(of: node, by: conversion) {
+                return edits.append((range, " \(literal) "))
+            }
+            if let call = conversion.flatMap({ function(for: $0, of: node, in: scope) }) {
+                wrappers.append(
+                    node.isSubquery
+                        ? ("WITH holdfast_rows(cell) AS (", ") SELECT \(call)(cell) FROM holdfast_rows")
+                        : (" \(call)(", ")"))
+            }
+            if let rejection = rejections[node.tokens.startIndex], rejection.end == node.tokens.endIndex {
+                wrappers.append((" \(rejection.function.rawValue)(", ", \(rejection.reason.sqlLiteral))"))
+            }
+        } else if node.picksByComparing, conversion == nil,
+            let order = self.conversion(comparing: node.parts, isOrder: !node.has("nullif"), in: scope)?.order
+        {
+            passed = .sortKey(order)
+            wrappers.append((" \((order == .date ? TypedFunction.dateValue : .decimalValue).rawValue)(", ")"))
+        }
+        for wrapper in wrappers { edits.append((range.lowerBound..<range.lowerBound, wrapper.open)) }
+        visitParts(of: node, passing: passed, in: node.isSubquery ? scope.entering(node) : scope)
+        for wrapper in wrappers.reversed() { edits.append((range.upperBound..<range.upperBound, wrapper.close)) }
+    }
+
+    private mutating func visitParts(of node: ExpressionTree, passing passed: Conversion?, in scope: FieldScope) {
+        var conversions: [Int: Conversion] = [:]
+        for (sides, isOrder) in node.comparisons {
+            let conversion = conversion(comparing: sides, isOrder: isOrder, in: scope)
+            for side in sides { conversions[side.tokens.startIndex] = conversion }
+        }
+        for part in node.parts {
+            for item in node.level == .comparison ? part.listed.flatMap(\.listed) : [part] {
+                visit(item, as: node.passesOn(part) ? passed : conversions[item.tokens.startIndex], in: scope)
+            }
+        }
+    }
+
+    private func function(for conversion: Conversion, of node: ExpressionTree, in scope: FieldScope) -> String? {
+        switch conversion {
+        case .sortKey(.decimal): TypedFunction.decimalKey.rawValue
+        case .sortKey(.date): (scope.field(of: node)?.type == .date ? TypedFunction.storedDateKey : .dateKey).rawValue
+        case .function(let function): function.rawValue
+        case .uppercase: "upper"
+        case .truth: nil
+        }
+    }
+
+    /// Converts a constant once. That also keeps all digits of a number, which SQLite would round.
+    private func replacement(of node: ExpressionTree, by conversion: Conversion) -> String? {
+        if conversion == .truth { return string(in: node).flatMap { ["true": "1", "false": "0"][$0.lowercased()] } }
+        let isNumber = conversion.order == .decimal && node.tokens.allSatisfy { [.number, .symbol].contains($0.form) }
+        guard let text = isNumber ? node.spelling : string(in: node) else { return nil }
+        return conversion.order?.sortKey(of: .string(text))?.sqlLiteral
+    }
+
+    /// The string that a node consists of.
+    private func string(in node: ExpressionTree) -> String? {
+        guard let token = node.token, token.isText else { return nil }
+        return token.form == .doubleQuoted && fieldNames.contains(token.text) ? nil : token.text
+    }
+
+    // MARK: The rules of each type
+
+    /// Decides how values are compared with each other, and notes a comparison that their type does not allow.
+    mutating func conversion(comparing sides: [ExpressionTree], isOrder: Bool, in scope: FieldScope) -> Conversion? {
+        let fields = sides.flatMap(\.outcomes).compactMap { node in
+            scope.field(of: node).flatMap { field in field.type.map { (node: node, field: field, type: $0) } }
+        }
+        guard let (node, field, type) = fields.min(by: { $0.type < $1.type }), let range = node.range else {
+            return nil
+        }
+        let name = String(decoding: bytes[range], as: UTF8.self)
+        // These test for a missing value, as in `stage != ''` or `ifnull(price, 'unknown') = 'unknown'`.
+        let defaults = sides.flatMap(\.defaults)
+        let exempt = defaults.map(\.spelling) + (isOrder ? [""] : ["", "null", "NULL", "none", "None"])
+        let others = sides.filter { !exempt.contains($0.spelling) }
+        let strings = others.compactMap(string(in:))
+        let hasNumber = others.contains { $0.type == .number || scope.field(of: $0)?.type == .number }
+        func rejectValue(by function: TypedFunction, _ reason: String) {
+            guard !isSwitchedOff, !node.isSubquery else { return }
+            rejections[node.tokens.startIndex] = (node.tokens.endIndex, function, reason)
+        }
+        switch type {
+        case .decimal:
+            if let text = strings.first(where: { ValueOrder.decimal.sortKey(of: .string($0)) == nil }) {
+                reject("“\(name)” is a decimal, and “\(text)” is not. Compare it with a number, as in \(name) > 12.5")
+            }
+            return .sortKey(.decimal)
+        case .date:
+            let isTime = { ValueOrder.date.sortKey(of: .string($0)) != nil || (isOrder && $0.beginsLikeTime) }
+            if !strings.allSatisfy(isTime) || (hasNumber && (isOrder || !others.contains { $0.spelling == "0" })) {
+                reject(
+                    "“\(name)” is a date. Compare it with a time such as '2026-03-01T12:00:00Z', or write "
+                        + "unixepoch(\(name)) for the seconds since 1970")
+            }
+            return .sortKey(.date)
+        case .uuid: return .uppercase
+        case .enumeration:
+            return conversion(comparing: sides, with: field, named: name, isOrder: isOrder, strings: strings, hasNumber)
+        case .collection:
+            if !isOrder, strings.contains(where: \.looksLikeCollection) { return .function(.canonical) }
+            guard !strings.isEmpty else { return nil }
+            let advice =
+                field.depth == 0
+                ? "To read a field, write state->>'name', also for a field that is named state"
+                : "To look for an element, write 'value' IN (SELECT value FROM json_each(\(name)))"
+            if !strings.allSatisfy(\.looksLikeCollection) {
+                rejectValue(by: .rejectCollection, "“\(name)” is an array or an object, not a string. \(advice)")
+            }
+            return nil
+        case .boolean:
+            if !hasNumber, strings.contains(where: { !["true", "false"].contains($0.lowercased()) }) {
+                rejectValue(by: .rejectNumber, "“\(name)” is a boolean. Compare it with true or false, without quotes")
+            }
+            return .truth
+        // `RowCondition.checkNames` compares the state's own fields with numbers and strings.
+        case .number where field.depth > 1 && !strings.isEmpty && others.count == strings.count + 1:
+            rejectValue(by: .rejectNumber, "“\(name)” is a number. Compare it with a number, not with a string")
+            return nil
+        case .string where field.depth > 1 && hasNumber && isOrder:
+            rejectValue(by: .rejectString, "“\(name)” is a string. Compare it with a string, or use CAST")
+            return nil
+        case .number, .string: return nil
+        }
+    }
+
+    /// A name stands for its case with any associated values. JSON stands for exactly one value.
+    private mutating func conversion(
+        comparing sides: [ExpressionTree], with field: StateField, named name: String, isOrder: Bool, strings: [String],
+        _ hasNumber: Bool
+    ) -> Conversion? {
+        let cases = field.properties.map(\.name)
+        let names = strings.filter { !$0.looksLikeCollection }
+        let withValues = sides.filter { !$0.outcomes.allSatisfy { string(in: $0)?.looksLikeCollection == false } }
+        if isOrder {
+            // The type may have its own `<`, or none.
+            let ranks = cases.prefix(30).enumerated().map { "WHEN \($1.sqlLiteral) THEN \($0)" }.joined(separator: " ")
+            reject("“\(name)” is an enum, whose order is not known. Give each case a rank: CASE \(name) \(ranks) END")
+        } else if hasNumber || !names.allSatisfy(cases.contains) {
+            reject(
+                "“\(name)” is an enum. Compare it with the name of one of its cases: "
+                    + cases.prefix(30).map(\.sqlLiteral).joined(separator: ", "))
+        } else if withValues.count > 1,
+            let bare = names.first(where: { field.property($0)?.properties.isEmpty == false })
+        {
+            reject("the case “\(bare)” has associated values. Compare “\(name)” with that name separately, and use OR")
+        }
+        return .function(withValues.count > 1 ? .canonical : .caseName)
+    }
+
+    private mutating func reject(_ reason: String) { if !isSwitchedOff { mistake = mistake ?? reason } }
+}
+
+extension ExpressionTree {
+    /// Its bytes in the expression, without enclosing parentheses.
+    fileprivate var range: Range<Int>? {
+        guard let first = tokens.first, let last = tokens.last else { return nil }
+        return first.range.lowerBound..<last.range.upperBound
+    }
+
+    /// The values of a list in parentheses, or itself.
+    fileprivate var listed: [ExpressionTree] { isSubquery ? [self] : items }
+
+    /// The constants that it may return in place of a field.
+    fileprivate var defaults: [ExpressionTree] {
+        parts.filter(passesOn).flatMap(\.outcomes).filter { !$0.readsEntity }
+    }
+
+    /// The groups of its parts that SQLite compares with each other.
+    fileprivate var comparisons: [(sides: [ExpressionTree], isOrder: Bool)] {
+        if level == .operand, has("case"), let subject = parts.first, word(before: subject) == "case" {
+            return [([subject] + parts.filter { word(before: $0) == "when" }, false)]
+        }
+        guard level == .comparison else { return [] }
+        let gaps = gaps
+        func isOrder(_ index: Int) -> Bool {
+            gaps.indices.contains(index) && [["<"], ["<="], [">"], [">="]].contains(gaps[index])
+        }
+        // These bind more strongly than the other operators, whose operand is then their result.
+        var groups = gaps.indices.filter { isOrder($0) && !isOrder($0 - 1) }.map { (Array(parts[$0...($0 + 1)]), true) }
+        if let words = gaps.first?.filter({ $0 != "not" }), !isOrder(0), !isOrder(1) {
+            if words == ["in"] {
+                // The tree drops the second pair of parentheses around a single row.
+                let isOneRow = parts[0].listed.count > 1 && parts[1].listed.first?.listed.count == 1
+                groups.append(([parts[0]] + (isOneRow ? [parts[1]] : parts[1].listed), false))
+            }
+            if words == ["between"] { groups.append((Array(parts.prefix(3)), true)) }
+            let isTest = words.first == "is" && ["null", "true", "false"].contains(parts[1].token?.syntax)
+            if [["="], ["=="], ["!="], ["<>"], ["is"], ["is", "distinct", "from"]].contains(words), !isTest {
+                groups.append((Array(parts.prefix(2)), false))
+            }
+        }
+        // Rows, as in `(price, id) > (9.5, 'a')`, are compared column by column.
+        return groups.flatMap { sides, isOrder in
+            let rows = sides.map(\.listed)
+            guard rows.allSatisfy({ $0.count == rows[0].count }) else { return [(sides: [Self], isOrder: Bool)]() }
+            return rows[0].indices.map { column in (rows.map { $0[column] }, isOrder) }
+        }
+    }
+}
+
+extension String {
+    /// Whether it is the beginning of a stored time, such as `2026-03`. A last `Z` or `~` makes it an upper bound.
+    fileprivate var beginsLikeTime: Bool {
+        let text = hasSuffix("Z") || hasSuffix("~") ? dropLast() : self[...]
+        let pattern = "0000-00-00T00:00:00." + String(repeating: "0", count: text.count)
+        return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 }
+    }
+}

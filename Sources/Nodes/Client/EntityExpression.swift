@@ -1,0 +1,109 @@
+internal import Foundation
+internal import HoldfastEntities
+internal import HoldfastJSON
+internal import HoldfastProtocol
+
+/// An SQLite expression over an entity, whose values are bound as parameters and never read as SQL.
+///
+/// Write it as a string literal, and interpolate any `Encodable` value without quotes:
+///
+/// ```swift
+/// let overdue = try await invoices.count(matching: "customer = \(name) AND due < \(Date.now) AND total > \(limit)")
+/// ```
+///
+/// A value is encoded as it would be in a state, so a `Date`, a `Decimal` or an enum can be compared with a field of the
+/// same type. An array after `IN` is a list of values. To compare with a value that may be nil, use `IS` instead of `=`.
+///
+/// The methods of ``EntityCollection`` that have the argument `matching:` take all their expressions as this type.
+/// Those with `where:` take a plain `String`, into which Swift pastes interpolated values.
+public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
+    private enum Part {
+        case sql(String)
+        case value(JSONText)
+    }
+
+    private var parts: [Part] = []
+    private var named: [String: JSONText] = [:]
+    /// The call that uses the expression throws it.
+    private var failure: Failure?
+
+    /// An expression with named parameters, such as `balance < :limit`.
+    /// - Parameters:
+    ///   - sql: the expression. It must not contain anything that your users have written.
+    ///   - parameters: the value of each parameter, by its name without the colon.
+    public init(sql: String, parameters: [String: any Encodable] = [:]) {
+        parts = [.sql(sql)]
+        for (name, value) in parameters { named[name] = encoded(value) }
+    }
+
+    /// An expression without values.
+    public init(stringLiteral sql: String) { self.init(sql: sql) }
+
+    /// An expression with interpolated values.
+    public init(stringInterpolation: StringInterpolation) { self = stringInterpolation.expression }
+
+    /// Collects the SQL and the values of a string literal.
+    public struct StringInterpolation: StringInterpolationProtocol {
+        fileprivate var expression = EntityExpression(sql: "")
+
+        /// Begins an empty expression.
+        public init(literalCapacity: Int, interpolationCount: Int) {}
+
+        /// Adds SQL.
+        public mutating func appendLiteral(_ sql: String) { expression.parts.append(.sql(sql)) }
+
+        /// Binds a value.
+        public mutating func appendInterpolation(_ value: some Encodable) {
+            if let json = expression.encoded(value) { expression.parts.append(.value(json)) }
+        }
+
+        /// Adds another expression in parentheses, together with its values.
+        public mutating func appendInterpolation(_ other: EntityExpression) {
+            // The line break ends any comment.
+            expression.parts += [.sql("(")] + other.parts + [.sql("\n)")]
+            expression.failure = expression.failure ?? other.failure
+            for (name, value) in other.named where expression.named.updateValue(value, forKey: name) ?? value != value {
+                expression.failure = Failure(.badExpression, "the parameter “\(name)” has two different values")
+            }
+        }
+
+        /// Adds SQL that is not a value, such as a field's name. It must not be anything that your users have written.
+        public mutating func appendInterpolation(sql: String) { appendLiteral(sql) }
+    }
+
+    private mutating func encoded(_ value: some Encodable) -> JSONText? {
+        // As a number, it can also be compared with an integer, and a leader of release 0.7 rejects the comparison with
+        // a decimal field instead of comparing two strings.
+        if let decimal = value as? Decimal, !decimal.isNaN { return JSONText(checked: Array(decimal.description.utf8)) }
+        // The fraction keeps SQLite from dividing as integers.
+        if let number = value as? Double, number.isFinite { return JSONText(checked: Array(number.description.utf8)) }
+        do throws(JSONError) { return JSONText(checked: try JSON.encode(value)) } catch {
+            failure = Failure(.badExpression, "a \(type(of: value)) in the expression cannot be encoded: \(error)")
+            return nil
+        }
+    }
+
+    /// The expression as a leader gets it.
+    func bound(as parameter: ListParameter) throws(Failure) -> String {
+        if let failure { throw failure }
+        var values = named
+        var sql = ""
+        for part in parts {
+            switch part {
+            case .sql(let text): sql += text
+            case .value(let json):
+                let name = "holdfast_value_\(values.count)"
+                values[name] = json
+                sql += ":\(name) "
+            }
+        }
+        var parameters = ExpressionParameters(values)
+        let bound = try parameters.bind(sql, as: parameter)
+        guard let name = parameters.unused.first else { return bound }
+        let subject = named[name] == nil ? "an interpolated value" : "the parameter :\(name)"
+        throw Failure(
+            .badExpression,
+            "`\(parameter.rawValue)` does not use \(subject). Write it without quotes around it, and outside of comments"
+        )
+    }
+}
