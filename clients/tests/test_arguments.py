@@ -1,9 +1,11 @@
 """Odd arguments that only one of the languages has."""
 
 import uuid
+from datetime import UTC, datetime
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any
+from urllib.parse import parse_qs, urlsplit
 
 import mocks
 import pytest
@@ -24,6 +26,24 @@ def test_python_says_that_it_sends_no_password(caplog: pytest.LogCaptureFixture)
     with mocks.running(["mock"], mocks.Script([mocks.ok])) as [url]:
         assert Client(url.replace("//", "//user:secret@") + "/?a=b").counter("a").balance() == 1
     assert "are not sent" in caplog.text and "secret" not in caplog.text
+
+
+def test_parameters_are_sent_as_their_types_are_stored() -> None:
+    program = """
+        const params = { n: 2n ** 62n + 1n, due: new Date(0), data: Buffer.from([255]), name: "O'Brien" };
+        await client.counter.aggregate({ params });
+        await assert.rejects(client.counter.aggregate({ params: { n: Infinity } }), RangeError);"""
+    script = mocks.Script([mocks.ok])
+    with mocks.running(["mock"], script) as [url], Client(url) as client:
+        javascript(program, url)
+        values = {"n": Decimal("0.10000000000000000001"), "due": datetime.fromtimestamp(0, UTC), "data": b"\xff"}
+        client.counter.aggregate(params={**values, "set": {2, 1}})
+        with pytest.raises(ValueError, match="no time zone"):
+            client.counter.aggregate(params={"due": datetime.fromisoformat("2026-03-01T12:00")})
+    assert [parse_qs(urlsplit(each.path).query)["params"][0] for each in script.seen] == [
+        '{"n":4611686018427387905,"due":"1970-01-01T00:00:00.000Z","data":"/w==","name":"O\'Brien"}',
+        '{"n":0.10000000000000000001,"due":"1970-01-01T00:00:00+00:00","data":"/w==","set":[1, 2]}',
+    ]
 
 
 def test_javascript_sends_what_has_a_meaning_in_json() -> None:

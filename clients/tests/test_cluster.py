@@ -33,6 +33,8 @@ def test_every_call(holdfast_node: LocalNode, clients: Clients) -> None:
             (kind("aggregate", sum="", prefix=prefix), 2),
             (kind("entities", prefix=prefix, order_by="balance", limit=2), [b, a]),
             (kind("entities", prefix=prefix, where="state->>'balance' > 1"), [a]),
+            (kind("entities", prefix=prefix, where="balance > :n AND id != :id", params={"n": 1, "id": "'"}), [a]),
+            (kind("aggregate", sum="balance * :n", where="id IN :ids", params={"n": 2, "ids": [a, b]}), 14),
             (entity("erase", b), 2),
         ]
         for call, result in expected:

@@ -36,6 +36,17 @@ export function encoded(document: unknown): string {
   return mark ? text.replace(new globalThis.RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;
 }
 
+/** The values of named parameters. Here null cannot stand for an infinite number, as nothing is less than null. */
+export function encodedParams(params: Record<string, unknown> | undefined): string | undefined {
+  const values = Object.entries(params ?? {}).map(([name, value]) => {
+    if (value === Infinity || value === -Infinity) {
+      throw new RangeError(`JSON has no form for the value of “${name}”, ${value}; nothing was sent`);
+    }
+    return [name, value instanceof Uint8Array ? btoa(globalThis.String.fromCharCode(...value)) : value];
+  });
+  return values.length > 0 ? encoded(Object.fromEntries(values)) : undefined;
+}
+
 /** Beyond 2^63, a node has a floating-point number too. */
 export function mayBeRounded(value: unknown): boolean {
   return Number.isInteger(value) && !Number.isSafeInteger(value) && Math.abs(Number(value)) <= 2 ** 63;

@@ -4,7 +4,7 @@ import { checkOptions, requireText, search, within } from "./arguments.js";
 import type { Cluster } from "./entities.js";
 import { feedEvents, followFeed } from "./feeds.js";
 import { type _Filters, _filters } from "./filters.js";
-import { mayBeRounded } from "./json.js";
+import { encodedParams, mayBeRounded } from "./json.js";
 import type { _AggregateOptions, _CallOptions, _ListOptions, FeedOptions } from "./options.js";
 import type { Aggregated, Listed } from "./results.js";
 
@@ -12,8 +12,8 @@ import type { Aggregated, Listed } from "./results.js";
 export interface Kind<Item, State, Event> {
   (id: string): Item;
   /**
-   * Lists the entities with events, or `limit` of them. `where` is an SQLite expression over id, revision and state:
-   * state->>'balance' < 10
+   * Lists the entities with events, or `limit` of them. `where` is an SQLite expression over id, revision and state,
+   * and `params` has the values of its parameters: `{ where: "balance < :limit", params: { limit: 10 } }`
    */
   entities(options?: _ListOptions): AsyncIterableIterator<Listed<State>>;
   /** As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression. */
@@ -61,12 +61,13 @@ export function kindOf<Item, State, Event>(
     value: string | undefined,
     options: _ListOptions = {},
   ): AsyncIterableIterator<Listed<Result>> {
-    checkOptions(options, [..._filters, "orderBy", "limit", "signal"]);
+    checkOptions(options, [..._filters, "params", "orderBy", "limit", "signal"]);
     if (options.orderBy && options.limit === undefined) throw new RangeError("orderBy needs a limit, of at most 1,024");
     let left = within("limit", options.limit ?? Infinity, 0, Infinity);
     for (let after: string | undefined; left > 0; ) {
       const choices = {
         ...filters(options),
+        params: encodedParams(options.params),
         select: value,
         "order-by": options.orderBy,
         limit: options.orderBy ? left : Math.min(left, 1_024),
@@ -81,9 +82,10 @@ export function kindOf<Item, State, Event>(
   }
 
   async function aggregate(options: _AggregateOptions = {}): Promise<Aggregated> {
-    checkOptions(options, [..._filters, "sum", "min", "max", "groupBy", "signal"]);
+    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal"]);
     const choices = {
       ...filters(options),
+      params: encodedParams(options.params),
       sum: options.sum,
       min: options.min,
       max: options.max,

@@ -48,7 +48,13 @@ export interface _BatchOptions extends _CallOptions {
 /** A batch waits as a whole. */
 export type _PrepareOptions = SendOptions & { waitSeconds?: undefined };
 
+export interface _ParameterOptions {
+  /** The values of the expressions' named parameters, such as `{ limit: 10 }` for "balance < :limit". */
+  params?: Record<string, unknown>;
+}
+
 export type _ListOptions = _Filters &
+  _ParameterOptions &
   _CallOptions & {
     /** As "balance desc"; needs a limit of at most 1,024. */
     orderBy?: string;
@@ -56,6 +62,7 @@ export type _ListOptions = _Filters &
   };
 
 export type _AggregateOptions = _Filters &
+  _ParameterOptions &
   _CallOptions & { sum?: string; min?: string; max?: string; groupBy?: string };
 
 export interface AskOptions extends _CallOptions {

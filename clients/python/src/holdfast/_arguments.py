@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import base64
+import decimal
 import json
 import logging
 import math
 import numbers
 import uuid
+from datetime import date, datetime
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
@@ -69,6 +72,32 @@ _ENCODER = json.JSONEncoder(allow_nan=False, default=_for_json)
 
 def _encoded(document: Any) -> bytes:
     return _ENCODER.encode(document).encode()
+
+
+def _as_stored(value: object) -> object:
+    """A value that JSON lacks, as Holdfast stores the corresponding Swift type."""
+    if isinstance(value, datetime) and value.utcoffset() is None:
+        raise ValueError(f"the time {value} has no time zone; nothing was sent")
+    if isinstance(value, date):
+        return value.isoformat()
+    if isinstance(value, (decimal.Decimal, uuid.UUID)):
+        return str(value)
+    if isinstance(value, (bytes, bytearray)):
+        return base64.b64encode(value).decode()
+    return sorted(value) if isinstance(value, (set, frozenset)) else _for_json(value)
+
+
+def _parameter_json(value: object) -> str:
+    # As a number with all its digits, a decimal can be compared with a field of any numeric type.
+    if isinstance(value, decimal.Decimal) and value.is_finite():
+        return str(value)
+    return json.dumps(value, allow_nan=False, default=_as_stored)
+
+
+def _params_json(params: dict[str, Any] | None) -> str | None:
+    if not params:
+        return None
+    return "{" + ",".join(f"{json.dumps(name)}:{_parameter_json(value)}" for name, value in params.items()) + "}"
 
 
 def _search(choices: dict[str, Any]) -> str:

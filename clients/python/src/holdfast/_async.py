@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any, Generic, Literal, Unpack, overload
 
 from ._aiohttp import AsyncCluster
-from ._arguments import _id_text, _known, _search
+from ._arguments import _id_text, _known, _params_json, _search
 from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
 from ._atomic import _atomic_request
 from ._attempts import _Command
@@ -157,21 +157,33 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         return self._entity(self._cluster, self._name, _id_text(id))
 
     def entities(
-        self, *, order_by: str | None = None, limit: int | None = None, **filters: Unpack[_Filters]
+        self,
+        *,
+        order_by: str | None = None,
+        limit: int | None = None,
+        params: dict[str, Any] | None = None,
+        **filters: Unpack[_Filters],
     ) -> AsyncIterator[Listed[_State]]:
         """Lists the entities with events, or `limit` of them.
 
-        `where` is an SQLite expression over id, revision and state: state->>'balance' < 10
+        `where` is an SQLite expression over id, revision and state, and `params` has the values of its parameters:
+        where="balance < :limit", params={"limit": 10}
         `order_by`, as "balance desc", needs a limit of at most 1,024.
         """
-        choices = {"order-by": order_by, **_known(filters, "entities")}
+        choices = {"order-by": order_by, "params": _params_json(params), **_known(filters, "entities")}
         return _items(self._cluster, _list_page(self._name, choices, limit))
 
     def select(
-        self, value: str, *, order_by: str | None = None, limit: int | None = None, **filters: Unpack[_Filters]
+        self,
+        value: str,
+        *,
+        order_by: str | None = None,
+        limit: int | None = None,
+        params: dict[str, Any] | None = None,
+        **filters: Unpack[_Filters],
     ) -> AsyncIterator[Listed[Any]]:
         """As `entities`, with a value in place of each state: members, as "title,free", or an SQLite expression."""
-        choices = {"select": value, "order-by": order_by, **_known(filters, "select")}
+        choices = {"select": value, "order-by": order_by, "params": _params_json(params), **_known(filters, "select")}
         return _items(self._cluster, _list_page(self._name, choices, limit))
 
     async def aggregate(
@@ -181,13 +193,15 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         min: str | None = None,
         max: str | None = None,
         group_by: str | None = None,
+        params: dict[str, Any] | None = None,
         **filters: Unpack[_Filters],
     ) -> Aggregated:
         """Counts the entities with events. `sum`, `min` and `max` each name a member or are an SQLite expression.
 
         So does `group_by`, with which the result also has `groups`, in the order of their keys.
         """
-        search = _search({"sum": sum, "min": min, "max": max, "group-by": group_by, **_known(filters, "aggregate")})
+        values = {"sum": sum, "min": min, "max": max, "group-by": group_by, "params": _params_json(params)}
+        search = _search({**values, **_known(filters, "aggregate")})
         aggregated: Aggregated = await self._cluster._read("GET", f"/v1/aggregates/{self._name}{search}", "count")
         return aggregated
 
