@@ -41,6 +41,32 @@ import Testing
         #expect(again.events.isEmpty, "what changes nothing is not recorded")
     }
 
+    /// A rollout that changes `shared:` has readers of both kinds.
+    @Test(arguments: [["exclusive-a", "b", "exclusive-c", "d"], ["a", "exclusive-b", "c", "exclusive-d"]])
+    func `exclusive and sharing readers never read together, and leave no shard unread`(members: [String]) throws {
+        var record = ConsumerRecord()
+        var shards: [String: [Int]] = [:]
+        for departed in members.indices {
+            let present = members[departed...]
+            func read() -> [Int] {
+                present.flatMap { member in
+                    let own = shards[member] ?? []
+                    return member.hasPrefix("exclusive-") && !own.isEmpty ? [0, 1, 2] : own
+                }.sorted()
+            }
+            for member in Array(repeating: present, count: 4).joined() {
+                let share = ConsumerRecord.Share(
+                    feed: "account", reader: member, member: member, lease: nil,
+                    shardCount: member.hasPrefix("exclusive-") ? 1 : 3, shards: shards[member] ?? [], position: nil,
+                    start: nil)
+                shards[member] = try take(share, &record).shards
+                try #require(Set(read()).count == read().count, "\(shards)")
+            }
+            #expect(read() == [0, 1, 2], "\(shards)")
+            _ = try take(ConsumerRecord.Leave(member: members[departed]), &record)
+        }
+    }
+
     @Test func `only the newest reader can acknowledge, and the others learn which that is`() throws {
         var record = ConsumerRecord()
         _ = try take(ConsumerRecord.Open(feed: "account", reader: "a", start: "\(position([3]))"), &record)

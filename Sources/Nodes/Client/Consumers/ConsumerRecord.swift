@@ -44,6 +44,12 @@ package struct ConsumerRecord: Entity, Hashable {
         /// When its lease expires and its shards can go to others.
         package var until: Moment
         package var shards: [Int]
+
+        /// Begins the ID of a reader that reads all shards or none, and calls them shard 0. It is a part of the ID so
+        /// that nodes of release 0.7 can store it.
+        static let exclusivePrefix = "exclusive-"
+
+        fileprivate var isExclusive: Bool { id.hasPrefix(Self.exclusivePrefix) }
     }
 
     package enum Event: Codable, Hashable, Sendable {
@@ -222,7 +228,7 @@ extension ConsumerRecord {
                 try record.position(after: text, in: before)
             }
 
-            let quota = shardCount / members.count + (index < shardCount % members.count ? 1 : 0)
+            let quota = quota(among: members)
             var own = kept.sorted()
             if own.count < quota {
                 let taken = Set(members.indices.filter { $0 != index }.flatMap { members[$0].shards })
@@ -241,6 +247,15 @@ extension ConsumerRecord {
                     lease: lease, shards: Array(own.prefix(quota)),
                     position: position ?? (record.feed == nil ? start : record.position),
                     isSettled: own.count == quota))
+        }
+
+        /// Exclusive and sharing readers count shards differently, so only one kind reads: that of the readers that have
+        /// shards, or else that of the oldest. The others wait as standbys.
+        private func quota(among members: [SharingReader]) -> Int {
+            let isExclusive = (members.first { !$0.shards.isEmpty } ?? members.first)?.isExclusive
+            let reading = members.filter { $0.isExclusive == isExclusive }
+            guard let index = reading.firstIndex(where: { $0.id == member }) else { return 0 }
+            return shardCount / reading.count + (index < shardCount % reading.count ? 1 : 0)
         }
 
         /// How long a reader keeps its shards without a request.

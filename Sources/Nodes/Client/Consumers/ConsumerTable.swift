@@ -48,10 +48,11 @@ package struct ConsumerTable: Sendable {
         _ name: String, feed: String, from start: FeedStart, every interval: Duration = .seconds(5),
         isExclusive: Bool = false
     ) async throws(Failure) -> ConsumerMembership {
+        let prefix = isExclusive ? ConsumerRecord.SharingReader.exclusivePrefix : ""
         try Self.check(name, feed)
         let origin = try await questions(feed).oldest
         let part = ReaderShare(
-            feed: feed, reader: Self.ownProcess(), member: "\(UniqueID.random())", origin: origin,
+            feed: feed, reader: Self.ownProcess(), member: prefix + "\(UniqueID.random())", origin: origin,
             start: try await position(at: start, in: feed), every: interval, isExclusive: isExclusive)
         return ConsumerMembership(table: self, name: name, part: part)
     }
