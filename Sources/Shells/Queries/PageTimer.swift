@@ -28,12 +28,13 @@ struct PageTimer {
     var isOver: Bool { Self.now >= end }
 
     private static var now: Int64 {
-        var time = timespec()
         #if canImport(Darwin)
-            clock_gettime(CLOCK_MONOTONIC_RAW_APPROX, &time)
+            let clock = CLOCK_MONOTONIC_RAW_APPROX
         #else
-            clock_gettime(CLOCK_MONOTONIC_COARSE, &time)
+            let clock = CLOCK_MONOTONIC_COARSE
         #endif
+        var time = timespec()
+        clock_gettime(clock, &time)
         return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
     }
 }
