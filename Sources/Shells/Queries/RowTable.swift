@@ -6,7 +6,7 @@ import CHoldfastSQLite
 /// stepping and resetting a statement for each entity, and SQLite computes the constant parts only once.
 /// - SeeAlso: https://www.sqlite.org/vtab.html
 final class RowTable {
-    /// Its columns are `id`, `revision`, `state`, and `integer0`, `integer1` and so on. Those have a member's value if
+    /// Its columns are `id`, `revision`, `state`, and `integer0`, `integer1` and so on. Those have a field's value if
     /// it is a plain integer, and otherwise null.
     static let name = "holdfast_row"
 
