@@ -104,7 +104,8 @@ extension RaftGroup {
         numbers += [durability.index.rawValue, durability.sequence - durability.durableSequence]
         numbers += [matched.rawValue, acknowledged.rawValue, termStart.rawValue, configurations.currentIndex.rawValue]
         numbers.append(UInt64(lostLeader?.rawValue ?? 0))
-        numbers.append(flags([isQuiescent, owesAcknowledgement, areTimersArmed, isVoter, transfer != nil]))
+        numbers.append(
+            flags([isQuiescent, owesAcknowledgement, areTimersArmed, isVoter, transfer != nil, isWritingVote]))
         for peer in peers {
             numbers += [
                 UInt64(peer.node.rawValue), peer.match.rawValue, peer.next.rawValue, UInt64(peer.stalledHeartbeats),

@@ -31,6 +31,8 @@ public struct RaftGroup: Sendable {
     var durability: Durability
     /// The value of `durability.sequence` when `term` was output.
     var termSequence: UInt64 = 0
+    /// The value of `durability.sequence` when `vote` was output.
+    var voteSequence: UInt64 = 0
     /// The oldest entry that the journal has.
     public internal(set) var firstAvailable: LogIndex
     var configurations: ConfigurationHistory
@@ -77,8 +79,6 @@ public struct RaftGroup: Sendable {
 
     // MARK: As a candidate
 
-    /// The value of `durability.sequence` when the vote for itself was output.
-    var voteSequence: UInt64 = 0
     var isTransferElection = false
 
     // MARK: As a leader
@@ -207,6 +207,7 @@ public struct RaftGroup: Sendable {
         vote = newVote
         outputs.hardStateChanged = true
         durability.countOutput()
+        voteSequence = durability.sequence
     }
 
     private mutating func dropLeadership(into outputs: inout Outputs) {

@@ -1,6 +1,9 @@
 public import HoldfastPrimitives
 
 /// Elections: PreVote (thesis §9.6), then the vote itself.
+///
+/// An election is never given up because a disk is slow, as the next one would need the same disks. So a node that is
+/// writing its vote takes part in no other election, and a candidate waits for the voters that may be writing theirs.
 extension RaftGroup {
     /// Voters campaign. So does a node whose removal is in its log and not committed, as until then nobody else may
     /// have a log that can win (thesis §4.2.2, figure 4.6); it does not count its own vote. A replica that lacks
@@ -20,6 +23,27 @@ extension RaftGroup {
     /// A short random delay, so that two candidates do not collide repeatedly.
     mutating func shortDelay(from least: Int64, to most: Int64) -> Span {
         random.span(in: settings.hintedElectionDelay * least..<settings.hintedElectionDelay * most)
+    }
+
+    /// Whether this node has voted in `term`, for itself or another, and that vote is not durable yet.
+    var isWritingVote: Bool { vote != nil && durability.durableSequence < voteSequence }
+
+    /// Whether no voter has refused this candidate, and those within reach are enough to elect it.
+    private var awaitsVotes: Bool {
+        guard role == .candidate, mayCampaign else { return false }
+        let voters = peers.filter { !$0.isLearner }
+        let possible = voters.count { $0.ballot == .granted || !$0.isLost } + (isVoter ? 1 : 0)
+        return possible >= configuration.majority && !voters.contains { $0.ballot == .rejected }
+    }
+
+    mutating func electionTimedOut(now: Instant, into outputs: inout Outputs) {
+        guard !isWritingVote else { return armElection(now) }
+        guard awaitsVotes else { return campaign(now: now, into: &outputs) }
+        armElection(now)
+        // A request or its response may be lost.
+        for slot in peers.indices where !peers[slot].isLearner && peers[slot].ballot == .open {
+            requestVote(slot, into: &outputs)
+        }
     }
 
     /// Asks whether an election would be won; changes no term until a majority agrees.
@@ -58,7 +82,6 @@ extension RaftGroup {
         isQuiescent = false
         isTransferElection = isTransfer
         setTerm(term.next, vote: node, into: &outputs)
-        voteSequence = durability.sequence
         clearBallots()
         armElection(now)
         for slot in peers.indices where !peers[slot].isLearner { requestVote(slot, into: &outputs) }
@@ -87,11 +110,7 @@ extension RaftGroup {
     mutating func countBallots(now: Instant, into outputs: inout Outputs) {
         guard role == .candidate || role == .preCandidate else { return }
         // Its own vote counts when it is durable; a PreVote binds nobody.
-        var granted =
-            isVoter
-                && (role == .preCandidate || durability.durableSequence >= voteSequence
-                    || isBroken(.standBeforeDurable))
-            ? 1 : 0
+        var granted = isVoter && (role == .preCandidate || !isWritingVote || isBroken(.standBeforeDurable)) ? 1 : 0
         var open = isVoter ? 1 - granted : 0
         var rejected = 0
         for peer in peers where !peer.isLearner {
@@ -181,7 +200,7 @@ extension RaftGroup {
     private mutating func receivePreVote(
         _ request: VoteRequest, from: NodeID, now: Instant, into outputs: inout Outputs
     ) {
-        var grants = request.term > term && isUpToDate(request) && !isSticky(to: from, now: now)
+        var grants = request.term > term && isUpToDate(request) && !isSticky(to: from, now: now) && !isWritingVote
         if grants, role == .preCandidate {
             let candidate = LogPosition(term: request.lastTerm, index: request.lastIndex)
             grants = (candidate, from) > (lastPosition, node)

@@ -5,10 +5,7 @@ extension RaftGroup {
     /// Does what is due. Does nothing before `deadline`.
     public mutating func tick(now: Instant, into outputs: inout Outputs) {
         guard now >= deadline else { return }
-        guard role == .leader else {
-            campaign(now: now, into: &outputs)
-            return
-        }
+        guard role == .leader else { return electionTimedOut(now: now, into: &outputs) }
         if !areTimersArmed { armLeader(now) }
         if let transfer, now >= transfer.deadline { self.transfer = nil }
         if now >= quorumDeadline {
