@@ -1,4 +1,8 @@
+import HoldfastEntities
 import HoldfastPrimitives
+import HoldfastProtocol
+import HoldfastRaft
+import HoldfastShards
 import TestSupport
 import Testing
 
@@ -31,5 +35,26 @@ import Testing
         let steps: [(Int64, Bool)] = [(0, true), (4, false), (5, true), (9, true), (10, true), (11, true), (12, false)]
         let changes = steps.filter { watch.update(isMissing: $1, now: at($0), timeout: .milliseconds(5)) }
         #expect(changes.map(\.0) == [10, 12] && !watch.isLost)
+    }
+
+    @Test func `a failover makes no node unready, unless it does not end`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3)
+        cluster.loses = { _, message in
+            if case .raft(_, .voteRequest) = message { true } else { false }
+        }
+        cluster.kill(1)
+        try cluster.pass(.seconds(4))
+        #expect(cluster.running.allSatisfy { $0.replicas.contains { $0.raft.leader == nil } && $0.obstacles.isEmpty })
+        try cluster.pass(.seconds(2))
+        #expect(cluster.running.allSatisfy { $0.obstacles == [ProblemType.noOwner.headline(nodes: [])] })
+        cluster.loses = { _, _ in false }
+        try cluster.pass(.seconds(2))
+        #expect(cluster.running.allSatisfy { $0.obstacles.isEmpty })
+    }
+
+    @Test func `a node that is cut off is unready at once`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3)
+        for node in [1, 2] as [UInt32] { cluster.kill(node) }
+        #expect(cluster.running.map(\.obstacles) == [[ProblemType.noOwner.headline(nodes: [])]])
     }
 }

@@ -201,10 +201,8 @@ extension Engine {
         for type in diskProblems.compactMap(\.type) { obstacles.append(type.headline(nodes: [node])) }
         let lost = Set(replicas.filter(\.majority.isLost).flatMap(lostVoters))
         if !lost.isEmpty { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
-        let isElecting = replicas.contains {
-            $0.raft.leader == nil && $0.raft.configuration.voters.contains(node) && !$0.majority.isLost
-        }
-        if isElecting || (isReady && unservedKinds.contains { router.kinds[$0] != nil }) {
+        let lacksLeader = replicas.contains { awaitsLeader($0) && !$0.majority.isLost && !isInFailover($0) }
+        if lacksLeader || (isReady && unservedKinds.contains { router.kinds[$0] != nil }) {
             obstacles.append(ProblemType.noOwner.headline(nodes: []))
         }
         for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
@@ -235,9 +233,25 @@ extension Engine {
         replica.raft.configuration.voters.filter { !isReachable($0) }
     }
 
+    private func awaitsLeader(_ replica: Replica) -> Bool {
+        replica.raft.leader == nil && replica.raft.configuration.voters.contains(node)
+    }
+
+    private func reachesMajority(_ replica: Replica) -> Bool {
+        2 * lostVoters(of: replica).count < replica.raft.configuration.voters.count
+    }
+
+    /// Whether a group without a leader has just lost it, and can elect another. All its nodes are then in the same
+    /// state, so a load balancer that avoided them would also stop the requests for all other shards.
+    private func isInFailover(_ replica: Replica) -> Bool {
+        replica.lastLeader != nil && reachesMajority(replica)
+            && now - (replica.leaderlessSince ?? now) < settings.strandedAfter
+    }
+
     func watchMajority(of replica: Replica) {
-        let voters = replica.raft.leader == nil ? replica.raft.configuration.voters : []
-        let isMissing = voters.contains(node) && 2 * (voters.count - lostVoters(of: replica).count) <= voters.count
+        let isLeaderless = awaitsLeader(replica)
+        replica.leaderlessSince = isLeaderless ? replica.leaderlessSince ?? now : nil
+        let isMissing = isLeaderless && !reachesMajority(replica)
         replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter)
         guard replica.majority.isLost else { return }
         for pending in replica.callers.takeQueue() { enqueue(pending, in: replica) }

@@ -44,6 +44,8 @@ class Replica {
         @exclusivity(unchecked)
     #endif
     final var majority = MajorityWatch()
+    /// Since when this voter has known no leader.
+    final var leaderlessSince: Instant?
 
     // MARK: The engine's notes
 
