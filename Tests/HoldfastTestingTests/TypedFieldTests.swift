@@ -269,6 +269,22 @@ extension Invoice {
         }
     }
 
+    @Test func `an enum sorts by its JSON, and a string may be meant for another field or for none`() async throws {
+        try await store(Self.four) { (stored) async throws in
+            for (condition, expected) in [
+                (#"stage > '{"draft":{}}'"#, "bcd"), (#"(stage, id) > ('{"listed":{}}', 'b')"#, "cd"),
+                ("'ann' IN (customer, total, due)", "acd"), ("'ANN' IN (customer, token)", ""),
+                ("'b' IN (id, isPaid)", "b"), ("'listed' IN (customer, stage)", "bc"),
+                ("iif(isPaid, due, customer) = 'ann'", "ad"), ("'all' IN ('all', stage)", "abcd"),
+                ("'25' IN ('all', total)", "b"), ("iif('all' = 'all', 1, total = 'all')", "abcd"),
+                ("CASE 'all' WHEN 'all' THEN 1 ELSE due > 'all' END", "abcd"), ("due <= '2026-03-01z'", "abcd"),
+            ] { #expect(try await stored.ids(EntityExpression(sql: condition)).joined() == expected, "\(condition)") }
+            #expect(try await stored.invoices.list(orderBy: "stage desc", limit: 2).map(\.id) == ["d", "b"])
+            #expect(try await stored.invoices.minimum(of: "stage", as: String.self) == #"{"draft":{}}"#)
+            await stored.expectRejection(saying: "WHEN") { try await stored.ids("stage > \(Invoice.Stage.draft)") }
+        }
+    }
+
     @Test func `a comparison that the type does not allow is rejected with advice that works`() async throws {
         try await store(Self.four) { (stored) async throws in
             let ranks = "CASE stage WHEN 'draft' THEN 0 WHEN 'listed' THEN 1 WHEN 'sold' THEN 2 END"
@@ -292,7 +308,6 @@ extension Invoice {
                 }
                 #expect(try await stored.ids(EntityExpression(sql: corrected)).joined() == expected, "\(corrected)")
             }
-            await stored.expectRejection(saying: "WHEN") { try await stored.invoices.list(orderBy: "stage", limit: 1) }
             #expect(try await stored.invoices.list(orderBy: "\(ranks) desc", limit: 2).map(\.id) == ["d", "b"])
             let cents = "CAST(round(price * 100) AS INTEGER)"
             await stored.expectRejection(saying: cents) { try await stored.invoices.sum(of: "total") }

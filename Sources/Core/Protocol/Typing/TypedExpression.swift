@@ -67,7 +67,7 @@ private struct Rewriter {
     /// Edits at one position apply in the order in which they were made.
     private(set) var edits: [(range: Range<Int>, text: String)] = []
     private(set) var mistake: String?
-    /// Set inside a part that a comparison of two constants switches off, as in `'all' = 'all' OR stage = 'all'`.
+    /// Set inside a part that constants may switch off, as in `'all' = 'all' OR stage = 'all'`.
     private var isSwitchedOff = false
     /// By the position of a field's first token: the function that fails if the field has its declared type. The check
     /// waits for a value, because a custom encoder may write another type than the schema shows.
@@ -95,7 +95,7 @@ private struct Rewriter {
         guard let range = node.range else { return }
         let wasSwitchedOff = isSwitchedOff
         defer { isSwitchedOff = wasSwitchedOff }
-        if node.isSwitchedOff { isSwitchedOff = true }
+        if node.isSwitchedOff || node.choosesByConstant { isSwitchedOff = true }
         var wrappers: [(open: String, close: String)] = []
         // A choice between values leaves the conversion to each of them.
         var passed = conversion
@@ -171,6 +171,21 @@ private struct Rewriter {
             return nil
         }
         let name = String(decoding: bytes[range], as: UTF8.self)
+        var sides = sides
+        if !isOrder, let subject = sides.first {
+            let list = sides.dropFirst()
+            if let text = string(in: subject) {
+                // In an optional filter such as `'all' IN ('all', stage)`, the list's constants never meet the field.
+                guard !list.contains(where: { string(in: $0) == text }) else { return nil }
+                sides = [subject] + list.filter { string(in: $0) == nil }
+            }
+            // In `'ann' IN (customer, total)`, the string need not be a value of the other field's type.
+            let searched = string(in: subject) == nil ? [subject] : Array(list)
+            if sides.contains(where: { string(in: $0) != nil }), searched.contains(where: scope.mayReadString) {
+                let isName = type == .enumeration && !sides.contains { string(in: $0)?.looksLikeCollection == true }
+                return isName ? .function(.caseName) : nil
+            }
+        }
         // These test for a missing value, as in `stage != ''` or `ifnull(price, 'unknown') = 'unknown'`.
         let defaults = sides.flatMap(\.defaults)
         let exempt = defaults.map(\.spelling) + (isOrder ? [""] : ["", "null", "NULL", "none", "None"])
@@ -225,7 +240,7 @@ private struct Rewriter {
         }
     }
 
-    /// A name stands for its case with any associated values. JSON stands for exactly one value.
+    /// A name stands for its case with any associated values. JSON stands for exactly one value, and sorts as a string.
     private mutating func conversion(
         comparing sides: [ExpressionTree], with field: StateField, named name: String, isOrder: Bool, strings: [String],
         _ hasNumber: Bool
@@ -234,7 +249,10 @@ private struct Rewriter {
         let names = strings.filter { !$0.looksLikeCollection }
         let withValues = sides.filter { !$0.outcomes.allSatisfy { string(in: $0)?.looksLikeCollection == false } }
         if isOrder {
-            // The type may have its own `<`, or none.
+            guard hasNumber || !names.isEmpty || sides.contains(where: { $0.token?.isBound == true }) else {
+                return nil
+            }
+            // The caller expects the type's own `<`, which is not known.
             let ranks = cases.prefix(30).enumerated().map { "WHEN \($1.sqlLiteral) THEN \($0)" }.joined(separator: " ")
             reject("“\(name)” is an enum, whose order is not known. Give each case a rank: CASE \(name) \(ranks) END")
         } else if hasNumber || !names.allSatisfy(cases.contains) {
@@ -261,6 +279,11 @@ extension ExpressionTree {
 
     /// The values of a list in parentheses, or itself.
     fileprivate var listed: [ExpressionTree] { isSubquery ? [self] : items }
+
+    /// Whether it is an `iif` or `CASE` whose first test is constant, so that a branch may never be evaluated.
+    fileprivate var choosesByConstant: Bool {
+        level == .operand && has("iif", "case") && parts.first?.readsEntity == false
+    }
 
     /// The constants that it may return in place of a field.
     fileprivate var defaults: [ExpressionTree] {
@@ -300,10 +323,18 @@ extension ExpressionTree {
     }
 }
 
+extension FieldScope {
+    /// Whether the node's value may be the ID, or a field that is a plain string.
+    fileprivate func mayReadString(_ node: ExpressionTree) -> Bool {
+        node.outcomes.contains { $0.type == .id || field(of: $0)?.type == .string }
+    }
+}
+
 extension String {
-    /// Whether it is the beginning of a stored time, such as `2026-03`. A last `Z` or `~` makes it an upper bound.
+    /// Whether it is the beginning of a stored time, such as `2026-03`. A last character that sorts after `T`, such as
+    /// `Z` or `~`, makes it an upper bound.
     fileprivate var beginsLikeTime: Bool {
-        let text = hasSuffix("Z") || hasSuffix("~") ? dropLast() : self[...]
+        let text = (utf8.last ?? 0) > UInt8(ascii: "T") ? dropLast() : self[...]
         let pattern = "0000-00-00T00:00:00." + String(repeating: "0", count: text.count)
         return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 }
     }
