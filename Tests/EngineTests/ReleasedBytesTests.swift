@@ -106,6 +106,19 @@ import Testing
         #expect(read.request == .cluster(.directory(Array(json.utf8))))
     }
 
+    @Test func `a list with parameters has a zero byte in its condition, which an older leader refuses`() throws {
+        #expect(!EntitySelection([.condition: "path GLOB 'a/**/b'"], limit: 1).hasParameters)
+        let query: ListQuery = try [.select: "total > :n", .parameters: #"{"n":"20"}"#].bound()
+        var selection = EntitySelection(query, limit: 1)
+        selection.needsTypes = selection.hasParameters
+        let sent = request(.read(.entities(selection)))
+        var writer = ByteWriter()
+        writer.write(sent, version: 7)
+        #expect(writer.bytes.firstRange(of: Self.short("\0:")) != nil)
+        var reader = ByteReader(writer.bytes)
+        #expect(try reader.readRequest() == sent)
+    }
+
     @Test func `a list that an older node cannot make is refused before it is sent`() {
         let cases: [(ShardQuestion.Content, oldest: UInt16)] = [
             (Self.list([:]), 2), (Self.list([.select: "n"]), 3), (Self.list([:], as: .revisions), 4),

@@ -101,6 +101,8 @@ public struct EntitySelection: Hashable, Sendable {
     package var select = ""
     /// Only ids with this tag; empty for all. Release 0.7 and older ones refuse it.
     package var tag: [UInt8] = []
+    /// Whether the leader must compare fields by their types. Release 0.7 and older ones refuse it.
+    package var needsTypes = false
     /// Anything but `.states` needs wire version 4, `.groups` version 5, and `.idsWithoutEvents` version 6.
     package var result = ListResult.states
     /// The members that the kind's states can have; nil if unknown. Not on the wire: the replica that answers adds them.
@@ -133,6 +135,11 @@ public struct EntitySelection: Hashable, Sendable {
 
     /// All of its SQLite expressions and members' names.
     package var expressions: [String] { [condition, select] + result.texts }
+
+    /// Whether an expression contains the value of a parameter.
+    package var hasParameters: Bool {
+        expressions.contains { ExpressionToken.all(in: Array($0.utf8)).contains(where: \.isBound) }
+    }
 
     /// Whether the list may need the entity's state.
     package func takes(_ entity: [UInt8]) -> Bool {

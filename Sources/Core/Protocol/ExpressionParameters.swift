@@ -3,9 +3,9 @@ package import HoldfastJSON
 
 /// The values of the named parameters, such as `:limit`, in a request's expressions.
 ///
-/// The process that asks the shards replaces each parameter with an SQL literal, so leaders of every release evaluate the
-/// result. This is the only place that does so. It finds parameters with the tokenizer of the checker, and never looks
-/// at a value again once it is quoted, so no value can change an expression's structure.
+/// The process that asks the shards replaces each parameter with an SQL literal, and this is the only place that does
+/// so. It finds parameters with the tokenizer of the checker, and never looks at a value again once it is quoted, so no
+/// value can change an expression's structure.
 package struct ExpressionParameters: Sendable {
     private let values: [String: JSONText]
     private var used: Set<String> = []

@@ -122,7 +122,8 @@ extension ByteWriter {
         writeShort(selection.after)
         writeShort(selection.prefix)
         // An older node forwards the condition unchanged, and refuses to evaluate one with a zero byte.
-        writeShort(Array(selection.condition.utf8) + (selection.tag.isEmpty ? [] : [0] + selection.tag))
+        let suffix = selection.tag.isEmpty && selection.needsTypes ? [UInt8(ascii: ":")] : selection.tag
+        writeShort(Array(selection.condition.utf8) + (suffix.isEmpty ? [] : [0] + suffix))
         write(selection.limit)
         writeShort(selection.select)
         switch selection.result {
@@ -213,6 +214,9 @@ extension ByteReader {
         if let zero = condition.firstIndex(of: 0), condition[(zero + 1)...].first == UInt8(ascii: "@") {
             selection.condition = String(decoding: condition[..<zero], as: UTF8.self)
             selection.tag = Array(condition[(zero + 1)...])
+        } else if condition.suffix(2).elementsEqual([0, UInt8(ascii: ":")]) {
+            selection.condition = String(decoding: condition.dropLast(2), as: UTF8.self)
+            selection.needsTypes = true
         }
         selection.select = try readShortString()
         selection.result =

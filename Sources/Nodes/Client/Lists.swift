@@ -282,16 +282,19 @@ extension KindQuestions {
         }
         var selection = selection
         selection.after = after
+        // A 0.7 leader would compare a bound decimal as a string. The built-in kinds have no field of such a type.
+        selection.needsTypes = !["counter", "ledger"].contains(kind) && selection.hasParameters
         // An owner does this too, unless it is of release 0.4.
         selection.condition = ExpressionText(selection.condition).sql
         do throws(Failure) { return try await entities(in: shard, selection) } catch {
-            // The tag travels after a zero byte in the condition.
-            guard !selection.tag.isEmpty, error.code == .badExpression,
+            // Both travel after a zero byte in the condition.
+            guard !selection.tag.isEmpty || selection.needsTypes, error.code == .badExpression,
                 error.message.utf8.firstRange(of: "a zero byte".utf8) != nil
             else { throw error }
+            let feature = selection.tag.isEmpty ? "use parameters" : "select by tag"
             throw Failure(
                 .badExpression,
-                "\(kind)/\(shard) is on a node of release 0.7 or older, which cannot select by tag: upgrade it first")
+                "\(kind)/\(shard) is on a node of release 0.7 or older, which cannot \(feature): upgrade it first")
         }
     }
 
