@@ -61,6 +61,20 @@ import Testing
         #expect(flaw(of: BothNames.self, isRecording: false) == "none")
     }
 
+    @Test func `a file without commands can be recorded again without real examples`() throws {
+        struct Invited: Codable { var hour: Int, guest: Address }
+        #expect(flaw(of: First.self) == "none")
+        var forms = try StoredForms(path: path)
+        forms.commands = nil
+        forms.responses = nil
+        try forms.write(to: path)
+        #expect(flaw(of: Invited.self) == "none")
+        #expect(flaw(of: Invited.self, isRecording: false) == "none")
+        forms.commands = RecordedCommands()
+        try forms.write(to: path)
+        #expect(flaw(of: Invited.self).contains("can be made up"))
+    }
+
     @Test func `replies and refusals may only get optional fields`() {
         struct Before: Codable, Error { var taken: Int, note: String? }
         struct Required: Codable, Error { var taken: Int, note: String?, total: Int }

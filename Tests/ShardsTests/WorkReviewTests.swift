@@ -29,8 +29,10 @@ import Testing
     }
 
     /// The findings after a kind `shop` has sent these fields, each with a version of its code, and at the end serves
-    /// in `serving`.
-    private func unreadable(after sent: [(field: String, version: UInt32)], serving: UInt32) -> [String] {
+    /// in `serving`. The commands are from term 1, and the last entry is from `term`.
+    private func unreadable(after sent: [(field: String, version: UInt32)], serving: UInt32, term: Term = Term(1))
+        -> [String]
+    {
         var review = WorkReview(for: [KindRuntime(Counter.self)], effects: [:])
         let actions = sent.map {
             (#"[{"tell":{"kind":"counter","id":"b","command":"increment","payload":{"\#($0.field)":1}}}]"#, $0.version)
@@ -39,10 +41,11 @@ import Testing
             let details = EntryRecord.Details(
                 age: .zero, version: version, salt: .zero, metadata: [], actions: Array(json.utf8))
             let payload = EntryRecord(at: .zero, details: details).encoded()
-            review.follow(
-                Entry(term: Term(1), index: LogIndex(1), type: .record, payload: payload, checksum: 0), of: "shop")
+            let entry = Entry(
+                term: json.isEmpty ? term : Term(1), index: LogIndex(1), type: .record, payload: payload, checksum: 0)
+            review.follow(entry, of: "shop", in: GroupID(1))
         }
-        return review.unreadableIfSentAgain.map { "\($0.sender) \($0.finding.name)" }
+        return review.unreadableIfSentAgain.map { "\($0.sender) \($0.finding.name)\($0.isByCurrentLeader ? "" : "?")" }
     }
 
     @Test func `a command that is no longer pending counts while its sender may send it again`() {
@@ -50,6 +53,10 @@ import Testing
         #expect(unreadable(after: [("amount", 1), ("by", 1)], serving: 1) == [])
         #expect(unreadable(after: [("amount", 2), ("by", 1)], serving: 2) == ["shop increment"])
         #expect(unreadable(after: [("amount", 1)], serving: 2) == [])
+    }
+
+    @Test func `a command from before a restart may come from code that no longer runs`() {
+        #expect(unreadable(after: [("amount", 1)], serving: 1, term: Term(2)) == ["shop increment?"])
     }
 
     @Test func `an effect must be readable if the program has its handler`() throws {

@@ -22,7 +22,8 @@ extension EntityTester {
     ///
     /// The file also keeps examples of every command, reply and refusal, and the current code must read them all,
     /// because they can outlive the code that wrote them. If no example can be made up, the check fails until you add a
-    /// real one. A file of a release before 0.8 has none until you record it again.
+    /// real one. A file of a release before 0.8 has none until you record it again, and only gets a warning if it would
+    /// need a real example.
     ///
     /// Changes are not noticed in types that check or encode their values themselves.
     /// - Parameter file: of the test.
@@ -46,6 +47,7 @@ extension EntityTester {
             )
         }
         if isRecording {
+            let isOfEarlierRelease = forms.newest != nil && forms.commands == nil
             let checksValues = forms[E.version]?.checksValues ?? (E.version > 1)
             forms[E.version] = own
             forms[E.version]?.checksValues = checksValues
@@ -53,6 +55,15 @@ extension EntityTester {
             forms.commands?.add(E.self)
             if forms.responses == nil { forms.responses = RecordedResponses() }
             forms.responses?.add(E.self)
+            // Recording such a file has always passed without real examples.
+            if isOfEarlierRelease,
+                forms.commands?.gap(E.self, path: path) != nil || forms.responses?.gap(E.self, path: path) != nil
+            {
+                (forms.commands, forms.responses) = (nil, nil)
+                print(
+                    "warning: \(path) does not cover commands and responses, because some need a real example. To "
+                        + "cover them, add \"commands\": {} to the file, and record it again")
+            }
             try forms.write(to: path)
         }
         let record = "run `HOLDFAST_RECORD_SCHEMAS=1 swift test`, and check the file in"

@@ -24,6 +24,7 @@ package struct WorkReview {
     /// By the sending kind, the receiving kind and the command's name.
     private var latest: [[String]: Sending] = [:]
     private var servingVersions: [String: UInt32] = [:]
+    private var lastTerms: [GroupID: Term] = [:]
 
     /// Commands to other kinds are skipped, because another program may run those.
     /// - Parameter effects: reads an effect's payload, by the effect's name.
@@ -46,14 +47,16 @@ package struct WorkReview {
     }
 
     /// Learns from an entry what the kind's code sends.
-    package mutating func follow(_ entry: Entry, of kind: String) {
+    package mutating func follow(_ entry: Entry, of kind: String, in group: GroupID) {
+        lastTerms[group] = entry.term
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload), let details = record.details
         else { return }
         servingVersions[kind] = max(servingVersions[kind] ?? 0, details.version)
         guard !details.actions.isEmpty else { return }
         let entity = String(decoding: record.entity, as: UTF8.self)
         for command in record.actions.flatMap({ SentCommand.all(in: $0, of: entity, kind: kind) }) {
-            let sent = Sending(command: command, version: details.version, time: record.recordedAt)
+            let sent = Sending(
+                command: command, version: details.version, time: record.recordedAt, group: group, term: entry.term)
             let route = [kind, command.kind, command.name]
             if latest[route].map({ ($0.version, $0.time) <= (sent.version, sent.time) }) ?? true {
                 latest[route] = sent
@@ -65,12 +68,15 @@ package struct WorkReview {
     ///
     /// Only the latest one of each name counts, and only if the sender's serving version has sent it. Earlier ones may
     /// come from code that no longer runs. Built-in receivers are skipped, as they refuse what they cannot read.
-    package var unreadableIfSentAgain: [(sender: String, finding: Finding)] {
+    ///
+    /// Code can stop sending a command without a new version. So only a command from its shard's last term is certain
+    /// to come from the running code, because a restart begins a new term.
+    package var unreadableIfSentAgain: [(sender: String, finding: Finding, isByCurrentLeader: Bool)] {
         latest.sorted { $0.key.lexicographicallyPrecedes($1.key) }.compactMap { route, sent in
             guard sent.version == servingVersions[route[0]],
                 !kinds.contains(where: { $0.name == sent.command.kind && $0.isBuiltIn })
             else { return nil }
-            return finding(in: sent.command).map { (route[0], $0) }
+            return finding(in: sent.command).map { (route[0], $0, sent.term == lastTerms[sent.group]) }
         }
     }
 
@@ -94,6 +100,8 @@ package struct WorkReview {
         /// The version of the sender's code.
         var version: UInt32
         var time: WallTime
+        var group: GroupID
+        var term: Term
     }
 }
 

@@ -17,7 +17,7 @@ struct CheckCommand: AsyncParsableCommand {
             event, and rebuilds every stored state. The check fails if stored data has a field that the new code \
             would silently ignore. To drop a field on purpose, remove it in an upcast (a schema migration). \
             It also fails if a pending timer, message, follow-up or effect can no longer be read, or the \
-            latest command of each name that the serving code has sent as a message, timer or follow-up. Kinds \
+            latest command of each name that a current leader has sent as a message, timer or follow-up. Kinds \
             that this binary does not include are not checked, and a warning names them.
 
             Exits with 0 if all data is readable and every rebuilt state equals the stored one. If you have \
@@ -44,7 +44,8 @@ struct CheckCommand: AsyncParsableCommand {
         let damage = found.damage
         let work = damage.isEmpty ? try reviewWork(in: reader) : WorkReview(for: [], effects: [:])
         let sent = work.unreadableIfSentAgain.map(SentFinding.init)
-        let isHarmful = found.reviews.contains { $0.isHarmful } || !work.unreadable.isEmpty || !sent.isEmpty
+        let current = sent.filter(\.byCurrentLeader)
+        let isHarmful = found.reviews.contains { $0.isHarmful } || !work.unreadable.isEmpty || !current.isEmpty
         let stored = damage.isEmpty ? try reader.shards().compactMap { ShardID($0.shard)?.kind } : []
         let unchecked = Set(stored).subtracting(found.reviews.map(\.kind)).filter { !StableName.isReserved($0) }
             .sorted()
@@ -54,8 +55,9 @@ struct CheckCommand: AsyncParsableCommand {
             unchecked: unchecked, unreadableWork: work.unreadable, unreadableCommands: sent,
             unhandledEffects: work.unhandledEffects.sorted(), problems: damage)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
-        let findings = found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + sent.map(\.line)
+        let findings = found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + current.map(\.line)
         output.show(report, lines: findings + notes + damage)
+        for finding in sent where !finding.byCurrentLeader && !output.json { StandardError.line(finding.warning) }
         for kind in unchecked where !output.json {
             StandardError.line(
                 "warning: the stored kind “\(Printable.text(kind))” was not checked, because this binary does not "
@@ -85,7 +87,7 @@ struct CheckCommand: AsyncParsableCommand {
                 let first = min(replica.firstIndex, replica.checkpointIndex.next)
                 try reader.forEachBatch(of: replica, from: max(first, LogIndex(1))) { entries in
                     for entry in entries {
-                        review.follow(entry, of: kind)
+                        review.follow(entry, of: kind, in: replica.group)
                         if entry.index > replica.checkpointIndex { work.follow(entry) }
                     }
                 }
@@ -113,9 +115,12 @@ private struct SentFinding: Encodable {
     var kind: String
     var name: String
     var reason: String
+    /// If not, code that no longer runs may have sent it.
+    var byCurrentLeader: Bool
 
-    init(sender: String, finding: WorkReview.Finding) {
+    init(sender: String, finding: WorkReview.Finding, byCurrentLeader: Bool) {
         self.sender = sender
+        self.byCurrentLeader = byCurrentLeader
         kind = finding.kind
         name = finding.name
         reason = finding.reason
@@ -125,6 +130,12 @@ private struct SentFinding: Encodable {
         Printable.text(
             "\(kind): the command “\(name)” cannot be read as the serving code of “\(sender)” sends it: \(reason). "
                 + "Keep reading the old fields until a new version of “\(sender)” no longer sends them")
+    }
+
+    var warning: String {
+        Printable.text(
+            "warning: the command “\(name)” of “\(kind)” cannot be read as “\(sender)” last sent it: \(reason). "
+                + "Do not roll out this program if the serving code still sends it like that.")
     }
 }
 
