@@ -41,11 +41,11 @@ public class Generated {
 
         var event = api.ledgerEvents(id, null, null, null).getEvents().get(1).getData();
         System.out.println("event " + event.getHold() + " " + event.getEstimate());
-        System.out.println("sum " + api.ledgerAggregate("balance", null, null, null, null, id, null).getSum());
-        System.out.println("listed " + api.ledgerList(null, null, id, null, null, null, null).getEntities().size());
+        System.out.println("sum " + api.ledgerAggregate("balance", null, null, null, null, id).getSum());
+        System.out.println("listed " + api.ledgerList(null, null, id, null, null, null).getEntities().size());
 
         var add = new AtomicCommand().id("usage:@java").command("add").payload(new CounterAddRequest().by(4_500_000_000L));
         var call = new AtomicRequest().kind("counter").addCommandsItem(add);
-        System.out.println("atomic " + api.atomic(call, null, "call-3", null).getResults().get(0).getReply());
+        System.out.println("atomic " + api.atomic(call, null, "call-3").getResults().get(0).getReply());
     }
 }
