@@ -29,6 +29,12 @@ import Testing
         }
     }
 
+    @Test func `bench --once has no time limit unless one is given`() throws {
+        #expect(try parse(BenchCommand.self, "bench").duration == .seconds(10))
+        #expect(try parse(BenchCommand.self, "bench", "--once").duration > .seconds(86_400))
+        #expect(try parse(BenchCommand.self, "bench", "--once", "--seconds", "3").duration == .seconds(3))
+    }
+
     @Test func `a number outside its option's range is a usage error`() throws {
         #expect(try parse(BenchCommand.self, "bench", "--callers", "1e5").callers == 100_000)
         #expect(try parse(BenchCommand.self, "bench").callers == 256)

@@ -27,8 +27,8 @@ struct BenchCommand: AsyncParsableCommand {
     )
     var entities = 1_000
 
-    @Option(help: "How long to run.")
-    var seconds = Seconds(10)
+    @Option(help: "How long to run. Default: 10, or no limit with --once.")
+    var seconds: Seconds?
 
     @Option(
         number: "The percentage of requests that are linearizable reads instead of commands. Default: 0.",
@@ -61,16 +61,22 @@ struct BenchCommand: AsyncParsableCommand {
         }
     }
 
+    /// A year stands for no limit, and is the most that `--seconds` accepts.
+    var duration: Duration { seconds?.duration ?? .seconds(once ? 365 * 86_400 : 10) }
+
     func run() async throws {
+        let targets = BenchEntities(count: entities, usesEachOnce: once)
         let result = try await cluster.withCluster { cluster in
             try await cluster.waitForKind(kind, timeout: self.cluster.limit)
             let load = BenchLoad(
                 cluster: cluster, work: BenchWork(kind: kind, name: command, payload: payload), callers: callers,
-                entities: BenchEntities(count: entities, usesEachOnce: once),
-                duration: seconds.duration, reads: reads, requestTimeout: self.cluster.limit)
+                entities: targets, duration: duration, reads: reads, requestTimeout: self.cluster.limit)
             return await load.run(progress: StandardError.isTerminal || !output.json)
         }
         output.show([result], table: result.table)
+        if once, targets.unused > 0 {
+            StandardError.line("The time limit ended the run before \(targets.unused) of the entities got a request.")
+        }
         guard result.operations > 0 else {
             throw CommandFailure(
                 .unavailable, "unavailable",
@@ -250,6 +256,9 @@ private final class BenchEntities: Sendable {
         self.usesEachOnce = usesEachOnce
         names = (0..<min(count, Self.namesMax)).map(Self.name)
     }
+
+    /// With `usesEachOnce`, how many have not been used yet.
+    var unused: Int { max(0, count - used.load(ordering: .relaxed)) }
 
     /// The number of the next request's entity; nil if all have been used.
     func next(_ generator: inout RandomGenerator) -> Int? {
