@@ -91,10 +91,10 @@ import Testing
             let ticket = try #require(gateway.responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
             try await HTTPConnection.with(address) { reader, writer in
                 try await writer.send(scan)
-                try await wait("the first scan's arrival") { gateway.responder.requests.used == 1 }
+                try await wait("the first scan's arrival") { gateway.responder.scans.slots.used == 1 }
                 try await HTTPConnection.with(address) { _, writer in
                     try await writer.send(scan)
-                    try await wait("the second scan's arrival") { gateway.responder.requests.used == 2 }
+                    try await wait("the second scan's arrival") { gateway.responder.scans.slots.used == 2 }
                 }
                 try await wait("the second scan's end") { gateway.responder.connections.count == 1 }
                 #expect(scans.load(ordering: .relaxed) == 0)
@@ -129,6 +129,54 @@ import Testing
                 let admission = gateway.responder.scans.admission
                 _ = try #require(admission.startAtOnce([.unknown: WorkQueue<Never>.sizeMin - 1]))
                 try await wait("the scan's end") { admission.startAtOnce([.unknown: 1]) != nil }
+            }
+        }
+    }
+
+    @Test func `scans that fill their request slots leave those of other requests free`() async throws {
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
+        try await GatewayStage.serve(backend, change: { ($0.requestTimeout, $0.requestsMax) = (hangLimit, 1) }) {
+            gateway, address in
+            let responder = gateway.responder
+            _ = try #require(responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
+            try await HTTPConnection.with(address) { _, writer in
+                try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
+                try await wait("the scan's wait") { responder.scans.slots.used == 1 && responder.requests.used == 0 }
+                let scan = try await HTTPAnswer.to("GET", "/v1/aggregates/counter", at: address)
+                #expect(scan.errorCode == "overloaded" && scan.fields["retry-after"] == "1", "\(scan)")
+                let read = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)
+                #expect(read.body.contains("it arrived"), "\(read)")
+            }
+        }
+    }
+
+    @Test func `a long scan pauses while two others run, and then finishes`() async throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await withNode(GatewayStage.configuration("a", folder), kinds: [Counter.self]) { node in
+            try await node.waitUntilReady()
+            _ = try await node.entities(Counter.self, shards: 1)
+            let pages = Atomic(0)
+            let backend = ScriptedBackend { request in
+                guard case .shard = request else { return await node.perform(request, timeout: hangLimit) }
+                let number = pages.add(1, ordering: .relaxed).newValue
+                if number == 1 { try? await Task.sleep(for: Scans.shortMax.time) }
+                var page = EntityPage(entities: [], next: number < 40 ? "a" : nil)
+                page.aggregate = Aggregate()
+                return .json(page)
+            }
+            try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+                let scans = gateway.responder.scans
+                for other in [-1, -2] { _ = scans.long.withLock { $0.turn(of: other) } }
+                try await HTTPConnection.with(address) { reader, writer in
+                    try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
+                    try await wait("the scan's pause") { scans.long.withLock { !$0.paused.isEmpty } }
+                    #expect(pages.load(ordering: .relaxed) == Scans.shortMax.requests - 1)
+                    scans.long.withLock { $0.end(-1) }
+                    #expect(try await reader.read(until: "HTTP/1.1 200"))
+                    #expect(pages.load(ordering: .relaxed) == 40)
+                    #expect(scans.long.withLock { $0.turn(of: -3) } == .running)
+                }
             }
         }
     }

@@ -57,7 +57,7 @@ final class Responder: Sendable {
         batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
         admission = Admission(timeout: configuration.requestTimeout, backend)
         bulkAdmission = Admission(timeout: configuration.requestTimeout, backend)
-        scans = Scans(timeout: configuration.requestTimeout, backend)
+        scans = Scans(timeout: configuration.requestTimeout, requestsMax: configuration.requestsMax, backend)
         waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
