@@ -18,7 +18,7 @@ import Testing
     struct Log<Version: Code>: Entity {
         static var kind: String { "log" }
         static var commands: Commands<Self> {
-            ["begin": Begin.self, "note": Note.self, "echo": Echo.self, "heard": Heard.self]
+            ["begin": Begin.self, "note": Note.self, "echo": Echo.self, "heard": Heard.self, "pay": Pay.self]
         }
         static var timersBeforeCommands: [String] { ["bell"] }
 
@@ -27,7 +27,7 @@ import Testing
         mutating func apply(_ event: Event) { if case .noted(let number) = event { notes.append(number) } }
 
         enum Begin: Command {
-            case messages, timer, followUps, replies, refusals, effect
+            case messages, timer, followUps, replies, refusals, effect, invalidWithFollowUp, invalid
 
             func decide(_: Log) -> Decision<Event, Done> {
                 let decision = Decision<Event, Done>.reply(Done())
@@ -44,6 +44,9 @@ import Testing
                             refused: Heard())
                     }
                 case .effect: decision.perform(Ring(), done: Note(-1), failed: Note(0))
+                case .invalidWithFollowUp:
+                    decision.tell(Log.self, "b", Pay(cents: -1), refused: Note(7)).tell(Log.self, "b", Note(2))
+                case .invalid: decision.tell(Log.self, "b", Pay(cents: -1)).tell(Log.self, "b", Note(2))
                 }
             }
         }
@@ -58,6 +61,21 @@ import Testing
                 if refuses { throw Note(number) }
                 return .reply(Note(number))
             }
+        }
+
+        /// No version accepts a negative amount.
+        struct Pay: Command {
+            var cents: Int
+
+            init(cents: Int) { self.cents = cents }
+            init(from decoder: any Decoder) throws {
+                let fields = try decoder.container(keyedBy: CodingKeys.self)
+                cents = try fields.decode(Int.self, forKey: .cents)
+                guard cents < 0 else { return }
+                throw DecodingError.dataCorruptedError(forKey: .cents, in: fields, debugDescription: "is negative")
+            }
+
+            func decide(_: Log) -> Decision<Event, Done> { Decision(.noted(cents)) }
         }
 
         /// It asks for both answers, so one of them is always nil. Without either, it refuses or notes a 0.
@@ -147,6 +165,39 @@ import Testing
         #expect(((try? context.answer?.checkRead()) != nil) == isRead)
     }
 
+    @Test(arguments: [true, false])
+    func `a message that its own decoder rejects is refused or parked, and delays no other`(hasFollowUp: Bool) throws {
+        let cluster = try cluster(after: hasFollowUp ? .invalidWithFollowUp : .invalid)
+        #expect(try cluster.notes(of: "b") == [2])
+        #expect(try cluster.notes(of: "a") == (hasFollowUp ? [7] : []))
+        let isParked = try cluster.outbox().map { $0.parked?.contains("is negative") == true }
+        #expect(isParked == (hasFollowUp ? [] : [true]))
+    }
+
+    @Test func `only an error of the application's own code counts as a rejection`() {
+        enum Color: String, Codable, CodingKeyRepresentable { case red }
+        enum Shape: Codable { case round }
+        struct Picky: Decodable {
+            struct Never: Error {}
+            init(from _: any Decoder) throws { throw Never() }
+        }
+        func isRejection<Value: Decodable>(_ json: String, as _: Value.Type) -> Bool? {
+            do throws(JSONError) { _ = try JSON.decode(Value.self, from: Array(json.utf8)) } catch {
+                return error.isRejection
+            }
+            return nil
+        }
+        typealias Pay = Log<Strict>.Pay
+        #expect(isRejection(#"{"cents":-1}"#, as: Pay.self) == true && isRejection("[1]", as: [Picky].self) == true)
+        let mismatches = [
+            isRejection("{}", as: Pay.self), isRejection(#"{"cents":"1"}"#, as: Pay.self),
+            isRejection("[-1]", as: [UInt8].self), isRejection(#"["blue"]"#, as: [Color].self),
+            isRejection(#"{"square":{}}"#, as: Shape.self), isRejection(#"{"blue":1}"#, as: [Color: Int].self),
+            isRejection("[true]", as: [Bool: Int].self),
+        ]
+        #expect(mismatches.allSatisfy { $0 == false }, "\(mismatches)")
+    }
+
     @Test func `dropping the message lets the next one arrive`() throws {
         let cluster = try cluster(after: .messages)
         try cluster.settle(try #require(try cluster.outbox().first), isDropped: true)
@@ -163,7 +214,7 @@ import Testing
     {
         let cluster = try cluster(after: .messages, broken: .refuseUnreadable)
         let parked = try #require(try cluster.outbox().first)
-        #expect(parked.parked?.contains("0.7") == true)
+        #expect(parked.parked?.contains("note cannot be read") == true)
         try cluster.settle(parked, isDropped: false)
         let again = try cluster.outbox()
         #expect(again.map(\.payload) == [parked.payload] && again.allSatisfy { $0.number > parked.number })

@@ -158,15 +158,16 @@ extension Engine {
     /// The failures of a command that no `decide` has seen, and that another version of the code may read.
     private static let unreadableCodes: [Failure.Code] = [.malformed, .unknownCommand, .unknownMember]
 
-    /// A receiver of release 0.7 or earlier records a refusal for a message that it cannot read, and gives the same
-    /// answer to every retry. Unless a follow-up tells the sender, the message is parked, and an operator's retry sends
-    /// it under a new number. That is not automatic, because later messages may have overtaken it.
+    /// A receiver records a refusal for a message that the command's `init(from:)` rejects, and in release 0.7 for any
+    /// that it cannot read. It then gives the same response to every retry. No `decide` has seen the message, so it is
+    /// parked unless a follow-up tells the sender. An operator's retry sends it under a new number. That is not
+    /// automatic, because later messages may have overtaken it.
     private func conclude(_ item: WorkItem, _ refused: Refused, in replica: ShardReplica) {
         guard case .tell(let message) = item.order, message.refused == nil, runtimes[message.kind]?.isBuiltIn != true,
             refused.json.elementsEqual("null".utf8), refused.message.hasPrefix("\(message.command) cannot be read: ")
         else { return conclude(item, json: refused.json, refusal: refused.message, in: replica) }
         guard replica.shard.wasRetried(item.id) else {
-            let advice = "Its receiver ran Holdfast 0.7 or earlier. Retry it once the receiver can read it"
+            let advice = "It has no `refused:` follow-up. Drop it, or retry it once the receiver can read it"
             return park(item, because: "\(refused.message). \(advice)", in: replica)
         }
         decide(FollowUp(EncodedMessage(name: StableName.resend, payload: Array("{}".utf8))), for: item, in: replica)

@@ -333,8 +333,8 @@ extension Context {
 
     /// In the `refused` command of a message: the error that the receiver threw.
     ///
-    /// Nil as for ``reply(to:)``, and if the receiver failed in another way, for example because its decision could not
-    /// be stored; ``refusalMessage`` explains it.
+    /// Nil as for ``reply(to:)``, and if the receiver failed in another way, for example because the command's
+    /// `init(from:)` rejected a value; ``refusalMessage`` explains it.
     public func refusal<C: Command>(of _: C.Type) -> C.Refusal? { answer?.value(of: C.self, isRefusal: true) }
 
     /// In the `refused` command of a message or the `failed` command of an effect: the reason, for a person.

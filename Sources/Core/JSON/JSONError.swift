@@ -55,6 +55,19 @@ public struct JSONError: Error, Sendable, CustomStringConvertible {
 }
 
 extension JSONError {
+    /// Whether a type's own `init(from:)` has rejected a value. Otherwise the JSON does not fit the type: a field is
+    /// missing, unknown or of another type, or an enum lacks the case.
+    package var isRejection: Bool {
+        code == .invalidValue && cause != nil && !Self.standardMismatches.contains { reason.hasPrefix($0) }
+    }
+
+    /// The standard library reports an unknown raw value, and a dictionary that does not fit, as `dataCorrupted`. Only
+    /// the text distinguishes them from an application's own error.
+    private static let standardMismatches = [
+        "Cannot initialize ", "Could not convert key to type ", "Expected collection of key-value pairs",
+        "Unkeyed container reached end",
+    ]
+
     /// What an `encode(to:)` threw.
     init(encoding error: any Error) {
         switch error {

@@ -343,7 +343,9 @@ final class TypedKind<E: Entity>: Sendable {
             return command.leavesKeyUnused(after: error) ? .refusedForGood(outcome) : .unchanged(outcome, [])
         }
         return { (payload: [UInt8], entity: E, context: Context) throws(Failure) in
-            let command = try read(commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers)
+            let command = try read(
+                commands, named: name, from: payload, isWhole: !C.ignoresUnknownMembers,
+                isMessage: context.request?.isFromShard == true)
             if hasTargets, context.hasUncheckedTargets { throw .uncheckedTargets(of: name) }
             let decision: Decision<E.Event, C.Reply>
             do throws(C.Refusal) {
@@ -401,14 +403,17 @@ extension TargetedCommand {
 
 /// Decodes a caller's payload. An empty one stands for `{}`, so that a message without fields needs no body.
 private func read<Message>(
-    _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8], isWhole: Bool = false
+    _ coder: JSONCoder<Message>, named name: String, from payload: [UInt8], isWhole: Bool = false,
+    isMessage: @autoclosure () -> Bool = false
 ) throws(Failure) -> Message {
     do throws(JSONError) {
         return try coder.decode(payload.isEmpty ? [0x7B, 0x7D] : payload, isWhole: isWhole)
     } catch {
         if let failure = error.cause as? Failure, failure.code == .unknownMember { throw failure }
         if error.code == .unknownMember { throw unknownMember(error.path, of: Message.self, named: name, payload) }
-        throw Failure(.malformed, "\(name) cannot be read: \(error)")
+        // With `.malformed`, a message waits for another version. One that the command's own code rejects would wait
+        // forever, so it gets the code that the shard records as a refusal.
+        throw Failure(error.isRejection && isMessage() ? .unstorable : .malformed, "\(name) cannot be read: \(error)")
     }
 }
 

@@ -183,7 +183,8 @@ extension ShardMachine {
         }
     }
 
-    /// The refusal that answers a message whose decision cannot be stored; nil if the caller gets the failure itself.
+    /// The refusal that answers a message whose decision cannot be stored, or that its own `init(from:)` rejects; nil
+    /// if the caller gets the failure itself.
     ///
     /// A message that this code cannot read gets no answer, so its sender keeps it for a version that can. Built-in
     /// kinds are the exception: they check values while they decode them, and their commands never change.

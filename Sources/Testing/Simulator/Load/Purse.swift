@@ -128,7 +128,8 @@ struct Purse<Code: PurseCode>: Entity {
             let container = try decoder.singleValueContainer()
             number = try container.decode(Int.self)
             guard Code.formats.read.contains(number) else {
-                throw DecodingError.dataCorruptedError(in: container, debugDescription: "an unknown format")
+                throw DecodingError.typeMismatch(
+                    Self.self, .init(codingPath: container.codingPath, debugDescription: "an unknown format"))
             }
         }
         func encode(to encoder: any Encoder) throws {

@@ -14,7 +14,8 @@ extension BankAccount.Deposit {
         guard Self.isLifetimeTest, let sent = try fields.decodeIfPresent(String.self, forKey: .format),
             sent != Self.format ?? sent
         else { return }
-        throw DecodingError.dataCorruptedError(forKey: .format, in: fields, debugDescription: "an unknown format")
+        throw DecodingError.typeMismatch(
+            Self.self, .init(codingPath: fields.codingPath + [Keys.format], debugDescription: "an unknown format"))
     }
 
     func encode(to encoder: any Encoder) throws {
