@@ -210,6 +210,49 @@ import Testing
         }
     }
 
+    private struct Payer: Entity {
+        static let kind = "payer"
+        static let commands: Commands<Self> = ["pay": Pay.self, "both": Both.self, "one": One.self]
+
+        enum Event: Codable, Sendable { case heard(Int) }
+        func apply(_: Event) {}
+
+        struct Pay: Command {
+            func decide(_: Payer) -> Decision<Event, Done> {
+                let fine = New.Fine(points: 1)
+                return Decision.reply(Done()).tell(New.self, "a", fine, replied: Both())
+                    .tell(New.self, "a", fine, replied: One()).tell(New.self, "a", fine, replied: One())
+            }
+        }
+
+        struct Both: Command {
+            func decide(_: Payer, in context: Context) -> Decision<Event, Done> {
+                Decision(.heard(context.reply(to: New.Award.self) ?? context.reply(to: New.Fine.self) ?? 0))
+            }
+        }
+
+        struct One: Command {
+            func decide(_: Payer, in context: Context) -> Decision<Event, Done> {
+                Decision(.heard(context.reply(to: New.Award.self) ?? 0))
+            }
+        }
+    }
+
+    @Test func `a node warns once about a follow-up that asks only for the reply of another command`() async throws {
+        let log = InMemoryLogHandler()
+        let directory = NodeDirectory()
+        let kinds: [any Entity.Type] = [New.self, Payer.self]
+        try await withNode(directory.configuration(), kinds: kinds, logger: Logger(label: "") { _ in log }) { node in
+            _ = try await node.entities(New.self, shards: 1)
+            var payers = try await node.entities(Payer.self, shards: 1)
+            payers.timeout = hangLimit
+            try await payers["p"].waiting(upTo: hangLimit).send(Payer.Pay())
+        }
+        let warnings = log.entries.filter { "\($0.message)".hasPrefix("a follow-up has asked") }
+        #expect(warnings.map { $0.metadata["command"] } == ["one"])
+        #expect(warnings.first?.metadata["message"] == "fine")
+    }
+
     @Test func `an effect that its handler cannot decode is not given up`() async throws {
         struct Mail: Effect {
             static let name = "mail"

@@ -350,6 +350,8 @@ package final class WorkAnswer: Sendable {
     fileprivate let refusalMessage: String?
     /// Why `decide` could not read the reply or refusal. Only the deciding thread uses it, during that call.
     nonisolated(unsafe) private var problem: String?
+    /// Whether `decide` has asked for the result of the message's own type; nil if it has asked for no type of that kind.
+    nonisolated(unsafe) private var hasAskedForOwnType: Bool?
 
     package init(to order: Action, json: [UInt8] = [], refusalMessage: String? = nil) {
         self.order = order
@@ -376,12 +378,19 @@ package final class WorkAnswer: Sendable {
             note("in this program, \(message.kind) has no command of that name")
             return nil
         }
+        hasAskedForOwnType = hasAskedForOwnType == true || listed.type == C.self
         guard listed.type == C.self else { return nil }
         do throws(JSONError) { return try JSON.decode(Value.self, from: json) } catch {
             // There is no value if the receiver was erased, or failed in another way than by its own refusal.
             if !json.isEmpty, !json.elementsEqual("null".utf8) { note("\(error)") }
             return nil
         }
+    }
+
+    /// The message's command, if `decide` has asked only for the results of its receiver's other commands.
+    package var missedCommand: String? {
+        guard hasAskedForOwnType == false, case .tell(let message) = order else { return nil }
+        return message.command
     }
 
     /// Call it after the follow-up's `decide`, whose result must not count if this throws.

@@ -10,6 +10,7 @@ final class KindWarnings: Sendable {
     private let logger: Logger
     private let process = getpid()
     private let reported = Mutex<Set<UnreadField>>([])
+    private let reportedFollowUps = Mutex<Set<[String]>>([])
 
     init(_ kind: any Entity.Type, logger: Logger) {
         self.kind = kind
@@ -34,6 +35,19 @@ final class KindWarnings: Sendable {
                 "kind": "\(kind.kind)", "field": "\(field.path)",
                 "advice":
                     "\(field.advice(for: kind.version)). Then raise `version`, so that the stored states are rebuilt",
+            ])
+    }
+
+    /// Logs each pair once. It is only a warning, because one follow-up may serve several types of messages on purpose.
+    func report(followUp: String, missing message: String) {
+        guard getpid() == process, reportedFollowUps.withLock({ $0.insert([followUp, message]).inserted }) else {
+            return
+        }
+        logger.warning(
+            "a follow-up has asked for the result of another command than its message, and has continued with nil",
+            metadata: [
+                "kind": "\(kind.kind)", "command": "\(followUp)", "message": "\(message)",
+                "advice": "If it needs the result, also ask for the type that `commands` lists as “\(message)”",
             ])
     }
 }

@@ -300,11 +300,11 @@ final class TypedKind<E: Entity>: Sendable {
     let hasFixedSize = _isPOD(E.self)
     private let reportUnread: KindRuntime.UnreadHandler?
 
-    init(reportUnread: KindRuntime.UnreadHandler? = nil) {
+    init(reportUnread: KindRuntime.UnreadHandler?, reportMissed: KindRuntime.MissedHandler?) {
         self.reportUnread = reportUnread
         var commands: Named<Decide>?
         for listed in E.commands.listed.reversed() {
-            let decide = Self.decide(listed.type, named: listed.name)
+            let decide = Self.decide(listed.type, named: listed.name, reportMissed: reportMissed)
             commands = Named(listed.name, Self.guarding(decide, of: listed.type, named: listed.name), before: commands)
         }
         var queries: Named<Answer>?
@@ -326,7 +326,9 @@ final class TypedKind<E: Entity>: Sendable {
         return Failure(.unknownQuery, "\(E.kind) has no query \"\(name)\"; it has: \(known.isEmpty ? "none" : known)")
     }
 
-    private static func decide<C: Command<E>>(_: C.Type, named name: String) -> Decide {
+    private static func decide<C: Command<E>>(
+        _: C.Type, named name: String, reportMissed: KindRuntime.MissedHandler?
+    ) -> Decide {
         let commands = JSONCoder<C>()
         let events = JSONCoder<E.Event>()
         let replies = JSONCoder<C.Reply>()
@@ -355,6 +357,7 @@ final class TypedKind<E: Entity>: Sendable {
                 return try refuse(command, with: error, in: context)
             }
             try context.answer?.checkRead()
+            if let missed = context.answer?.missedCommand { reportMissed?(name, missed) }
             if let problem = decision.problem {
                 // For a shard's own work, `.malformed` would mean that `decide` has not seen the command.
                 throw Failure(

@@ -37,18 +37,23 @@ public struct KindRuntime: Sendable {
     package let unreadInState: @Sendable ([UInt8], _ version: UInt32) -> [UnreadField]
 
     package typealias UnreadHandler = @Sendable (UnreadField) -> Void
+    package typealias MissedHandler = @Sendable (_ followUp: String, _ message: String) -> Void
 
     /// Traps if the kind's name is malformed.
     public init<E: Entity>(_ type: E.Type) { self.init(type, reportUnread: nil) }
 
-    /// - Parameter reportUnread: called, on any thread, whenever a state is made from data of an earlier version that
-    ///   has an unread field.
-    package init<E: Entity>(_ type: E.Type, reportUnread: UnreadHandler?) {
+    /// - Parameters:
+    ///   - reportUnread: called, on any thread, whenever a state is made from data of an earlier version that has an
+    ///     unread field.
+    ///   - reportMissed: called whenever a follow-up is accepted although it has a `WorkAnswer.missedCommand`.
+    package init<E: Entity>(_ type: E.Type, reportUnread: UnreadHandler?, reportMissed: MissedHandler? = nil) {
         precondition(StableName.isValid(E.kind), "\(E.self) is named \"\(E.kind)\": \(StableName.rule)")
-        self.init(type, name: E.kind, version: E.version, reportUnread: reportUnread)
+        self.init(type, name: E.kind, version: E.version, reportUnread: reportUnread, reportMissed: reportMissed)
     }
 
-    private init<E: Entity>(_: E.Type, name: String, version: UInt32, reportUnread: UnreadHandler? = nil) {
+    private init<E: Entity>(
+        _: E.Type, name: String, version: UInt32, reportUnread: UnreadHandler? = nil, reportMissed: MissedHandler? = nil
+    ) {
         self.name = name
         self.version = version
         isSteady = E.self is any SteadyEntity.Type
@@ -57,7 +62,7 @@ public struct KindRuntime: Sendable {
         queries = E.queries.listed.map(\.name)
         entity = E.self
         upcasts = E.upcasts
-        let kind = TypedKind<E>(reportUnread: reportUnread)
+        let kind = TypedKind<E>(reportUnread: reportUnread, reportMissed: reportMissed)
         initial = TypedValue(E(), of: kind)
         replay = { TypedReplay(kind: kind) }
         decodeState = { (state: [UInt8]) throws(Unreadable) -> any EntityValue in

@@ -19,7 +19,9 @@ extension KindRuntime {
             guard let logger else { return KindRuntime(kind) }
             let warnings = KindWarnings(kind, logger: logger)
             warnings.checkInitialState()
-            return KindRuntime(kind, reportUnread: { warnings.report($0) })
+            return KindRuntime(
+                kind, reportUnread: { warnings.report($0) },
+                reportMissed: { warnings.report(followUp: $0, missing: $1) })
         }
         for (index, runtime) in runtimes.enumerated() {
             let isReserved = StableName.isReserved(runtime.name)
