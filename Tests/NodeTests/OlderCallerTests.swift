@@ -1,4 +1,6 @@
 import Holdfast
+import HoldfastPrimitives
+import HoldfastProtocol
 import InMemoryLogging
 import Logging
 import Synchronization
@@ -208,6 +210,59 @@ import Testing
             let position = try #require(first?.position)
             #expect(try await new.changes(.after(position)).first { _ in true }?.id == "b")
         }
+    }
+
+    enum Reader: CaseIterable { case loop, sharedLoop, service, sharedService }
+
+    @Test(arguments: Reader.allCases)
+    func `a filtered consumer does not fall behind while no event matches`(reader: Reader) async throws {
+        try await run { _, new in
+            let consumer = new.changes(as: "c", types: ["opened"], shared: [.sharedLoop, .sharedService].contains(reader))
+            let seen = Mutex<[UInt64]>([])
+            let task = Task {
+                guard [.loop, .sharedLoop].contains(reader) else {
+                    return try await ConsumerService(consumer) { change in
+                        seen.withLock { $0.append(change.revision) }
+                    }.run()
+                }
+                for try await change in consumer {
+                    seen.withLock { $0.append(change.revision) }
+                    try await consumer.acknowledge(change)
+                }
+            }
+            let table = new.channel.consumers(timeout: hangLimit)
+            for event in [New.Event.paid, .opened, .paid] {
+                try await new["a"].send(New.Record(events: [event]))
+                try await wait("the event is acknowledged") { (try? await table.list())?.first?.behind == 0 }
+            }
+            task.cancel()
+            _ = await task.result
+            #expect(seen.withLock { $0 } == [2])
+        }
+    }
+
+    @Test func `skipped events are acknowledged only after the changes before them`() async throws {
+        final class Claim: ConsumerClaim {
+            let name = "c"
+            let positions = Mutex<[FeedPosition]>([])
+
+            func acknowledge(_ position: FeedPosition, isCancellable _: Bool) {
+                positions.withLock { $0.append(position) }
+            }
+        }
+        func position(_ index: UInt64) -> FeedPosition {
+            var position = FeedPosition(history: 7, shards: 1)
+            position.cursors[0] = LogCursor(index: LogIndex(index), term: Term(1))
+            return position
+        }
+        let claim = Claim()
+        let acknowledgements = Acknowledgements(claim, every: .zero)
+        await acknowledgements.acknowledgeSkipped(after: position(2), through: position(3))
+        try await acknowledgements.acknowledge(position(1))
+        await acknowledgements.acknowledgeSkipped(after: position(2), through: position(3))
+        try await acknowledgements.acknowledge(position(2))
+        for _ in 0..<2 { await acknowledgements.acknowledgeSkipped(after: position(2), through: position(4)) }
+        #expect(claim.positions.withLock { $0 } == [1, 2, 4].map(position))
     }
 
     private struct Payer: Entity {

@@ -15,6 +15,8 @@ internal import Synchronization
 /// unacknowledged changes again. A new reader takes over the name, and the previous one's next acknowledgement throws
 /// `.consumerTaken`. So if several processes run the same code, as the nodes of a cluster do, use ``ConsumerService``.
 ///
+/// Events that `types` does not name are acknowledged automatically, once all changes before them are.
+///
 /// With `shared: true` several readers divide the work: each gets the changes of some of the kind's shards, and so all
 /// changes of an entity. A change may take any time. If a reader's process ends or loses its connection for 30 seconds,
 /// the others take over its shards.
@@ -28,7 +30,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private let start: FeedStart
     private let wanted: WantedEvents<E>
     private let isShared: Bool
-    private let claim = ClaimBox()
+    private let newest = NewestReader()
 
     init(
         _ name: String, _ entities: EntityCollection<E>, _ start: FeedStart, _ wanted: WantedEvents<E>, isShared: Bool
@@ -50,11 +52,11 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     ///   reading then. With a shared name also if other readers have taken over shards of this one, because it was
     ///   disconnected for 30 seconds. They get the unacknowledged changes again.
     public func acknowledge(_ change: Change<E>) async throws {
-        guard let claim = claim.value, let position = change.position else {
+        guard let acknowledgements = newest.acknowledgements, let position = change.position else {
             throw HoldfastEntities.Failure(
                 .malformed, "the consumer “\(name)” has not given this change; acknowledge what comes out of it")
         }
-        try await retrying { try await claim.acknowledge(position) }
+        try await acknowledgements.acknowledge(position)
     }
 
     /// Reads the changes in batches.
@@ -75,7 +77,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
                 if changes == nil { changes = try await consumer.open() }
                 return try await changes?.next()
             } catch _ where Task.isCancelled { return nil } catch let error as FeedError {
-                throw consumer.claim.value?.explaining(error) ?? error
+                throw consumer.newest.acknowledgements?.claim.explaining(error) ?? error
             }
         }
     }
@@ -85,15 +87,17 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private func open() async throws -> Changes<E>.AsyncIterator {
         try wanted.checkNames()
         let lease = try await retrying { try await table.open(name, feed: E.kind, from: start) }
-        claim.value = lease
-        return Changes(entities: entities, start: lease.position.map(FeedStart.after) ?? .oldest, wanted: wanted)
-            .makeAsyncIterator()
+        let acknowledgements = Acknowledgements(lease)
+        newest.acknowledgements = acknowledgements
+        return Changes.AsyncIterator(
+            entities: entities, start: lease.position.map(FeedStart.after) ?? .oldest, wanted: wanted,
+            acknowledgements: acknowledgements)
     }
 
     private func join() async throws -> AssignedChanges<E> {
-        let membership = try await makeMembership()
-        claim.value = membership
-        return try await changes(of: membership)
+        let changes = try await changes(of: makeMembership())
+        newest.acknowledgements = changes.acknowledgements
+        return changes
     }
 
     /// The place of a new reader among those of the name. It joins them when it first reads.
@@ -138,18 +142,19 @@ func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
     }
 }
 
-/// The newest reader's right to acknowledge.
-private final class ClaimBox: Sendable {
-    private let claim = Mutex<(any ConsumerClaim)?>(nil)
+/// Connects a consumer to its newest iterator, which has the right to acknowledge.
+private final class NewestReader: Sendable {
+    private let value = Mutex<Acknowledgements?>(nil)
 
-    var value: (any ConsumerClaim)? {
-        get { claim.withLock { $0 } }
-        set { claim.withLock { $0 = newValue } }
+    var acknowledgements: Acknowledgements? {
+        get { value.withLock { $0 } }
+        set { value.withLock { $0 = newValue } }
     }
 }
 
 /// Reads the shards that are currently assigned to this reader.
 struct AssignedChanges<E: Entity> {
+    let acknowledgements: Acknowledgements
     private let membership: ConsumerMembership
     /// Ends with the iterator, so that a reader that has stopped loses its shards.
     private let presence: ConsumerPresence
@@ -161,12 +166,15 @@ struct AssignedChanges<E: Entity> {
     private var count = 0
     /// The position before the batch.
     private var position: FeedPosition?
+    /// The last change that was returned, from this batch or an earlier one.
+    private var delivered: Change<E>?
     private var failure: Failure?
 
     init(_ membership: ConsumerMembership, _ questions: KindQuestions, _ wanted: WantedEvents<E>) {
         self.membership = membership
         self.questions = questions
         self.wanted = wanted
+        acknowledgements = Acknowledgements(membership)
         presence = membership.presence()
     }
 
@@ -186,8 +194,9 @@ struct AssignedChanges<E: Entity> {
                 }
             }
             if count < batch.count {
-                defer { count += 1 }
-                return batch[count]
+                delivered = batch[count]
+                count += 1
+                return delivered
             }
             if let failure { throw failure }
             do {
@@ -195,6 +204,9 @@ struct AssignedChanges<E: Entity> {
                     (batch, failure) = Change<E>.read(read, wanted)
                     count = 0
                     position = read.events.isEmpty ? read.position : read.start
+                    if wanted.isFiltered, batch.isEmpty, failure == nil {
+                        await acknowledgements.acknowledgeSkipped(after: delivered?.position, through: read.position)
+                    }
                     if !batch.isEmpty || read.hasMore { continue }
                 }
             } catch let error as FeedError where error.failure.isTemporary {

@@ -52,21 +52,23 @@ package final class ConsumerMembership: ConsumerClaim {
     /// Acknowledges everything before the position, in the shards that this reader still has.
     /// - Throws: `.consumerTaken` if the lease has run out and other readers have taken over shards. They get the
     ///   unacknowledged changes again.
-    package func acknowledge(_ position: FeedPosition) async throws(Failure) {
-        guard let lease = part.withLock(\.exclusiveLease) else { return try await ask(acknowledging: position) }
+    package func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure) {
+        guard let lease = part.withLock(\.exclusiveLease) else {
+            return try await ask(acknowledging: position, isCancellable: isCancellable)
+        }
         // The lease may have run out, which does no harm: everything before the position has been processed.
-        try await table.acknowledge(position, name, lease: lease)
+        try await table.acknowledge(position, name, lease: lease, isCancellable: isCancellable)
     }
 
     /// Renews the lease while the reader processes a change.
     func renewLease() async throws(Failure) {
         guard part.withLock(\.hasJoined) else { return }
-        try await ask(acknowledging: nil)
+        try await ask(acknowledging: nil, isCancellable: true)
     }
 
-    private func ask(acknowledging position: FeedPosition?) async throws(Failure) {
+    private func ask(acknowledging position: FeedPosition?, isCancellable: Bool) async throws(Failure) {
         let (attempt, command) = part.withLock { $0.ask(at: .now, acknowledging: position) }
-        let assignment = try await table.share(command, of: name)
+        let assignment = try await table.share(command, of: name, isCancellable: isCancellable)
         let isInTime = part.withLock { $0.noteRenewal(assignment, for: attempt, at: .now) }
         guard position == nil || isInTime else { throw ConsumerTable.lateAcknowledgement(name) }
     }

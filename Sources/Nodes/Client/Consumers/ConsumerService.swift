@@ -84,7 +84,7 @@ public struct ConsumerService<E: Entity>: Service {
             var changes = try await consumer.changes(of: membership)
             while let change = try await changes.next() {
                 do { try await handler(change) } catch { throw HandlerError(change: change, cause: error) }
-                if let position = change.position { try await retrying { try await membership.acknowledge(position) } }
+                if let position = change.position { try await changes.acknowledgements.acknowledge(position) }
                 onProgress()
             }
         } catch {

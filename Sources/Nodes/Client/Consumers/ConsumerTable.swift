@@ -70,17 +70,19 @@ package struct ConsumerTable: Sendable {
         }
     }
 
-    func share(_ command: ConsumerRecord.Share, of name: String) async throws(Failure) -> ConsumerRecord.Assignment {
-        // An acknowledgement must be carried out in a cancelled task too, so that clean-up code can send it.
-        try await sendRegistering(command, to: name, isCancellable: command.position == nil)
+    func share(_ command: ConsumerRecord.Share, of name: String, isCancellable: Bool = true) async throws(Failure)
+        -> ConsumerRecord.Assignment
+    {
+        try await sendRegistering(command, to: name, isCancellable: isCancellable)
     }
 
     func leave(_ name: String, _ member: String) async throws(Failure) {
         _ = try await send(ConsumerRecord.Leave(member: member), to: name, isCancellable: true)
     }
 
-    func acknowledge(_ position: FeedPosition, _ name: String, lease: UInt64) async throws(Failure) {
-        _ = try await send(ConsumerRecord.Acknowledge(lease: lease, position: "\(position)"), to: name)
+    func acknowledge(_ position: FeedPosition, _ name: String, lease: UInt64, isCancellable: Bool) async throws(Failure) {
+        let command = ConsumerRecord.Acknowledge(lease: lease, position: "\(position)")
+        _ = try await send(command, to: name, isCancellable: isCancellable)
     }
 
     /// Moves a consumer to another position.
@@ -277,7 +279,7 @@ package protocol ConsumerClaim: Sendable {
     var name: String { get }
     /// Acknowledges everything before the position.
     /// - Throws: `.consumerTaken` if another reader has taken over the name.
-    func acknowledge(_ position: FeedPosition) async throws(Failure)
+    func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure)
 }
 
 /// The right of a single reader, until another one takes over.
@@ -288,12 +290,17 @@ package struct ConsumerLease: ConsumerClaim {
     /// The position to continue from; nil for the oldest event.
     package let position: FeedPosition?
 
-    package func acknowledge(_ position: FeedPosition) async throws(Failure) {
-        try await table.acknowledge(position, name, lease: number)
+    package func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure) {
+        try await table.acknowledge(position, name, lease: number, isCancellable: isCancellable)
     }
 }
 
 extension ConsumerClaim {
+    /// Works in a cancelled task too, so that clean-up code can call it.
+    package func acknowledge(_ position: FeedPosition) async throws(Failure) {
+        try await acknowledge(position, isCancellable: false)
+    }
+
     /// Adds what to do if the position can no longer be used.
     package func explaining(_ error: FeedError) -> FeedError {
         var error = error

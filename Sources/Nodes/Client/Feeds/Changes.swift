@@ -102,6 +102,10 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         private let entities: EntityCollection<E>
         private let wanted: WantedEvents<E>
         private let start: FeedStart
+        /// Nil unless it reads for a consumer.
+        private let acknowledgements: Acknowledgements?
+        /// The position of the last change of the earlier batches.
+        private var delivered: FeedPosition?
         private var batches: FeedBatches?
         /// Why the changes cannot be read beyond this batch.
         private var failure: HoldfastEntities.Failure?
@@ -111,7 +115,11 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         /// The pause between two requests while events keep coming.
         private static var shortestPause: Duration { .milliseconds(5) }
 
-        init(entities: EntityCollection<E>, start: FeedStart, wanted: WantedEvents<E>) {
+        init(
+            entities: EntityCollection<E>, start: FeedStart, wanted: WantedEvents<E>,
+            acknowledgements: Acknowledgements? = nil
+        ) {
+            self.acknowledgements = acknowledgements
             self.entities = entities
             self.start = start
             self.wanted = wanted
@@ -134,6 +142,7 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         @usableFromInline
         nonisolated(nonsending) mutating func fill() async throws -> Bool {
             var pause = Self.shortestPause
+            delivered = batch.last?.position ?? delivered
             batch = []
             count = 0
             while batch.isEmpty {
@@ -158,6 +167,9 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
                 }
                 guard let read = try await batches?.next() else { return false }
                 (batch, failure) = Change<E>.read(read, wanted)
+                if wanted.isFiltered, batch.isEmpty, failure == nil {
+                    await acknowledgements?.acknowledgeSkipped(after: delivered, through: read.position)
+                }
                 return read.hasMore || !read.events.isEmpty
             } catch _ where Task.isCancelled {
                 return false

@@ -52,6 +52,8 @@ package struct WantedEvents<E: Entity>: Sendable {
         }
     }
 
+    var isFiltered: Bool { names != nil }
+
     /// Empty if they are unknown.
     private static var currentNames: [String] {
         (E.self as? any SteadyEntity.Type)?.eventNames ?? Schema.keys(of: E.Event.self)
