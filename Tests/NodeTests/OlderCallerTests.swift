@@ -118,6 +118,7 @@ import Testing
                 await error { _ = try await send(changed, to: ids + ["c:@t"], by: lenient) },
             ]
             #expect(conflicts.allSatisfy { $0?.notCommitted?.code == .conflict })
+            #expect(conflicts[1]?.notCommitted?.message.contains("“c:@t” has no response") == true)
 
             _ = await error {
                 try await old.atomically(
@@ -152,7 +153,10 @@ import Testing
 
     @Test func `an older service passes over no event of a newer version, even if it can decode it`() async throws {
         try await run { old, new in
-            try await new["a"].send(New.Record(events: [.opened, .paid, .opened, .refunded, .opened]))
+            // It must not handle the second event either, which it could not acknowledge without the third.
+            for events: [New.Event] in [[.opened], [.opened, .paid], [.refunded, .opened]] {
+                try await new["a"].send(New.Record(events: events))
+            }
             let log = InMemoryLogHandler()
             let seen = Mutex<[UInt64]>([])
             let older = ConsumerService(old.changes(as: "c", types: ["opened"]), logger: Logger(label: "") { _ in log })
@@ -163,7 +167,7 @@ import Testing
             try await wait("the older service's end") { !log.entries.isEmpty || seen.withLock { $0.contains(5) } }
             task.cancel()
             _ = await task.result
-            #expect(seen.withLock { Set($0) } == [1])
+            #expect(seen.withLock { $0 } == [1])
 
             let newer = ConsumerService(new.changes(as: "c", types: ["opened", "paid", "refunded"])) { change in
                 seen.withLock { $0.append(change.revision) }
@@ -172,7 +176,7 @@ import Testing
             try await wait("the last change") { seen.withLock { $0.contains(5) } }
             task.cancel()
             _ = await task.result
-            #expect(seen.withLock { Set($0) } == [1, 2, 3, 4, 5])
+            #expect(seen.withLock { $0 } == [1, 2, 3, 4, 5])
         }
     }
 
@@ -212,12 +216,54 @@ import Testing
         }
     }
 
+    @Test func `an older loop with a filter warns once that it skips added events`() async throws {
+        try await run { old, new in
+            try await new["a"].send(New.Record(events: [.opened, .refunded, .opened]))
+            let log = InMemoryLogHandler()
+            let wanted = WantedEvents<Old>(["opened"], logger: Logger(label: "") { _ in log })
+            #expect(try await Changes(entities: old, start: .oldest, wanted: wanted).contains { $0.revision == 3 })
+            #expect(log.entries.map(\.level) == [.warning])
+        }
+    }
+
+    @Test func `a service warns once that the parts of a split event share a revision`() async throws {
+        struct Whole: Entity {
+            static let kind = "points"
+            static let commands: Commands<Self> = ["close": Close.self]
+
+            enum Event: Codable, Sendable { case closedAndPaid }
+            func apply(_: Event) {}
+
+            struct Close: Command {
+                func decide(_: Whole) -> Decision<Event, Done> { Decision(.closedAndPaid) }
+            }
+        }
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration(), kinds: [Whole.self]) { node in
+            var whole = try await node.entities(Whole.self, shards: 1)
+            whole.timeout = hangLimit
+            for _ in 0..<2 { try await whole["a"].send(Whole.Close()) }
+            let log = InMemoryLogHandler()
+            let seen = Mutex<[UInt64]>([])
+            let consumer = EntityCollection<New>(channel: node, timeout: hangLimit).changes(as: "c")
+            let service = ConsumerService(consumer, logger: Logger(label: "") { _ in log }) { change in
+                seen.withLock { $0.append(change.revision) }
+            }
+            let task = Task { try await service.run() }
+            try await wait("all parts") { seen.withLock { $0.count == 4 } }
+            task.cancel()
+            _ = await task.result
+            #expect(seen.withLock { $0 } == [1, 1, 2, 2] && log.entries.map(\.level) == [.warning])
+        }
+    }
+
     enum Reader: CaseIterable { case loop, sharedLoop, service, sharedService }
 
     @Test(arguments: Reader.allCases)
     func `a filtered consumer does not fall behind while no event matches`(reader: Reader) async throws {
         try await run { _, new in
-            let consumer = new.changes(as: "c", types: ["opened"], shared: [.sharedLoop, .sharedService].contains(reader))
+            let consumer = new.changes(
+                as: "c", types: ["opened"], shared: [.sharedLoop, .sharedService].contains(reader))
             let seen = Mutex<[UInt64]>([])
             let task = Task {
                 guard [.loop, .sharedLoop].contains(reader) else {
@@ -296,8 +342,9 @@ import Testing
     @Test func `a node warns once about a follow-up that asks only for the reply of another command`() async throws {
         let log = InMemoryLogHandler()
         let directory = NodeDirectory()
-        let kinds: [any Entity.Type] = [New.self, Payer.self]
-        try await withNode(directory.configuration(), kinds: kinds, logger: Logger(label: "") { _ in log }) { node in
+        var configuration = directory.configuration()
+        configuration.logger = Logger(label: "") { _ in log }
+        try await withNode(configuration, kinds: [New.self, Payer.self]) { node in
             _ = try await node.entities(New.self, shards: 1)
             var payers = try await node.entities(Payer.self, shards: 1)
             payers.timeout = hangLimit

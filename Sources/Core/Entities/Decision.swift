@@ -350,7 +350,7 @@ package final class WorkAnswer: Sendable {
     fileprivate let refusalMessage: String?
     /// Why `decide` could not read the reply or refusal. Only the deciding thread uses it, during that call.
     nonisolated(unsafe) private var problem: String?
-    /// Whether `decide` has asked for the result of the message's own type; nil if it has asked for no type of that kind.
+    /// Whether `decide` has asked for the message's own command type; nil if it has asked for none of that kind.
     nonisolated(unsafe) private var hasAskedForOwnType: Bool?
 
     package init(to order: Action, json: [UInt8] = [], refusalMessage: String? = nil) {

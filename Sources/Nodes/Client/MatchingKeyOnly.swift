@@ -16,6 +16,9 @@ extension EntityReference {
     /// reply or refusal of the command that first used the key, and nothing else happens.
     ///
     /// Holdfast then cannot detect a key that you reuse by mistake, so give each command to an entity its own key.
+    ///
+    /// If the first command's reply or refusal has another type, the call fails with `.unreadableReply`. The step has
+    /// then been taken or refused, so a handler that needs neither result can catch that error and return.
     public func matchingKeyOnly() -> EntityReference {
         var reference = self
         reference.matchesKeyOnly = true
@@ -27,7 +30,8 @@ extension EntityCollection {
     /// A collection whose commands and atomic requests are recognized as retries by their `requestID` alone, as
     /// described for ``EntityReference/matchingKeyOnly()``.
     ///
-    /// An atomic request still conflicts if the first request under its key did not include all of its entities.
+    /// An atomic request still conflicts if the first request under its key did not include all of its entities. Send
+    /// the command of an added entity under a key of its own.
     public func matchingKeyOnly() -> EntityCollection {
         var collection = self
         collection.matchesKeyOnly = true
@@ -58,14 +62,21 @@ extension ClusterAccess {
         -> AtomicResponse?
     {
         var responses: [Response] = []
+        var added: [UInt8]?
         for (position, part) in request.parts.enumerated() {
             switch await storedResponse(of: part.entity, underKeyOf: command, timeout: timeout) {
             case .refused(let refusal)?: return .refused(position: position, refusal)
             case .failed(let failure)?: return .failed(failure)
             case let response?: responses.append(response)
-            case nil: break
+            case nil: added = added ?? part.entity
             }
         }
-        return responses.count == request.parts.count ? .succeeded(responses) : nil
+        guard let added else { return .succeeded(responses) }
+        guard !responses.isEmpty else { return nil }
+        let id = String(decoding: added, as: UTF8.self)
+        let message =
+            "an earlier request under this idempotency key has taken effect, but “\(id)” has no response to it. Nothing "
+            + "was changed. If that entity is new in the request, send its command under a key of its own"
+        return .failed(RequestFailure(.invalid, .conflict, message))
     }
 }

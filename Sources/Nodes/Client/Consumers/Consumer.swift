@@ -178,6 +178,12 @@ struct AssignedChanges<E: Entity> {
         presence = membership.presence()
     }
 
+    /// Whether the last two changes were parts of one split event. A batch has all parts of an event or none.
+    var isAtLaterPart: Bool {
+        count > 1 && batch[count - 2].revision == batch[count - 1].revision
+            && batch[count - 2].id == batch[count - 1].id
+    }
+
     mutating func next() async throws -> Change<E>? {
         var pause = Duration.milliseconds(5)
         while !Task.isCancelled {

@@ -15,7 +15,8 @@ public import ServiceLifecycle
 ///
 /// A change is acknowledged when the handler returns, and is delivered at least once. If the handler throws or the
 /// feed fails, the service logs the error, gives up the name, and tries again after a pause. It never skips a change.
-/// A graceful shutdown cancels the handler.
+/// A graceful shutdown cancels the handler. The changes of one command are acknowledged together, so they are repeated
+/// together.
 ///
 /// The service never passes over an event of a newer version of the kind, or one that its code cannot decode, because
 /// newer code may want it. If `types` does not name such an event, the service stops there until it runs the newer
@@ -27,10 +28,11 @@ public struct ConsumerService<E: Entity>: Service {
     private let consumer: Consumer<E>
     private let logger: Logger
     private let handler: @Sendable (Change<E>) async throws -> Void
+    private let splitWarning = FirstTime()
     /// How long a reader that is not a service keeps the name without an acknowledgement.
     var silence = ConsumerRecord.Share.length
 
-    /// The pause after an error. It doubles until a change has been handled.
+    /// The pause after an error. It doubles until the consumer's position has moved.
     private static var pauses: ClosedRange<Duration> { .milliseconds(500)...(.seconds(30)) }
 
     /// - Parameters:
@@ -55,10 +57,15 @@ public struct ConsumerService<E: Entity>: Service {
 
     private func keepReading() async throws {
         var pause = Self.pauses.lowerBound
+        var reached: FeedPosition?
         while !Task.isCancelled {
             do {
                 try await consumer.waitForPlainReader(silence: silence)
-                try await read { pause = Self.pauses.lowerBound }
+                try await read { position in
+                    // Each attempt handles the earlier events of a failing command again, which is no progress.
+                    if position.cursors != reached?.cursors { pause = Self.pauses.lowerBound }
+                    reached = position
+                }
             } catch _ where Task.isCancelled {
                 return
             } catch {
@@ -78,20 +85,35 @@ public struct ConsumerService<E: Entity>: Service {
 
     /// Leaves the name at the end, so that a standby need not wait for the lease. During a rollout, that standby may
     /// run newer code, which can handle a change that fails here.
-    private func read(onProgress: () -> Void) async throws {
+    private func read(onAcknowledged: (FeedPosition) -> Void) async throws {
         let membership = try await consumer.makeMembership()
         do {
             var changes = try await consumer.changes(of: membership)
             while let change = try await changes.next() {
+                if changes.isAtLaterPart { warnAboutParts(of: change) }
                 do { try await handler(change) } catch { throw HandlerError(change: change, cause: error) }
-                if let position = change.position { try await changes.acknowledgements.acknowledge(position) }
-                onProgress()
+                guard let position = change.position else { continue }
+                try await changes.acknowledgements.acknowledge(position)
+                onAcknowledged(position)
             }
         } catch {
             await leave(membership)
             throw (error as? FeedError).map(membership.explaining) ?? error
         }
         await leave(membership)
+    }
+
+    private func warnAboutParts(of change: Change<E>) {
+        guard splitWarning.isFirst() else { return }
+        let advice =
+            "Commands to one entity need different keys. Keep the key of the command that the old handler sent, and "
+            + "add a suffix to the others"
+        logger.warning(
+            "the handler gets several parts of a split event, which have the same revision",
+            metadata: [
+                "consumer": "\(consumer.name)", "entity": "\(change.id)", "revision": "\(change.revision)",
+                "advice": "\(advice)",
+            ])
     }
 
     /// Also works in a cancelled task, but delays a shutdown by at most two seconds.
@@ -112,8 +134,11 @@ public struct ConsumerService<E: Entity>: Service {
 
         var description: String {
             let text = "the handler threw at revision \(change.revision) of “\(change.id)”: \(cause)"
-            guard (cause as? any AnyCommandError)?.notCommitted?.code == .conflict else { return text }
-            return text + ". If a rollout has changed the command's fields, send it with `matchingKeyOnly()`"
+            guard let error = cause as? any AnyCommandError else { return text }
+            let code = (error.notCommitted ?? error.unknownOutcome)?.code
+            guard code == .conflict || code == .unreadableReply else { return text }
+            return text + ". If a rollout has changed the command or its reply, an earlier version may have taken this "
+                + "step: see `matchingKeyOnly()`"
         }
     }
 }

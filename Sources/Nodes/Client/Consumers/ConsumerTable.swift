@@ -80,7 +80,8 @@ package struct ConsumerTable: Sendable {
         _ = try await send(ConsumerRecord.Leave(member: member), to: name, isCancellable: true)
     }
 
-    func acknowledge(_ position: FeedPosition, _ name: String, lease: UInt64, isCancellable: Bool) async throws(Failure) {
+    func acknowledge(_ position: FeedPosition, _ name: String, lease: UInt64, isCancellable: Bool) async throws(Failure)
+    {
         let command = ConsumerRecord.Acknowledge(lease: lease, position: "\(position)")
         _ = try await send(command, to: name, isCancellable: isCancellable)
     }

@@ -194,6 +194,12 @@ extension Change {
         for (offset, item) in batch.events.enumerated() {
             let first = changes.count
             do throws(HoldfastEntities.Failure) { try read(item, by: coder, wanted) { changes.append($0) } } catch {
+                // A position cannot be inside an entry, so a service would repeat its earlier events at every attempt.
+                while wanted.readsAll, let last = changes.last, last.shard.number == item.shard,
+                    last.index == item.event.cursor.index
+                {
+                    changes.removeLast()
+                }
                 return (changes, error)
             }
             for part in first..<changes.count { changes[part].progress = (positions, offset) }

@@ -3,6 +3,7 @@ internal import HoldfastJSON
 internal import HoldfastProtocol
 internal import HoldfastSchemas
 package import Logging
+internal import Synchronization
 
 /// A filter by the names that events have in the reader's program. They may be stored under older names, and the nodes
 /// may run an older program. So the request has all possible names, and the response is filtered again.
@@ -22,13 +23,16 @@ package struct WantedEvents<E: Entity>: Sendable {
     private var renamed: [String] = []
     /// A given name that no event has any more, because an upcast has split it. Its parts can have any names.
     private var split: String?
+    private let logger: Logger?
+    private let newerVersionWarning = FirstTime()
 
     /// - Parameters:
     ///   - readsAll: whether to request all events, so that the reader passes over none of a newer version.
-    ///   - logger: gets the warning about a split event.
+    ///   - logger: gets the warnings about events that the reader may miss.
     package init(_ given: [String], readsAll: Bool = false, logger: Logger? = nil) {
         self.given = given
         self.readsAll = readsAll
+        self.logger = logger
         // The name of erasures alone selects all events.
         guard given.contains(where: { $0 != FeedEvent.erased }) else { return }
         var names = Set(given)
@@ -46,10 +50,14 @@ package struct WantedEvents<E: Entity>: Sendable {
         isFilteredByNodes = !readsAll && all == names
         if !readsAll { stored = all.sorted() + [EventSelection.type(forReaderOf: E.version)] }
         if let split, !isSplitRejected {
-            (logger ?? Logger(label: "holdfast.feed")).warning(
+            warn(
                 "an event in `types` has been split, and the reader gets only those of its parts that `types` names",
-                metadata: ["kind": "\(E.kind)", "event": "\(split)"])
+                ["kind": "\(E.kind)", "event": "\(split)"])
         }
+    }
+
+    private func warn(_ message: Logger.Message, _ metadata: Logger.Metadata) {
+        (logger ?? Logger(label: "holdfast.feed")).warning(message, metadata: metadata)
     }
 
     var isFiltered: Bool { names != nil }
@@ -81,6 +89,11 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// - Throws: for an unwanted event that the reader must not pass over.
     func selects(_ event: [UInt8], of version: UInt32) throws(JSONError) -> Bool {
         guard let names else { return true }
+        if version > E.version, !readsAll, newerVersionWarning.isFirst() {
+            warn(
+                "the nodes run a newer version of the kind, and this reader's `types` skip any event that it has added",
+                ["kind": "\(E.kind)", "version": "\(version)"])
+        }
         let name = JSONText(checked: event).onlyMember?.key ?? ""
         if names.contains(name) { return true }
         guard version > E.version, !stored.contains(name) else { return false }
@@ -89,4 +102,11 @@ package struct WantedEvents<E: Entity>: Sendable {
             "it is named “\(name)” in version \(version), which may have renamed, split or added to the requested "
                 + "types. Update this program")
     }
+}
+
+/// Limits a warning to its first occasion.
+final class FirstTime: Sendable {
+    private let hasHappened = Atomic(false)
+
+    func isFirst() -> Bool { !hasHappened.exchange(true, ordering: .relaxed) }
 }
