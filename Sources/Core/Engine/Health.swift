@@ -202,7 +202,7 @@ extension Engine {
         let lost = Set(replicas.filter(\.majority.isLost).flatMap(lostVoters))
         if !lost.isEmpty { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
         let lacksLeader = replicas.contains { awaitsLeader($0) && !$0.majority.isLost && !isInFailover($0) }
-        if lacksLeader || (isReady && unservedKinds.contains { router.kinds[$0] != nil }) {
+        if lacksLeader || (isReady && unservedKinds(unless: isInFailover).contains { router.kinds[$0] != nil }) {
             obstacles.append(ProblemType.noOwner.headline(nodes: []))
         }
         for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
