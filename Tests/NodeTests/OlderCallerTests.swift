@@ -151,32 +151,48 @@ import Testing
         }
     }
 
-    @Test func `an older service passes over no event of a newer version, even if it can decode it`() async throws {
+    /// Runs a service until it stops or has handled the revision `last`, and returns the revisions that it has handled.
+    private func handled<E>(of entities: EntityCollection<E>, types: [String], last: UInt64) async throws -> [UInt64] {
+        let log = InMemoryLogHandler()
+        let seen = Mutex<[UInt64]>([])
+        let service = ConsumerService(entities.changes(as: "c", types: types), logger: Logger(label: "") { _ in log }) {
+            change in seen.withLock { $0.append(change.revision) }
+        }
+        let task = Task { try await service.run() }
+        try await wait("the service's end") { !log.entries.isEmpty || seen.withLock { $0.contains(last) } }
+        task.cancel()
+        _ = await task.result
+        return seen.withLock { $0 }
+    }
+
+    @Test(arguments: [[], ["opened"]])
+    func `an older service leaves an event of a newer version to newer code, even if it can decode it`(types: [String])
+        async throws
+    {
         try await run { old, new in
+            try await new["a"].send(New.Record(events: [.opened]))
+            #expect(try await handled(of: old, types: types, last: 1) == [])
+            #expect(try await handled(of: new, types: types, last: 1) == [1])
+        }
+    }
+
+    @Test func `a service stops before a command with an event that it cannot decode`() async throws {
+        struct SameVersion: Entity {
+            static let kind = "points"
+            static let version: UInt32 = 2
+            static let commands: Commands<Self> = [:]
+
+            enum Event: Codable, Sendable { case opened }
+            func apply(_: Event) {}
+        }
+        try await run { _, new in
             // It must not handle the second event either, which it could not acknowledge without the third.
             for events: [New.Event] in [[.opened], [.opened, .paid], [.refunded, .opened]] {
                 try await new["a"].send(New.Record(events: events))
             }
-            let log = InMemoryLogHandler()
-            let seen = Mutex<[UInt64]>([])
-            let older = ConsumerService(old.changes(as: "c", types: ["opened"]), logger: Logger(label: "") { _ in log })
-            {
-                change in seen.withLock { $0.append(change.revision) }
-            }
-            var task = Task { try await older.run() }
-            try await wait("the older service's end") { !log.entries.isEmpty || seen.withLock { $0.contains(5) } }
-            task.cancel()
-            _ = await task.result
-            #expect(seen.withLock { $0 } == [1])
-
-            let newer = ConsumerService(new.changes(as: "c", types: ["opened", "paid", "refunded"])) { change in
-                seen.withLock { $0.append(change.revision) }
-            }
-            task = Task { try await newer.run() }
-            try await wait("the last change") { seen.withLock { $0.contains(5) } }
-            task.cancel()
-            _ = await task.result
-            #expect(seen.withLock { $0 } == [1, 2, 3, 4, 5])
+            let older = EntityCollection<SameVersion>(channel: new.channel, timeout: hangLimit)
+            #expect(try await handled(of: older, types: ["opened"], last: 5) == [1])
+            #expect(try await handled(of: new, types: ["opened", "paid", "refunded"], last: 5) == [2, 3, 4, 5])
         }
     }
 
@@ -216,11 +232,12 @@ import Testing
         }
     }
 
-    @Test func `an older loop with a filter warns once that it skips added events`() async throws {
+    @Test(arguments: [[], ["opened"]])
+    func `an older loop warns once that it can miss what was added`(types: [String]) async throws {
         try await run { old, new in
-            try await new["a"].send(New.Record(events: [.opened, .refunded, .opened]))
+            try await new["a"].send(New.Record(events: [.opened, .paid, .opened]))
             let log = InMemoryLogHandler()
-            let wanted = WantedEvents<Old>(["opened"], logger: Logger(label: "") { _ in log })
+            let wanted = WantedEvents<Old>(types, logger: Logger(label: "") { _ in log })
             #expect(try await Changes(entities: old, start: .oldest, wanted: wanted).contains { $0.revision == 3 })
             #expect(log.entries.map(\.level) == [.warning])
         }

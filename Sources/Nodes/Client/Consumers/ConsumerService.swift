@@ -18,9 +18,9 @@ public import ServiceLifecycle
 /// A graceful shutdown cancels the handler. The changes of one command are acknowledged together, so they are repeated
 /// together.
 ///
-/// The service never passes over an event of a newer version of the kind, or one that its code cannot decode, because
-/// newer code may want it. If `types` does not name such an event, the service stops there until it runs the newer
-/// code. It therefore receives all events of the kind, and filters them itself.
+/// The service stops at an event of a newer version of the kind, or one that its code cannot decode, and leaves it to a
+/// process with newer code. That also holds if `types` does not name the event, so the service receives all events of
+/// the kind, and filters them itself.
 ///
 /// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
 /// effect once, even if another version of the handler gets the change again.

@@ -193,7 +193,10 @@ extension Change {
         changes.reserveCapacity(batch.events.count)
         for (offset, item) in batch.events.enumerated() {
             let first = changes.count
-            do throws(HoldfastEntities.Failure) { try read(item, by: coder, wanted) { changes.append($0) } } catch {
+            do throws(HoldfastEntities.Failure) {
+                try wanted.checkVersion(of: item.event)
+                try read(item, by: coder, wanted) { changes.append($0) }
+            } catch {
                 // A position cannot be inside an entry, so a service would repeat its earlier events at every attempt.
                 while wanted.readsAll, let last = changes.last, last.shard.number == item.shard,
                     last.index == item.event.cursor.index

@@ -9,7 +9,7 @@ internal import Synchronization
 /// may run an older program. So the request has all possible names, and the response is filtered again.
 ///
 /// A reader cannot know what a newer version means by an event. It therefore passes over such an event only if it has
-/// requested that name itself, and otherwise stops there.
+/// requested that name itself, and otherwise stops there. A service stops at every such event.
 package struct WantedEvents<E: Entity>: Sendable {
     let given: [String]
     let readsAll: Bool
@@ -27,7 +27,7 @@ package struct WantedEvents<E: Entity>: Sendable {
     private let newerVersionWarning = FirstTime()
 
     /// - Parameters:
-    ///   - readsAll: whether to request all events, so that the reader passes over none of a newer version.
+    ///   - readsAll: whether to request all events, and to stop at the first one of a newer version.
     ///   - logger: gets the warnings about events that the reader may miss.
     package init(_ given: [String], readsAll: Bool = false, logger: Logger? = nil) {
         self.given = given
@@ -83,17 +83,29 @@ package struct WantedEvents<E: Entity>: Sendable {
         try EventSelection.check(types: given + current.filter(names.contains), against: current + renamed)
     }
 
+    /// A newer version may have added events, or fields that change what a known event means. A reader that goes on
+    /// misses them for good, so a service stops. Other readers have always gone on, and get a warning.
+    /// - Throws: `.unreadableReply` if the reader must leave the event to newer code.
+    func checkVersion(of event: FeedEvent) throws(Failure) {
+        guard event.version > E.version, !event.entity.isEmpty else { return }
+        guard !readsAll else {
+            throw Failure(
+                .unreadableReply,
+                "the next event of \(E.kind) is of version \(event.version), and this program has version "
+                    + "\(E.version). Update this program, unless a newer one reads the consumer too")
+        }
+        guard newerVersionWarning.isFirst() else { return }
+        warn(
+            "the nodes run a newer version of the kind, and this reader can miss any event or field that it has added",
+            ["kind": "\(E.kind)", "version": "\(event.version)"])
+    }
+
     /// - Parameters:
     ///   - event: after the program's upcasts.
     ///   - version: the version in which the nodes sent it.
     /// - Throws: for an unwanted event that the reader must not pass over.
     func selects(_ event: [UInt8], of version: UInt32) throws(JSONError) -> Bool {
         guard let names else { return true }
-        if version > E.version, !readsAll, newerVersionWarning.isFirst() {
-            warn(
-                "the nodes run a newer version of the kind, and this reader's `types` skip any event that it has added",
-                ["kind": "\(E.kind)", "version": "\(version)"])
-        }
         let name = JSONText(checked: event).onlyMember?.key ?? ""
         if names.contains(name) { return true }
         guard version > E.version, !stored.contains(name) else { return false }
