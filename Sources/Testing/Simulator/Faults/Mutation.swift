@@ -80,7 +80,7 @@ public struct Mutation: Sendable {
             faults: [.leaderLeaves]),
         Mutation(
             "commit-beyond-match", .commitBeyondMatch, 2, "a follower commits only entries that match its leader's"),
-        Mutation("count-other-terms", .countOtherTerms, 198, "only responses of the leader's own term count"),
+        Mutation("count-other-terms", .countOtherTerms, 155, "only responses of the leader's own term count"),
         Mutation(
             "follow-older-term", .followOlderTerm, 2_137, "nobody follows a leader of an older term",
             faults: [.cutOneWay, .pause]),
@@ -194,7 +194,7 @@ public struct Mutation: Sendable {
             "a request that may have crashed a process is first tried in a fork",
             faults: [.poison]),
         Mutation(
-            "condemn-without-proof", .condemnWithoutProof, 154, "a fork that was killed proves nothing",
+            "condemn-without-proof", .condemnWithoutProof, 134, "a fork that was killed proves nothing",
             faults: [.poison]),
     ]
 
