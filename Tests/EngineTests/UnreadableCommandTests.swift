@@ -6,6 +6,9 @@ import HoldfastShards
 import TestSupport
 import Testing
 
+import struct Foundation.TimeZone
+import struct Foundation.UUID
+
 @testable import HoldfastEngine
 @testable import HoldfastEntities
 
@@ -193,7 +196,8 @@ import Testing
             isRejection("{}", as: Pay.self), isRejection(#"{"cents":"1"}"#, as: Pay.self),
             isRejection("[-1]", as: [UInt8].self), isRejection(#"["blue"]"#, as: [Color].self),
             isRejection(#"{"square":{}}"#, as: Shape.self), isRejection(#"{"blue":1}"#, as: [Color: Int].self),
-            isRejection("[true]", as: [Bool: Int].self),
+            isRejection("[true]", as: [Bool: Int].self), isRejection(#"["abc"]"#, as: [UUID].self),
+            isRejection(#"{"identifier":"Nowhere"}"#, as: TimeZone.self),
         ]
         #expect(mismatches.allSatisfy { $0 == false }, "\(mismatches)")
     }

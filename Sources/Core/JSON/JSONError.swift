@@ -61,11 +61,11 @@ extension JSONError {
         code == .invalidValue && cause != nil && !Self.standardMismatches.contains { reason.hasPrefix($0) }
     }
 
-    /// The standard library reports an unknown raw value, and a dictionary that does not fit, as `dataCorrupted`. Only
-    /// the text distinguishes them from an application's own error.
+    /// The standard library and Foundation report values that do not fit their own types as `dataCorrupted`. Only the
+    /// text distinguishes these errors from an application's.
     private static let standardMismatches = [
         "Cannot initialize ", "Could not convert key to type ", "Expected collection of key-value pairs",
-        "Unkeyed container reached end",
+        "Unkeyed container reached end", "Attempted to decode UUID", "Invalid TimeZone", "Invalid calendar",
     ]
 
     /// What an `encode(to:)` threw.
