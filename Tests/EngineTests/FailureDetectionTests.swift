@@ -37,6 +37,13 @@ import Testing
         #expect(changes.map(\.0) == [10, 12] && !watch.isLost)
     }
 
+    private let noLeader = [ProblemType.noOwner.headline(nodes: [])]
+
+    /// The obstacles of all running nodes, if these have been ready before.
+    private func obstacles(in cluster: ThreeEngines) -> [[String]] {
+        cluster.running.map { $0.obstacles(hasCaughtUp: true) }
+    }
+
     @Test func `a failover makes no node unready, unless it does not end`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3)
         cluster.loses = { _, message in
@@ -44,17 +51,34 @@ import Testing
         }
         cluster.kill(1)
         try cluster.pass(.seconds(4))
-        #expect(cluster.running.allSatisfy { $0.replicas.contains { $0.raft.leader == nil } && $0.obstacles.isEmpty })
+        #expect(obstacles(in: cluster) == [[], []] && cluster.running.map(\.obstacles) == [noLeader, noLeader])
         try cluster.pass(.seconds(2))
-        #expect(cluster.running.allSatisfy { $0.obstacles == [ProblemType.noOwner.headline(nodes: [])] })
+        #expect(obstacles(in: cluster) == [noLeader, noLeader])
         cluster.loses = { _, _ in false }
         try cluster.pass(.seconds(2))
-        #expect(cluster.running.allSatisfy { $0.obstacles.isEmpty })
+        #expect(obstacles(in: cluster) == [[], []])
+    }
+
+    @Test func `a new replica makes no node unready`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 8)
+        try cluster.join()
+        try cluster.pass(.seconds(1))
+        // Its new replicas never hear of their leaders.
+        cluster.loses = { _, message in
+            if case .raft(let group, .append) = message { return group != .directory }
+            if case .raft(let group, .heartbeat) = message { return group != .directory }
+            return false
+        }
+        let newcomer = cluster.engines[3]
+        for _ in 0..<100 where !newcomer.replicas.shards.contains(where: { $0.raft.leader == nil }) {
+            try cluster.pass(.milliseconds(50))
+        }
+        #expect(newcomer.obstacles == noLeader && obstacles(in: cluster) == [[], [], [], []])
     }
 
     @Test func `a node that is cut off is unready at once`() throws {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3)
         for node in [1, 2] as [UInt32] { cluster.kill(node) }
-        #expect(cluster.running.map(\.obstacles) == [[ProblemType.noOwner.headline(nodes: [])]])
+        #expect(obstacles(in: cluster) == [noLeader])
     }
 }

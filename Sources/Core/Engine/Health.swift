@@ -1,3 +1,4 @@
+internal import HoldfastDirectory
 internal import HoldfastEntities
 public import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -193,7 +194,11 @@ extension Engine {
     package var hasLostMajority: Bool { replicas.contains(where: \.majority.isLost) }
 
     /// Why this node should get no requests now, as messages for operators; empty if it serves.
-    public var obstacles: [String] {
+    public var obstacles: [String] { obstacles(hasCaughtUp: false) }
+
+    /// - Parameter hasCaughtUp: whether the node has been ready since it started or lost its majority. Elections and new
+    ///   replicas then do not count, because they affect many nodes at once, which all keep serving the other shards.
+    package func obstacles(hasCaughtUp: Bool) -> [String] {
         if isStopping { return ["the node is shutting down"] }
         var obstacles: [String] = []
         if !isReady { obstacles.append("the node has not joined its cluster yet") }
@@ -201,10 +206,11 @@ extension Engine {
         for type in diskProblems.compactMap(\.type) { obstacles.append(type.headline(nodes: [node])) }
         let lost = Set(replicas.filter(\.majority.isLost).flatMap(lostVoters))
         if !lost.isEmpty { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
-        let lacksLeader = replicas.contains { awaitsLeader($0) && !$0.majority.isLost && !isInFailover($0) }
-        if lacksLeader || (isReady && unservedKinds(unless: isInFailover).contains { router.kinds[$0] != nil }) {
-            obstacles.append(ProblemType.noOwner.headline(nodes: []))
+        let lacksLeader = replicas.contains {
+            awaitsLeader($0) && !$0.majority.isLost && !(hasCaughtUp && mayElectSoon($0))
         }
+        let lacksShard = hasCaughtUp ? isCutOffFromShard : unservedKinds.contains { router.kinds[$0] != nil }
+        if lacksLeader || (isReady && lacksShard) { obstacles.append(ProblemType.noOwner.headline(nodes: [])) }
         for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
             obstacles.append("the kind \(kind) of this program is not registered in the cluster yet")
         }
@@ -241,11 +247,18 @@ extension Engine {
         2 * lostVoters(of: replica).count < replica.raft.configuration.voters.count
     }
 
-    /// Whether a group without a leader has just lost it, and can elect another. All its nodes are then in the same
-    /// state, so a load balancer that avoided them would also stop the requests for all other shards.
-    private func isInFailover(_ replica: Replica) -> Bool {
-        replica.lastLeader != nil && reachesMajority(replica)
-            && now - (replica.leaderlessSince ?? now) < settings.strandedAfter
+    private func mayElectSoon(_ replica: Replica) -> Bool {
+        reachesMajority(replica) && now - (replica.leaderlessSince ?? now) < settings.strandedAfter
+    }
+
+    /// Whether a shard of this program's kinds has no replica on this node or on any within reach.
+    private var isCutOffFromShard: Bool {
+        runtimes.keys.compactMap { router.kinds[$0] }.contains { kind in
+            (0..<kind.shards).contains { number in
+                let group = GroupID(kind.firstGroup.rawValue + UInt32(number))
+                return !(router.replicas[group] ?? []).contains(where: isReachable)
+            }
+        }
     }
 
     func watchMajority(of replica: Replica) {

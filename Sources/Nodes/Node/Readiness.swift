@@ -12,7 +12,8 @@ extension Node {
         let found = try? await onLoop { [monitor] core -> [String]? in
             guard !core.hasStopped else { return nil }
             if core.engine.hasLostMajority { monitor.hasCaughtUp.store(false, ordering: .relaxed) }
-            return core.engine.obstacles + (core.transport.accepting.isShort ? [AcceptWatch.obstacle] : [])
+            let obstacles = core.engine.obstacles(hasCaughtUp: monitor.hasCaughtUp.load(ordering: .relaxed))
+            return obstacles + (core.transport.accepting.isShort ? [AcceptWatch.obstacle] : [])
         }
         guard let found else { return ["the node has stopped"] }
         guard found.isEmpty, !monitor.hasCaughtUp.load(ordering: .relaxed) else { return found }

@@ -212,16 +212,14 @@ extension Engine {
 
     /// Kinds of this program that cannot be used yet: not registered, or with shards whose owner is unknown. Shards
     /// without a majority do not count.
-    /// - Parameter isExcused: whether a shard without a leader does not count either.
-    func unservedKinds(unless isExcused: (Replica) -> Bool = { _ in false }) -> [String] {
+    var unservedKinds: [String] {
         runtimes.keys.sorted().filter { kind in
             // The cluster's own kinds are registered at their first use.
             guard let record = router.kinds[kind] else { return !StableName.isReserved(kind) }
             return (0..<record.shards).contains { number in
                 let group = GroupID(record.firstGroup.rawValue + UInt32(number))
                 if let replica = replica(group) {
-                    return replica.raft.leader == nil && !replica.majority.isLost && !isExcused(replica)
-                        || replica.isInstalling
+                    return replica.raft.leader == nil && !replica.majority.isLost || replica.isInstalling
                 }
                 return !(router.replicas[group] ?? []).contains(where: peers.isInReach)
             }
@@ -229,7 +227,7 @@ extension Engine {
     }
 
     /// Whether the next request is answered, whatever kind of this program it is for.
-    public var isServing: Bool { isReady && unservedKinds().isEmpty }
+    public var isServing: Bool { isReady && unservedKinds.isEmpty }
 
     /// What each reachable member runs.
     func runningKinds(_ members: [NodeID]) -> [RunningKinds] {
