@@ -328,6 +328,44 @@ import Testing
         #expect(claim.positions.withLock { $0 } == [1, 2, 4].map(position))
     }
 
+    /// The receiver's code on a node that has been updated, without a new version.
+    private struct Till: Entity {
+        static let kind = "till"
+        static let commands: Commands<Self> = ["charge": Charge.self]
+
+        enum Event: Codable, Sendable { case charged(fee: Int?) }
+        func apply(_: Event) {}
+
+        struct Charge: Command {
+            var fee: Int?
+            func decide(_: Till) -> Decision<Event, Charge> { Decision(.charged(fee: fee), reply: self) }
+        }
+    }
+
+    private struct OldTill: Entity {
+        static let kind = "till"
+        static let commands: Commands<Self> = ["charge": Charge.self]
+
+        enum Event: Codable, Sendable { case charged }
+        func apply(_: Event) {}
+
+        struct Charge: Command {
+            func decide(_: OldTill) -> Decision<Event, Charge> { Decision(.charged, reply: self) }
+        }
+    }
+
+    @Test func `a service stops at an event of its own version with a field that it would lose`() async throws {
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration(), kinds: [Till.self]) { node in
+            var tills = try await node.entities(Till.self, shards: 1)
+            tills.timeout = hangLimit
+            for fee in [nil, 1] { try await tills["a"].send(Till.Charge(fee: fee)) }
+            let older = EntityCollection<OldTill>(channel: node, timeout: hangLimit)
+            #expect(try await handled(of: older, types: [], last: 2) == [1])
+            #expect(try await handled(of: tills, types: [], last: 2) == [2])
+        }
+    }
+
     private struct Payer: Entity {
         static let kind = "payer"
         static let commands: Commands<Self> = ["pay": Pay.self, "both": Both.self, "one": One.self]
@@ -370,6 +408,39 @@ import Testing
         let warnings = log.entries.filter { "\($0.message)".hasPrefix("a follow-up has asked") }
         #expect(warnings.map { $0.metadata["command"] } == ["one"])
         #expect(warnings.first?.metadata["message"] == "fine")
+    }
+
+    @Test func `a node warns about a follow-up that ignores a field of its reply`() async throws {
+        struct Shop: Entity {
+            static let kind = "shop"
+            static let commands: Commands<Self> = ["order": Order.self, "paid": Paid.self]
+
+            enum Event: Codable, Sendable { case paid(hasReply: Bool) }
+            func apply(_: Event) {}
+
+            struct Order: Command {
+                func decide(_: Shop) -> Decision<Event, Done> {
+                    Decision.reply(Done()).tell(Till.self, "a", Till.Charge(fee: 1), replied: Paid())
+                }
+            }
+
+            struct Paid: Command {
+                func decide(_: Shop, in context: Context) -> Decision<Event, Done> {
+                    Decision(.paid(hasReply: context.reply(to: OldTill.Charge.self) != nil))
+                }
+            }
+        }
+        let log = InMemoryLogHandler()
+        let directory = NodeDirectory()
+        var configuration = directory.configuration()
+        configuration.logger = Logger(label: "") { _ in log }
+        try await withNode(configuration, kinds: [Till.self, Shop.self]) { node in
+            _ = try await node.entities(Till.self, shards: 1)
+            var shops = try await node.entities(Shop.self, shards: 1)
+            shops.timeout = hangLimit
+            try await shops["s"].waiting(upTo: hangLimit).send(Shop.Order())
+        }
+        #expect(log.entries.compactMap { $0.metadata["field"] } == ["fee"])
     }
 
     @Test func `an effect that its handler cannot decode is not given up`() async throws {

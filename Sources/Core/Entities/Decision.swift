@@ -352,6 +352,8 @@ package final class WorkAnswer: Sendable {
     nonisolated(unsafe) private var problem: String?
     /// Whether `decide` has asked for the message's own command type; nil if it has asked for none of that kind.
     nonisolated(unsafe) private var hasAskedForOwnType: Bool?
+    /// A field of the reply or refusal that the type which `decide` has asked for does not have.
+    nonisolated(unsafe) private var ignoredField: String?
 
     package init(to order: Action, json: [UInt8] = [], refusalMessage: String? = nil) {
         self.order = order
@@ -368,7 +370,7 @@ package final class WorkAnswer: Sendable {
         }
     }
 
-    fileprivate func value<C: Command, Value: Decodable>(of _: C.Type, isRefusal: Bool) -> Value? {
+    fileprivate func value<C: Command, Value: Codable & Sendable>(of _: C.Type, isRefusal: Bool) -> Value? {
         guard isRefusal == (refusalMessage != nil), case .tell(let message) = order, message.kind == C.Target.kind
         else { return nil }
         func note(_ reason: String) {
@@ -380,17 +382,25 @@ package final class WorkAnswer: Sendable {
         }
         hasAskedForOwnType = hasAskedForOwnType == true || listed.type == C.self
         guard listed.type == C.self else { return nil }
-        do throws(JSONError) { return try JSON.decode(Value.self, from: json) } catch {
+        if let value = try? JSON.decode(Value.self, from: json, isWhole: true) { return value }
+        do throws(JSONError) {
+            let value = try JSON.decode(Value.self, from: json)
+            ignoredField = (try? JSONCoder<Value>().unreadFields(in: json))?.first
+            return value
+        } catch {
             // There is no value if the receiver was erased, or failed in another way than by its own refusal.
             if !json.isEmpty, !json.elementsEqual("null".utf8) { note("\(error)") }
             return nil
         }
     }
 
-    /// The message's command, if `decide` has asked only for the results of its receiver's other commands.
-    package var missedCommand: String? {
-        guard hasAskedForOwnType == false, case .tell(let message) = order else { return nil }
-        return message.command
+    /// The message's command, if `decide` has missed a field of its result, or has asked only for the results of the
+    /// receiver's other commands.
+    ///
+    /// Neither makes the follow-up wait, because a newer program may have removed the field or the call on purpose.
+    package var missed: (command: String, field: String?)? {
+        guard hasAskedForOwnType == false || ignoredField != nil, case .tell(let message) = order else { return nil }
+        return (message.command, ignoredField)
     }
 
     /// Call it after the follow-up's `decide`, whose result must not count if this throws.

@@ -38,10 +38,18 @@ final class KindWarnings: Sendable {
             ])
     }
 
-    /// Logs each pair once. It is only a warning, because one follow-up may serve several types of messages on purpose.
-    func report(followUp: String, missing message: String) {
-        guard getpid() == process, reportedFollowUps.withLock({ $0.insert([followUp, message]).inserted }) else {
-            return
+    /// Logs each combination once.
+    /// - Parameter field: the field that the follow-up has ignored; nil if it has missed the whole result.
+    func report(followUp: String, missing message: String, field: String?) {
+        let key = [followUp, message, field ?? ""]
+        guard getpid() == process, reportedFollowUps.withLock({ $0.insert(key).inserted }) else { return }
+        if let field {
+            return logger.warning(
+                "a follow-up has continued without a field of its message's result, which this program does not know",
+                metadata: [
+                    "kind": "\(kind.kind)", "command": "\(followUp)", "message": "\(message)", "field": "\(field)",
+                    "advice": "If follow-ups must record the field, update every node before the receiver sets it",
+                ])
         }
         logger.warning(
             "a follow-up has asked for the result of another command than its message, and has continued with nil",

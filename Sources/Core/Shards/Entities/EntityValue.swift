@@ -357,7 +357,7 @@ final class TypedKind<E: Entity>: Sendable {
                 return try refuse(command, with: error, in: context)
             }
             try context.answer?.checkRead()
-            if let missed = context.answer?.missedCommand { reportMissed?(name, missed) }
+            if let missed = context.answer?.missed { reportMissed?(name, missed.command, missed.field) }
             if let problem = decision.problem {
                 // For a shard's own work, `.malformed` would mean that `decide` has not seen the command.
                 throw Failure(

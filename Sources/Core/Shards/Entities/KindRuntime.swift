@@ -37,7 +37,7 @@ public struct KindRuntime: Sendable {
     package let unreadInState: @Sendable ([UInt8], _ version: UInt32) -> [UnreadField]
 
     package typealias UnreadHandler = @Sendable (UnreadField) -> Void
-    package typealias MissedHandler = @Sendable (_ followUp: String, _ message: String) -> Void
+    package typealias MissedHandler = @Sendable (_ followUp: String, _ message: String, _ field: String?) -> Void
 
     /// Traps if the kind's name is malformed.
     public init<E: Entity>(_ type: E.Type) { self.init(type, reportUnread: nil) }
@@ -45,7 +45,7 @@ public struct KindRuntime: Sendable {
     /// - Parameters:
     ///   - reportUnread: called, on any thread, whenever a state is made from data of an earlier version that has an
     ///     unread field.
-    ///   - reportMissed: called whenever a follow-up is accepted although it has a `WorkAnswer.missedCommand`.
+    ///   - reportMissed: called whenever a follow-up is accepted despite `WorkAnswer.missed`.
     package init<E: Entity>(_ type: E.Type, reportUnread: UnreadHandler?, reportMissed: MissedHandler? = nil) {
         precondition(StableName.isValid(E.kind), "\(E.self) is named \"\(E.kind)\": \(StableName.rule)")
         self.init(type, name: E.kind, version: E.version, reportUnread: reportUnread, reportMissed: reportMissed)

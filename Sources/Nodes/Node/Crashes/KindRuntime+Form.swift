@@ -21,7 +21,7 @@ extension KindRuntime {
             warnings.checkInitialState()
             return KindRuntime(
                 kind, reportUnread: { warnings.report($0) },
-                reportMissed: { warnings.report(followUp: $0, missing: $1) })
+                reportMissed: { warnings.report(followUp: $0, missing: $1, field: $2) })
         }
         for (index, runtime) in runtimes.enumerated() {
             let isReserved = StableName.isReserved(runtime.name)
