@@ -354,15 +354,18 @@ import Testing
         }
     }
 
-    @Test func `a service stops at an event of its own version with a field that it would lose`() async throws {
+    /// The parts of a split event also have such fields, as each may get all fields of the original.
+    @Test func `a service warns once about an unread field in an event of its own version, and goes on`() async throws {
         let directory = NodeDirectory()
         try await withNode(directory.configuration(), kinds: [Till.self]) { node in
             var tills = try await node.entities(Till.self, shards: 1)
             tills.timeout = hangLimit
-            for fee in [nil, 1] { try await tills["a"].send(Till.Charge(fee: fee)) }
+            for fee in [nil, 1, 2] { try await tills["a"].send(Till.Charge(fee: fee)) }
             let older = EntityCollection<OldTill>(channel: node, timeout: hangLimit)
-            #expect(try await handled(of: older, types: [], last: 2) == [1])
-            #expect(try await handled(of: tills, types: [], last: 2) == [2])
+            let log = InMemoryLogHandler()
+            let wanted = WantedEvents<OldTill>([], readsAll: true, logger: Logger(label: "") { _ in log })
+            #expect(try await Changes(entities: older, start: .oldest, wanted: wanted).contains { $0.revision == 3 })
+            #expect(log.entries.map { $0.metadata["field"] } == ["charged.fee"])
         }
     }
 

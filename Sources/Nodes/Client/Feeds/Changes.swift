@@ -232,12 +232,7 @@ extension Change {
                     requestID: read.requestKey.map { String(decoding: $0, as: UTF8.self) }))
         }
         do throws(JSONError) {
-            // Newer code may have added a field without raising the version.
-            if wanted.readsAll, read.version == E.version, !(E.self is any SteadyEntity.Type),
-                let field = try coder.unreadFields(in: read.event).first
-            {
-                throw JSONError(.unknownMember, "the field “\(field)” would be lost")
-            }
+            wanted.checkFields(of: read, by: coder)
             if read.version == E.version, wanted.isFilteredByNodes {
                 return emit(try coder.decode(event: read.event, of: item.newerForm))
             }

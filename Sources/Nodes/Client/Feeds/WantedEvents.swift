@@ -100,6 +100,17 @@ package struct WantedEvents<E: Entity>: Sendable {
             ["kind": "\(E.kind)", "version": "\(event.version)"])
     }
 
+    /// Newer code may have added a field without raising the version. A service cannot stop there, because the parts
+    /// of a split event can have unread fields too.
+    func checkFields(of event: FeedEvent, by coder: JSONCoder<E.Event>) {
+        guard readsAll, event.version == E.version, !(E.self is any SteadyEntity.Type),
+            let field = (try? coder.unreadFields(in: event.event))?.first, newerVersionWarning.isFirst()
+        else { return }
+        warn(
+            "an event has a field that this service does not read. If newer code has added it, raise the kind's version",
+            ["kind": "\(E.kind)", "field": "\(field)"])
+    }
+
     /// - Parameters:
     ///   - event: after the program's upcasts.
     ///   - version: the version in which the nodes sent it.
