@@ -104,10 +104,10 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// of a split event can have unread fields too.
     func checkFields(of event: FeedEvent, by coder: JSONCoder<E.Event>) {
         guard readsAll, event.version == E.version, !(E.self is any SteadyEntity.Type),
-            let field = (try? coder.unreadFields(in: event.event))?.first, newerVersionWarning.isFirst()
+            let field = (try? coder.unreadFields(in: event.event))?.first(where: newerVersionWarning.isFirst)
         else { return }
         warn(
-            "an event has a field that this service does not read. If newer code has added it, raise the kind's version",
+            "an event has an unread field. That is normal after a split; if newer code has added it, raise the version",
             ["kind": "\(E.kind)", "field": "\(field)"])
     }
 
@@ -127,9 +127,9 @@ package struct WantedEvents<E: Entity>: Sendable {
     }
 }
 
-/// Limits a warning to its first occasion.
+/// Limits a warning to its first occasion, for each subject.
 final class FirstTime: Sendable {
-    private let hasHappened = Atomic(false)
+    private let subjects = Mutex<Set<String>>([])
 
-    func isFirst() -> Bool { !hasHappened.exchange(true, ordering: .relaxed) }
+    func isFirst(_ subject: String = "") -> Bool { subjects.withLock { $0.insert(subject).inserted } }
 }
