@@ -24,7 +24,7 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// A given name that no event has any more, because an upcast has split it. Its parts can have any names.
     private var split: String?
     private let logger: Logger?
-    private let newerVersionWarning = FirstTime()
+    private let warnings = FirstTime()
 
     /// - Parameters:
     ///   - readsAll: whether to request all events, and to stop at the first one of a newer version.
@@ -84,7 +84,8 @@ package struct WantedEvents<E: Entity>: Sendable {
     }
 
     /// A newer version may have added events, or fields that change what a known event means. A reader that goes on
-    /// misses them for good, so a service stops. Other readers have always gone on, and get a warning.
+    /// misses them for good, so a service stops. Other readers only get a warning, because existing programs
+    /// rely on them to go on.
     /// - Throws: `.unreadableReply` if the reader must leave the event to newer code.
     func checkVersion(of event: FeedEvent) throws(Failure) {
         guard event.version > E.version, !event.entity.isEmpty else { return }
@@ -94,7 +95,7 @@ package struct WantedEvents<E: Entity>: Sendable {
                 "the next event of \(E.kind) is of version \(event.version), and this program has version "
                     + "\(E.version). Update this program, unless a newer one reads the consumer too")
         }
-        guard newerVersionWarning.isFirst() else { return }
+        guard warnings.isFirst() else { return }
         warn(
             "the nodes run a newer version of the kind, and this reader can miss any event or field that it has added",
             ["kind": "\(E.kind)", "version": "\(event.version)"])
@@ -104,7 +105,7 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// of a split event can have unread fields too.
     func checkFields(of event: FeedEvent, by coder: JSONCoder<E.Event>) {
         guard readsAll, event.version == E.version, !(E.self is any SteadyEntity.Type),
-            let field = (try? coder.unreadFields(in: event.event))?.first(where: newerVersionWarning.isFirst)
+            let field = (try? coder.unreadFields(in: event.event))?.first(where: warnings.isFirst)
         else { return }
         warn(
             "an event has an unread field. That is normal after a split; if newer code has added it, raise the version",
