@@ -18,6 +18,9 @@ final class ThreeEngines {
     var brokenLinks: Set<Set<NodeID>> = []
     /// Nodes that get no messages.
     var deaf: Set<NodeID> = []
+    /// Nodes whose disks finish no write.
+    var stalled: Set<NodeID> = []
+    private var unfinishedBatches: [NodeID: Int] = [:]
     /// Plays the part of the journals that keeps states; returns whether it has answered anything.
     var performs: (Engine, EngineOutputs) -> Bool = { _, _ in false }
     private(set) var responses: [UInt64: Response] = [:]
@@ -130,8 +133,10 @@ final class ThreeEngines {
                 for row in state.tombstones { tombstones[engine.node, default: [:]][row.entity] = row }
             }
             batches += 1
-            engine.persisted()
+            unfinishedBatches[engine.node, default: 0] += 1
         }
+        let finished = stalled.contains(engine.node) ? 0 : unfinishedBatches.removeValue(forKey: engine.node) ?? 0
+        for _ in 0..<finished { engine.persisted() }
         for load in outputs.entryLoads {
             let log = logs[load.group]!
             let entries = (load.from.rawValue...load.through.rawValue).map { log[LogIndex($0)]! }
@@ -142,7 +147,7 @@ final class ThreeEngines {
             guard !brokenLinks.contains([engine.node, frame.to]) else { continue }
             try deliver(frame, from: engine.node)
         }
-        return hasAnswered || outputs.batch != nil || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
+        return hasAnswered || finished > 0 || !outputs.frames.isEmpty || !outputs.entryLoads.isEmpty
     }
 
     private func deliver(_ frame: EngineOutputs.PeerFrame, from sender: NodeID) throws {

@@ -49,6 +49,29 @@ import Testing
         #expect(result == (waits ? nil : .failed(refusal)))
     }
 
+    @Test(arguments: [(true, 1_000, 8), (true, 500, 0), (false, 1_000, 0)])
+    func `only a few remote callers wait for a stuck shard`(isRemote: Bool, pause: Int64, refused: Int) async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let refusal = RequestFailure(.notCommitted, .unavailable, "stuck", retryAfterMilliseconds: pause)
+        let counts = try await loop.submit { () -> [Int] in
+            let carrier = Carrier()
+            let calls = Calls(loop: loop, clock: MonotonicClock(), attemptTimeout: .seconds(5))
+            // The second round shows that calls which have ended leave their room to others.
+            return (0..<2).map { _ in
+                calls.carrier = carrier
+                defer { calls.close() }
+                var results: [Response] = []
+                for _ in 0..<Calls.stuckMax + 8 {
+                    let caller = isRemote ? Caller(waits: true) : nil
+                    calls.begin(.cluster(.status), timeout: hangLimit.span, remoteCaller: caller) { results.append($0) }
+                    calls.answered(carrier.sent.removeLast(), .failed(refusal))
+                }
+                return results.count { $0 == .failed(refusal) }
+            }
+        }.get()
+        #expect(counts == [refused, refused])
+    }
+
     @Test func `a caller that sends its next request at once never gets another caller's answer`() async throws {
         let threads = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = threads.next()

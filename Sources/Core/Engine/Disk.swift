@@ -124,6 +124,9 @@ extension Engine {
         disk.lastHandOver = now
         // Send it to every peer, also to those that need no pulse.
         broadcast(.pulse(isImpaired: true))
-        for replica in replicas where replica.raft.role == .leader { handOver(replica) }
+        for replica in replicas where replica.raft.role == .leader {
+            handOver(replica)
+            keepActive(replica)
+        }
     }
 }

@@ -48,6 +48,7 @@ public final class Engine {
         @exclusivity(unchecked)
     #endif
     var clock: ClusterClock
+    let startTime: Instant
     private var lastTick: Instant
     private var hasTicked = false
     private var generator: RandomGenerator
@@ -193,6 +194,7 @@ public final class Engine {
         self.now = now
         self.wall = wall
         clock = ClusterClock(wall)
+        startTime = now
         lastTick = now
         disk = Disk(now: now)
         commitPace = CommitPace(now: now)
@@ -395,7 +397,10 @@ extension Engine {
 
     private func visit(_ replica: Replica) {
         watchMajority(of: replica)
-        if let replica = replica.asShard { expireFence(of: replica) }
+        if let replica = replica.asShard {
+            watchCommits(of: replica)
+            expireFence(of: replica)
+        }
         expireRequests(of: replica)
         let isLeader = replica.raft.role == .leader
         // It has waited for the cluster's migration.
@@ -423,7 +428,10 @@ extension Engine {
     /// This process did not run for a while, or was busy with its recovery: what it knows of leaders, peers and its
     /// disk is out of date.
     private func resume() {
-        for replica in replicas { replica.raft.resumed(now: now) }
+        for replica in replicas {
+            replica.raft.resumed(now: now)
+            replica.blocked = nil
+        }
         for peer in peers.all { peer.resumed(now: now) }
         disk.resumed(now: now)
         coordinator.resumed(now: now)

@@ -72,7 +72,8 @@ public struct EngineSettings: Sendable {
     /// still less than the time after which a client retries.
     public var backlogPatience: Span = .milliseconds(500)
     /// After this long without a leader and without a reachable majority, a shard is considered lost, and its requests
-    /// are refused at once until that changes. Longer than a restart of all nodes.
+    /// are refused at once until that changes. Longer than a restart of all nodes. The requests of a shard that cannot
+    /// commit for another reason are refused after the same time, but clients retry those.
     public var strandedAfter: Span = .seconds(5)
     /// Bytes of answers to one client in one turn. Beyond it, reads are answered with `overloaded`.
     public var clientAnswerBytesMax = 16 << 20

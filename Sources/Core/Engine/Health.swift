@@ -239,11 +239,11 @@ extension Engine {
         replica.raft.configuration.voters.filter { !isReachable($0) }
     }
 
-    private func awaitsLeader(_ replica: Replica) -> Bool {
+    func awaitsLeader(_ replica: Replica) -> Bool {
         replica.raft.leader == nil && replica.raft.configuration.voters.contains(node)
     }
 
-    private func reachesMajority(_ replica: Replica) -> Bool {
+    func reachesMajority(_ replica: Replica) -> Bool {
         2 * lostVoters(of: replica).count < replica.raft.configuration.voters.count
     }
 

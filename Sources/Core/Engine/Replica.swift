@@ -46,6 +46,8 @@ class Replica {
     final var majority = MajorityWatch()
     /// Since when this voter has known no leader.
     final var leaderlessSince: Instant?
+    /// Since when the shard has needed to commit, and has stayed at this commit index.
+    final var blocked: (since: Instant, commit: LogIndex)?
 
     // MARK: The engine's notes
 
@@ -182,7 +184,9 @@ extension Replica {
 
     /// Whether one of its parts has work in progress that needs every tick.
     var hasBusyParts: Bool {
-        if checkpoints.stage != .idle || copies.isSending || receiver.bufferedBytes > 0 { return true }
+        if checkpoints.stage != .idle || copies.isSending || receiver.bufferedBytes > 0 || blocked != nil {
+            return true
+        }
         guard let replica = asShard else { return false }
         return replica.fence != nil || replica.migration.isUnderWay || !replica.rebuilds.isEmpty
             || replica.shard.hasRebuilds || replica.shard.hasScrubs

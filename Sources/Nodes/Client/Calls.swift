@@ -35,6 +35,8 @@ package final class Calls {
         var caller: CancellableCaller?
         var remoteCaller: (any RemoteCaller)?
         var call: CallID?
+        /// Whether it counts in `stuckCount`.
+        var isStuck = false
     }
 
     private let loop: any EventLoop
@@ -58,6 +60,10 @@ package final class Calls {
     private var isPolled: [Bool] = []
     /// The most callers that one tick polls. With more, a cancellation is noticed later.
     static let pollsMax = 1_024
+    /// The calls of remote callers that are being retried although their shard is stuck.
+    private var stuckCount = 0
+    /// Each of them holds a connection, of which a proxy may have only a few hundred for all shards.
+    static let stuckMax = 32
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to
     /// retain and release.
     package var carrier: (any CallCarrier)?
@@ -100,14 +106,27 @@ package final class Calls {
     }
 
     package func answered(_ correlation: UInt64, _ response: Response) {
-        if case .failed(let failure) = response, failure.failure.code == .overloaded,
-            remoteCaller(of: correlation)?.waitsOutOverload() == false
-        {
+        if case .failed(let failure) = response, !mayRetry(correlation, after: failure) {
             table.answeredLast(correlation, failure, now: clock.now)
         } else {
             table.answered(correlation, response, now: clock.now)
         }
         perform()
+    }
+
+    /// False if the failure must be passed to a remote caller.
+    private func mayRetry(_ correlation: UInt64, after failure: RequestFailure) -> Bool {
+        guard let caller = remoteCaller(of: correlation) else { return true }
+        if failure.failure.code == .overloaded { return caller.waitsOutOverload() }
+        // A node asks for a pause of a second only if the shard has been unable to serve for some time.
+        let slot = CallTable.slot(of: correlation)
+        guard failure.outcome == .notCommitted, failure.failure.retryAfterMilliseconds ?? 0 >= 1_000,
+            !completions[slot].isStuck
+        else { return true }
+        guard stuckCount < Self.stuckMax else { return false }
+        stuckCount += 1
+        completions[slot].isStuck = true
+        return true
     }
 
     /// Whether somebody still waits for the response to this attempt.
@@ -152,6 +171,7 @@ package final class Calls {
             }
         case .finish(let call, let response):
             let completion = exchange(&completions[call.slot], with: Completion())
+            if completion.isStuck { stuckCount -= 1 }
             completion.body?(response)
         case .pause(let call, let pause):
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in

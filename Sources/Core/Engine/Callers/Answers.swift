@@ -18,6 +18,7 @@ extension Engine {
     func respondOnceConfirmed(
         _ content: UnconfirmedAnswer.Content, after: LogIndex, for pending: OpenRequest, in replica: Replica
     ) {
+        if case .response = content, after > replica.applied, refuseIfStuck(pending, in: replica) { return }
         var origin = pending.origin
         if case .response(let response) = content, origin.isCounted {
             let bytes = response.payloadBytes

@@ -68,9 +68,15 @@ extension Engine {
         }
         let commands = request.commands(like: screen(envelope, work: pending.work))
         switch try submission(of: commands, sentAs: envelope, pending, replica) {
-        case .propose where disk.isImpaired: reject(pending, disk.failure)
-        case .propose(let records): propose(records, of: request, pending, replica)
-        case .repeated(let replies): respond(with: replies, isReplayed: true, to: request, pending, replica)
+        case .propose(let records):
+            if refuseIfStuck(pending, in: replica) { return }
+            guard !disk.isImpaired else { return reject(pending, disk.failure) }
+            propose(records, of: request, pending, replica)
+        case .repeated(let replies):
+            if replies.contains(where: { $0.reply.index > replica.applied }), refuseIfStuck(pending, in: replica) {
+                return
+            }
+            respond(with: replies, isReplayed: true, to: request, pending, replica)
         case .refuse(let position, let outcome, let after):
             replica.tally.counts.refused += 1
             respondOnceConfirmed(

@@ -52,6 +52,20 @@ extension RequestFailure {
         "no leader of the shard can be reached; nothing happened. Are a majority of its replicas up? "
             + "`holdfast cluster status` shows it.", retryAfterMilliseconds: 100)
 
+    static func notCommitting(_ shard: String) -> RequestFailure {
+        RequestFailure(
+            .notCommitted, .unavailable,
+            "too few replicas of \(shard) are storing new commands; nothing happened. Send it again later. "
+                + "`holdfast cluster status` shows which nodes are down, have a stalled disk, or are catching up.")
+    }
+
+    /// The same failure for a cause that has lasted long.
+    var withLongPause: RequestFailure {
+        var result = self
+        result.failure.retryAfterMilliseconds = 1_000
+        return result
+    }
+
     static func noRunner(of kind: String, advice: String?) -> RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,

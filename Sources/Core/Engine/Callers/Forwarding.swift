@@ -165,8 +165,11 @@ extension Engine {
 
     func forward(_ pending: OpenRequest, to group: GroupID) {
         guard pending.hops < Self.hopsMax, let target = target(for: group) else {
-            guard let kind = pending.request.kind, !isRun(kind) else { return reject(pending, .noOwner) }
-            return reject(pending, .noRunner(of: kind, advice: settings.optionalKinds[kind]))
+            var failure = RequestFailure.noOwner
+            if let kind = pending.request.kind, !isRun(kind) {
+                failure = .noRunner(of: kind, advice: settings.optionalKinds[kind])
+            }
+            return reject(pending, isStuckElsewhere(group) ? failure.withLongPause : failure)
         }
         forward(pending, to: target, of: group)
     }

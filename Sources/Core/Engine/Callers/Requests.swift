@@ -17,6 +17,7 @@ extension Engine {
         if replica.majority.isLost {
             return reject(pending, .noMajority(replica, lost: lostVoters(of: replica)))
         }
+        if refuseIfStuck(pending, in: replica) { return }
         if !replica.callers.enqueue(pending, settings) { reject(pending, .overloaded) }
     }
 
@@ -106,6 +107,7 @@ extension Engine {
             request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
         crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
         span?.end(nil)
+        if submission.waitsForCommit, refuseIfStuck(pending, in: replica) { return }
         switch submission {
         case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
             reject(pending, disk.failure)
@@ -221,6 +223,13 @@ extension Request {
 }
 
 extension Submission {
+    fileprivate var waitsForCommit: Bool {
+        switch self {
+        case .propose, .attach: true
+        case .answer, .done, .needs, .mustBeTried, .reject: false
+        }
+    }
+
     /// Whether the entity's code decided it.
     fileprivate var isDecision: Bool {
         switch self {
