@@ -221,6 +221,29 @@ import Testing
         #expect(log.entries.map(\.level) == [.warning])
     }
 
+    @Test func `a plain reader may name a removed event that resembles a current one`() throws {
+        struct Dropped: Entity {
+            static let kind = "points"
+            static let version: UInt32 = 2
+            static let upcasts: Upcasts = [.drop("reopened", in: 2), .drop("opener", in: 2)]
+            static let commands: Commands<Self> = [:]
+
+            enum Event: Codable, Sendable { case opened, paid }
+            func apply(_: Event) {}
+        }
+        let log = InMemoryLogHandler()
+        let logger = Logger(label: "") { _ in log }
+        for types in [["opener"], ["opener", "paid"], ["reopened"]] {
+            let wanted = WantedEvents<Dropped>(types, logger: logger)
+            for _ in 0..<2 { try wanted.checkNames() }
+        }
+        // An event that was never stored can be removed without a new version.
+        try WantedEvents<Old>(["opener", "paid"], logger: logger).checkNames()
+        #expect(log.entries.map(\.level) == [.warning, .warning, .warning])
+        #expect(throws: Failure.self) { try WantedEvents<Old>(["opener"]).checkNames() }
+        #expect(throws: Failure.self) { try WantedEvents<Dropped>(["opener", "paid"], readsAll: true).checkNames() }
+    }
+
     @Test func `a change's position passes the events after it that the reader has skipped`() async throws {
         try await run { _, new in
             try await new["a"].send(New.Record(events: [.opened, .paid]))

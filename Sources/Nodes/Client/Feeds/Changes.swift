@@ -79,8 +79,9 @@ package final class BatchPositions: Sendable {
 ///
 /// The cluster stores nothing for the reader, which can therefore be slow or pause for a day. Waits for as long as
 /// the cluster is unreachable. Throws `FeedError` if the events at a position are trimmed or it belongs to another
-/// history, and `Failure` for an event that this program cannot read, or for a name in `types` that is
-/// misspelt or has been split. Either has the code `.closed` once the node or client has been shut down.
+/// history, and `Failure` for an event that this program cannot read. It can also throw `Failure` if `types` names no
+/// current event, because of a misspelling or a split. Either has the code `.closed` once the node or client has been
+/// shut down.
 public struct Changes<E: Entity>: AsyncSequence, Sendable {
     /// The type of the changes.
     public typealias Element = Change<E>

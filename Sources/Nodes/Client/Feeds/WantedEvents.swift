@@ -70,7 +70,8 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// The other names may be those of the parts. Release 0.7 accepted such a filter, so only a service rejects it.
     private var isSplitRejected: Bool { readsAll || names?.isDisjoint(with: Self.currentNames) == true }
 
-    /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split.
+    /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split. If a
+    ///   program of release 0.7 may have been right to pass that name, the reader only gets a warning.
     func checkNames() throws(Failure) {
         guard let names else { return }
         if let split, isSplitRejected {
@@ -80,7 +81,16 @@ package struct WantedEvents<E: Entity>: Sendable {
                     + "names of its parts")
         }
         let current = Self.currentNames
-        try EventSelection.check(types: given + current.filter(names.contains), against: current + renamed)
+        do throws(Failure) {
+            try EventSelection.check(types: given + current.filter(names.contains), against: current + renamed)
+        } catch {
+            // The name may be that of an event which has been removed, with or without a new version.
+            if readsAll || (E.version <= 1 && names.isDisjoint(with: current + [FeedEvent.erased])) { throw error }
+            guard warnings.isFirst(error.message) else { return }
+            warn(
+                "a name in `types` selects no event, and may be misspelt",
+                ["kind": "\(E.kind)", "reason": "\(error.message)"])
+        }
     }
 
     /// A newer version may have added events, or fields that change what a known event means. A reader that goes on
