@@ -469,6 +469,28 @@ import Testing
         #expect(log.entries.compactMap { $0.metadata["field"] } == ["fee"])
     }
 
+    @Test func `a node warns once about each field that an effect's handler ignores, and runs it`() async throws {
+        struct Mail: Effect {
+            static let name = "mail"
+            var to: String
+        }
+        let sent = Mutex<[String]>([])
+        var effects = EffectHandlers()
+        effects.handle(Mail.self) { mail, _ in sent.withLock { $0.append(mail.to) } }
+        let handler = try #require(effects.handlers[Mail.name])
+        let log = InMemoryLogHandler()
+        let directory = NodeDirectory()
+        var configuration = directory.configuration()
+        configuration.logger = Logger(label: "") { _ in log }
+        try await withNode(configuration) { node in
+            for json in [#"{"to":"a","reply":null}"#, #"{"to":"b","cc":"x"}"#, #"{"to":"c","bcc":"y","cc":"x"}"#] {
+                try await handler(Array(json.utf8), EffectCall(key: "k", entity: "a"), node)
+            }
+        }
+        #expect(sent.withLock { $0 } == ["a", "b", "c"])
+        #expect(log.entries.compactMap { $0.metadata["field"] } == ["cc", "bcc"])
+    }
+
     @Test func `an effect that its handler cannot decode is not given up`() async throws {
         struct Mail: Effect {
             static let name = "mail"

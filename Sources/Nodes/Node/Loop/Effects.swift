@@ -2,6 +2,7 @@ internal import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
+internal import Logging
 internal import NIOCore
 internal import Synchronization
 
@@ -54,13 +55,36 @@ public struct EffectHandlers: Sendable {
         _: E.Type, _ body: @escaping @Sendable (_ effect: E, _ run: EffectCall, _ node: Node) async throws -> Void
     ) {
         readers[E.name] = { _ = try JSON.decode(E.self, from: $0) }
+        let unread = UnreadEffectFields<E>()
         handlers[E.name] = { payload, run, node in
             let effect: E
             do throws(JSONError) { effect = try JSON.decode(E.self, from: payload) } catch {
                 // The effect is retried and not given up, as no handler has seen it, and another version may read it.
                 throw Failure(.malformed, "\(E.name) cannot be read: \(error)")
             }
+            unread.report(in: payload, to: node.logger)
             try await body(effect, run, node)
+        }
+    }
+}
+
+/// Logs once each field of an effect that its handler's type lacks. The handler still runs, because the field may have
+/// been removed on purpose.
+private final class UnreadEffectFields<E: Effect>: Sendable {
+    private let coder = JSONCoder<E>()
+    private let reported = Mutex<Set<String>>([])
+
+    func report(in payload: [UInt8], to logger: Logger) {
+        for field in (try? coder.unreadFields(in: payload)) ?? [] {
+            guard reported.withLock({ $0.count < UnreadField.reportedMax && $0.insert(field).inserted }) else {
+                continue
+            }
+            logger.warning(
+                "a handler runs without a field of its effect, which this program does not know",
+                metadata: [
+                    "effect": "\(E.name)", "field": "\(field)",
+                    "advice": "If the handler needs the field, update every node before an entity sets it",
+                ])
         }
     }
 }
