@@ -33,7 +33,11 @@ struct CheckCommand: AsyncParsableCommand {
         if let from = source.from { return try check(try BackupSource(from).reader) }
         let path = FileManager.default.temporaryDirectory.appendingPathComponent("holdfast-check-\(UUID().uuidString)")
             .path
-        defer { try? FileManager.default.removeItem(atPath: path) }
+        Drafts.add(path)
+        defer {
+            try? FileManager.default.removeItem(atPath: path)
+            Drafts.remove(path)
+        }
         _ = try await ClusterBackup.make(path, from: source.cluster, isQuiet: output.json)
         try check(try BackupSource(path).reader)
     }
