@@ -37,7 +37,7 @@ struct JournalStatusCommand: ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract:
-            "Show which node a journal belongs to, whether its data is complete, and which log entries it contains.",
+            "Show which node a journal belongs to, what it is known to lack, and which log entries it contains.",
         discussion: """
             COMMITTED is the index of the last log entry that the journal records as committed; the SQL views show \
             events up to that entry. CHECKPOINT is the index at which the entities' states were last saved.
@@ -430,7 +430,9 @@ extension JournalStatus {
     fileprivate var text: String {
         if complete {
             let trimmed = shardsTrimmed > 0 ? "; older events of \(counted(shardsTrimmed, "shard")) are trimmed" : ""
-            return "complete" + (newestEntryAt.map { " up to the newest entry, of \($0)" } ?? "") + trimmed
+            // A follower may lack commands of one shard that are older than the newest entry of another.
+            let newest = newestEntryAt.map { "; the newest entry is from \($0)" } ?? ""
+            return "complete as far as this file can tell" + newest + trimmed
         }
         var reasons: [String] = []
         if unconfirmedEvents > 0 {
