@@ -150,6 +150,31 @@ import Testing
         }
     }
 
+    @Test func `feed pages have request slots of their own`() async throws {
+        let (gate, opening) = AsyncStream.makeStream(of: Void.self)
+        let isReading = Atomic(false)
+        let backend = ScriptedBackend { request in
+            // Only the page's first question waits.
+            if case .cluster = request, !isReading.exchange(true, ordering: .relaxed) {
+                for await _ in gate {}
+            }
+            return .failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
+        }
+        try await GatewayStage.run(backend, change: { ($0.requestsMax, $0.streamsMax) = (1, 0) }) { address in
+            defer { opening.finish() }
+            async let pending = HTTPAnswer.to("GET", "/v1/events/counter", at: address)
+            try await wait("the page's read") { isReading.load(ordering: .relaxed) }
+            let read = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)
+            #expect(read.body.contains("it arrived"), "\(read)")
+            let page = try await HTTPAnswer.to("GET", "/v1/events/counter", at: address)
+            #expect(page.errorCode == "overloaded" && page.fields["retry-after"] == "1", "\(page)")
+            opening.finish()
+            #expect(try await pending.body.contains("it arrived"))
+            // The slot is free again.
+            #expect(try await HTTPAnswer.to("GET", "/v1/events/counter", at: address).body.contains("it arrived"))
+        }
+    }
+
     @Test func `a long scan pauses while two others run, and then finishes`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -40,6 +40,7 @@ final class Responder: Sendable {
     private let browsers: BrowserPolicy
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)
+    let feeds: Feeds
 
     /// - Parameter isLoopbackOnly: whether only the loopback address protects it, without tokens or client certificates.
     init(
@@ -58,6 +59,7 @@ final class Responder: Sendable {
         admission = Admission(timeout: configuration.requestTimeout, backend)
         bulkAdmission = Admission(timeout: configuration.requestTimeout, backend)
         scans = Scans(timeout: configuration.requestTimeout, requestsMax: configuration.requestsMax, backend)
+        feeds = Feeds(configuration, backend)
         waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
         arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)

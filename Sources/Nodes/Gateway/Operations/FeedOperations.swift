@@ -68,8 +68,13 @@ private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Ans
         let runtime = await request.backend.runningKinds().first { $0.name == request.target.kind }
         try EventSelection.check(types: query.types, against: runtime?.eventNames ?? [])
     }
+    return try await request.responder.feeds.answer(request.open, about: request.target.kind) {
+        try await firstPage(query, request, $0)
+    }
+}
+
+private func firstPage(_ query: FeedQuery, _ request: APIRequest, _ questions: KindQuestions) async throws -> Answer {
     let after = request.lastEventID ?? query.after
-    let questions = try await request.questions(about: request.target.kind)
     let start: FeedStart = try after.map { $0 == "now" ? .now : .after(try FeedPosition($0)) } ?? .oldest
     let batch = try await questions.feed(start, types: query.types, limit: query.limit, isFresh: true)
         .limited(to: request.limits)
@@ -77,8 +82,8 @@ private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Ans
     return try EventStream.answer(
         request,
         with: KindEvents(
-            questions: questions, types: query.types, limits: request.limits, first: batch, position: batch.position,
-            hasMore: batch.hasMore))
+            feeds: request.responder.feeds, questions: questions, types: query.types, limits: request.limits,
+            first: batch, position: batch.position, hasMore: batch.hasMore))
 }
 
 private struct FeedQuery {
@@ -157,6 +162,7 @@ extension FeedBatch {
 
 /// A stream of a kind's events. The last event of each batch has the position after the batch as its id.
 private struct KindEvents: StreamedEvents {
+    let feeds: Feeds
     let questions: KindQuestions
     let types: [String]
     let limits: AccessLimits
@@ -180,6 +186,16 @@ private struct KindEvents: StreamedEvents {
     private var positionOnly: [UInt8] { Array("id: \(position)\n\n".utf8) }
 
     mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
+        let (advanced, result) = await feeds.run { [self] in
+            var events = self
+            let result = await events.read()
+            return (events, result)
+        }
+        self = advanced
+        return result
+    }
+
+    private mutating func read() async -> (text: [UInt8], hasMore: Bool)? {
         // The position lets a client resume if it disconnects before the first event.
         if let first = first.take() { return (first.events.isEmpty ? positionOnly : text(of: first), true) }
         if !hasMore, (try? await Task.sleep(for: Self.gatheringTime)) == nil { return nil }
