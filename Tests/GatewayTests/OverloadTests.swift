@@ -175,6 +175,26 @@ import Testing
         }
     }
 
+    @Test func `only a few reads of one kind's feed run at a time, and all finish`() async throws {
+        let feeds = Feeds(GatewayConfiguration(address: "127.0.0.1:0"), ScriptedBackend { _ in .document([]) })
+        let begun = Atomic(0)
+        let isOpen = Atomic(false)
+        @Sendable func read() async throws -> Bool {
+            let wasOpen = isOpen.load(ordering: .acquiring)
+            let position = begun.wrappingAdd(1, ordering: .releasing).newValue
+            try await wait("the end of the first reads") { isOpen.load(ordering: .relaxed) }
+            return wasOpen == (position > Feeds.runningMax)
+        }
+        try await withThrowingTaskGroup(of: Bool.self) { reads in
+            for _ in 0..<3 * Feeds.runningMax { reads.addTask { try await feeds.run(about: "counter", read) } }
+            try await wait("the first reads") { begun.load(ordering: .acquiring) >= Feeds.runningMax }
+            #expect(try await feeds.run(about: "cart") { "served" } == "served")
+            isOpen.store(true, ordering: .releasing)
+            for try await wasInTurn in reads { #expect(wasInTurn) }
+        }
+        #expect(begun.load(ordering: .relaxed) == 3 * Feeds.runningMax)
+    }
+
     @Test func `a long scan pauses while two others run, and then finishes`() async throws {
         let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
         defer { try? FileManager.default.removeItem(atPath: folder) }

@@ -186,19 +186,19 @@ private struct KindEvents: StreamedEvents {
     private var positionOnly: [UInt8] { Array("id: \(position)\n\n".utf8) }
 
     mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
-        let (advanced, result) = await feeds.run { [self] in
+        if first == nil, !hasMore, (try? await Task.sleep(for: Self.gatheringTime)) == nil { return nil }
+        let read = try? await feeds.run(about: questions.kind) { [self] in
             var events = self
             let result = await events.read()
-            return (events, result)
+            return (events: events, result: result)
         }
-        self = advanced
-        return result
+        if let read { self = read.events }
+        return read?.result
     }
 
     private mutating func read() async -> (text: [UInt8], hasMore: Bool)? {
         // The position lets a client resume if it disconnects before the first event.
         if let first = first.take() { return (first.events.isEmpty ? positionOnly : text(of: first), true) }
-        if !hasMore, (try? await Task.sleep(for: Self.gatheringTime)) == nil { return nil }
         do throws(FeedError) {
             let batch = try await questions.feed(
                 .after(position), types: types, limit: Parameter.pageSizeMax, isFresh: false

@@ -1,13 +1,17 @@
+internal import DequeModule
 internal import Dispatch
 internal import HoldfastClient
 internal import HoldfastEntities
 internal import HoldfastProtocol
 internal import NIOCore
+internal import Synchronization
 
 /// Runs the reads of kinds' feeds, for pages and for streams, with a thread and request slots of their own.
 ///
 /// Each read asks every shard, and encodes up to a thousand events. An event loop reads its sockets only when no task
-/// is ready, so a few hundred readers on a gateway's loop would keep it from reading any command for seconds.
+/// is ready, so a few hundred readers on a gateway's loop would keep it from reading any command for seconds. The
+/// reads of a kind take turns in the order of their arrival, so that each finishes, and commands do not queue behind
+/// thousands of their questions.
 final class Feeds: Sendable {
     private final class Executor: TaskExecutor {
         /// One thread is enough, as the journal also reads all feeds on one.
@@ -19,10 +23,20 @@ final class Feeds: Sendable {
         }
     }
 
+    private struct Line {
+        var running = 0
+        var waiting: Deque<CheckedContinuation<Void, Never>> = []
+    }
+
+    /// Enough to keep the journal's thread busy while some reads wait for other nodes.
+    static let runningMax = 16
+
     /// The requests that are reading their page, or the first page of their stream.
     let slots: Quota
     private let executor = Executor()
     private let backend: any GatewayBackend
+    /// By kind, so that a shard that does not respond delays only its own kind's feed.
+    private let lines = Mutex<[String: Line]>([:])
 
     init(_ configuration: GatewayConfiguration, _ backend: any GatewayBackend) {
         // All streams may connect at once, as after a restart, and a browser does not retry one that was rejected.
@@ -32,7 +46,7 @@ final class Feeds: Sendable {
 
     /// Exchanges the request's slot for one of `slots`, and runs `body`. Call it on the request's event loop.
     /// - Parameter body: its questions fail once the client has disconnected.
-    /// - Throws: `overloaded` if no slot is free, and what `body` throws.
+    /// - Throws: `overloaded` if no slot is free or its turn comes too late, and what `body` throws.
     func answer(
         _ request: OpenRequest, about kind: String, _ body: @escaping @Sendable (KindQuestions) async throws -> Answer
     ) async throws -> Answer {
@@ -42,18 +56,39 @@ final class Feeds: Sendable {
         }
         defer { slots.release() }
         request.connection?.value.releaseSlot()
-        return try await Task(executorPreference: executor) {
+        return try await run(about: kind) { [backend] in
+            guard ContinuousClock.now - request.begun < request.timeout else {
+                backend.countRefusal()
+                throw Admission.refusal
+            }
             let questions = try await KindQuestions(kind) { question in
                 if request.isGone { return .failed(Self.abandoned) }
                 return await request.loop.perform(question)
             }
             return try await body(questions)
-        }.value
+        }
     }
 
-    /// Runs a later read of a stream.
-    func run<Value: Sendable>(_ body: @escaping @Sendable () async -> Value) async -> Value {
-        await Task(executorPreference: executor) { await body() }.value
+    /// Runs a read once it is its turn.
+    func run<Value: Sendable>(about kind: String, _ body: @escaping @Sendable () async throws -> Value)
+        async throws -> Value
+    {
+        await withCheckedContinuation { turn in update(kind) { $0.waiting.append(turn) } }
+        defer { update(kind) { $0.running -= 1 } }
+        return try await Task(executorPreference: executor) { try await body() }.value
+    }
+
+    /// Changes a kind's line, and starts its next read if there is room.
+    private func update(_ kind: String, _ change: (inout Line) -> Void) {
+        let next = lines.withLock { lines in
+            var line = lines.removeValue(forKey: kind) ?? Line()
+            change(&line)
+            let next = line.running < Self.runningMax ? line.waiting.popFirst() : nil
+            if next != nil { line.running += 1 }
+            if line.running > 0 { lines[kind] = line }
+            return next
+        }
+        next?.resume()
     }
 
     private static let abandoned = RequestFailure(.notCommitted, .unavailable, "the client has disconnected")
