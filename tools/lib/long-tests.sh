@@ -65,7 +65,9 @@ lives() {
 
 # count KEY REPORT…: the sum of a figure in reports of crash tests.
 count() {
-    cat "${@:2}" </dev/null 2>/dev/null | grep -oE "\"$1\":[0-9]+" | cut -d: -f2 | awk '{ sum += $1 } END { print sum + 0 }' || true
+    # The percentages of the service that was left also have the faults' names as keys.
+    cat "${@:2}" </dev/null 2>/dev/null | sed 's/"percentByFault":{[^}]*}//' |
+        grep -oE "\"$1\":[0-9]+" | cut -d: -f2 | awk '{ sum += $1 } END { print sum + 0 }' || true
 }
 
 # missing KEY=WANTED…: how many faults this step's rounds still lack.
