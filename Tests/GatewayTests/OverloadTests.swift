@@ -176,23 +176,22 @@ import Testing
     }
 
     @Test func `only a few reads of one kind's feed run at a time, and all finish`() async throws {
+        final class Reads: Sendable { let state = Mutex((begun: 0, mayEnd: false)) }
         let feeds = Feeds(GatewayConfiguration(address: "127.0.0.1:0"), ScriptedBackend { _ in .document([]) })
-        let begun = Atomic(0)
-        let isOpen = Atomic(false)
-        @Sendable func read() async throws -> Bool {
-            let wasOpen = isOpen.load(ordering: .acquiring)
-            let position = begun.wrappingAdd(1, ordering: .releasing).newValue
-            try await wait("the end of the first reads") { isOpen.load(ordering: .relaxed) }
-            return wasOpen == (position > Feeds.runningMax)
+        let reads = Reads()
+        let tasks = (0..<3 * Feeds.runningMax).map { _ in
+            Task {
+                try await feeds.run(about: "counter") {
+                    reads.state.withLock { $0.begun += 1 }
+                    try await wait("the end of the first reads") { reads.state.withLock { $0.mayEnd } }
+                }
+            }
         }
-        try await withThrowingTaskGroup(of: Bool.self) { reads in
-            for _ in 0..<3 * Feeds.runningMax { reads.addTask { try await feeds.run(about: "counter", read) } }
-            try await wait("the first reads") { begun.load(ordering: .acquiring) >= Feeds.runningMax }
-            #expect(try await feeds.run(about: "cart") { "served" } == "served")
-            isOpen.store(true, ordering: .releasing)
-            for try await wasInTurn in reads { #expect(wasInTurn) }
-        }
-        #expect(begun.load(ordering: .relaxed) == 3 * Feeds.runningMax)
+        try await wait("the first reads") { reads.state.withLock { $0.begun } >= Feeds.runningMax }
+        #expect(try await feeds.run(about: "cart") { reads.state.withLock { $0.begun } } == Feeds.runningMax)
+        reads.state.withLock { $0.mayEnd = true }
+        for task in tasks { try await task.value }
+        #expect(reads.state.withLock { $0.begun } == tasks.count)
     }
 
     @Test func `a long scan pauses while two others run, and then finishes`() async throws {
