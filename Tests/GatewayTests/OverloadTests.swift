@@ -2,10 +2,12 @@ import Foundation
 import HoldfastClient
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 import NIOCore
+import NIOPosix
 import Synchronization
 import TestSupport
 import Testing
@@ -150,29 +152,52 @@ import Testing
         }
     }
 
-    @Test func `feed pages have request slots of their own`() async throws {
+    @Test(arguments: ["/v1/events/counter", "/v1/entities/counter/b/events"])
+    func `pages of events have request slots of their own`(path: String) async throws {
         let (gate, opening) = AsyncStream.makeStream(of: Void.self)
         let isReading = Atomic(false)
         let backend = ScriptedBackend { request in
             // Only the page's first question waits.
-            if case .cluster = request, !isReading.exchange(true, ordering: .relaxed) {
+            if !isReading.exchange(true, ordering: .relaxed) {
                 for await _ in gate {}
             }
             return .failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
         }
         try await GatewayStage.run(backend, change: { ($0.requestsMax, $0.streamsMax) = (1, 0) }) { address in
             defer { opening.finish() }
-            async let pending = HTTPAnswer.to("GET", "/v1/events/counter", at: address)
+            async let pending = HTTPAnswer.to("GET", path, at: address)
             try await wait("the page's read") { isReading.load(ordering: .relaxed) }
             let read = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)
             #expect(read.body.contains("it arrived"), "\(read)")
-            let page = try await HTTPAnswer.to("GET", "/v1/events/counter", at: address)
+            let page = try await HTTPAnswer.to("GET", path, at: address)
             #expect(page.errorCode == "overloaded" && page.fields["retry-after"] == "1", "\(page)")
             opening.finish()
             #expect(try await pending.body.contains("it arrived"))
             // The slot is free again.
-            #expect(try await HTTPAnswer.to("GET", "/v1/events/counter", at: address).body.contains("it arrived"))
+            #expect(try await HTTPAnswer.to("GET", path, at: address).body.contains("it arrived"))
         }
+    }
+
+    @Test(arguments: [false, true])
+    func `an entity's events are not read on a gateway's event loop`(isStream: Bool) async throws {
+        final class Threads: Sendable { let wereLoops = Mutex<[Bool]>([]) }
+        let threads = Threads()
+        let page = try JSON.encode(EventPage(events: [], through: .zero, isLast: true))
+        let backend = ScriptedBackend { request in
+            guard case .history = request else { return .failed(RequestFailure(.invalid, .notFound, "no state")) }
+            let count = threads.wereLoops.withLock {
+                $0.append(MultiThreadedEventLoopGroup.currentEventLoop != nil)
+                return $0.count
+            }
+            // The second page ends the stream.
+            guard count == 1 else { return .failed(RequestFailure(.invalid, .erased, "it is gone")) }
+            return .document(page)
+        }
+        try await GatewayStage.run(backend) { address in
+            let fields = isStream ? ["Accept: text/event-stream"] : []
+            _ = try await HTTPAnswer.to("GET", "/v1/entities/counter/a/events", fields, at: address)
+        }
+        #expect(threads.wereLoops.withLock { $0 } == (isStream ? [false, false] : [false]))
     }
 
     @Test func `only a few reads of one kind's feed run at a time, and all finish`() async throws {
@@ -181,14 +206,15 @@ import Testing
         let reads = Reads()
         let tasks = (0..<3 * Feeds.runningMax).map { _ in
             Task {
-                try await feeds.run(about: "counter") {
+                try await feeds.run(about: WatchedEntity(kind: "counter", entity: [])) {
                     reads.state.withLock { $0.begun += 1 }
                     try await wait("the end of the first reads") { reads.state.withLock { $0.mayEnd } }
                 }
             }
         }
         try await wait("the first reads") { reads.state.withLock { $0.begun } >= Feeds.runningMax }
-        #expect(try await feeds.run(about: "cart") { reads.state.withLock { $0.begun } } == Feeds.runningMax)
+        let other = WatchedEntity(kind: "cart", entity: [])
+        #expect(try await feeds.run(about: other) { reads.state.withLock { $0.begun } } == Feeds.runningMax)
         reads.state.withLock { $0.mayEnd = true }
         for task in tasks { try await task.value }
         #expect(reads.state.withLock { $0.begun } == tasks.count)

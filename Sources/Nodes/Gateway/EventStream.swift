@@ -62,14 +62,26 @@ final class EventStream: Sendable {
         var wakes = wakes.makeAsyncIterator()
         try await send(Array("retry: \(Self.retryMilliseconds)\n\n".utf8))
         var written = ContinuousClock.now
-        while let (text, hasMore) = await events.next(), request.isStillAuthorized {
+        while let (text, hasMore) = try await readNext(&events), request.isStillAuthorized {
             // A heartbeat also while there are commits, as a filter may hide all of them.
             if !text.isEmpty || ContinuousClock.now - written >= interval {
                 try await send(text.isEmpty ? events.heartbeat : text)
                 written = .now
             }
-            if !hasMore, await wakes.next() == nil { return }
+            if hasMore { continue }
+            if await wakes.next() == nil { return }
+            if let time = events.gatheringTime, (try? await Task.sleep(for: time)) == nil { return }
         }
+    }
+
+    private func readNext(_ events: inout any StreamedEvents) async throws -> (text: [UInt8], hasMore: Bool)? {
+        let (advanced, result) = try await request.responder.feeds.run(about: events.watched) { [events] in
+            var events = events
+            let result = await events.next()
+            return (events, result)
+        }
+        events = advanced
+        return result
     }
 }
 
@@ -97,6 +109,8 @@ protocol StreamedEvents: Sendable {
     var watched: WatchedEntity { get }
     /// What to send after a time without events.
     var heartbeat: [UInt8] { get }
+    /// How long to wait for further events after a commit.
+    var gatheringTime: Duration? { get }
     /// The next events as text: empty if there are none or they cannot be read now, nil if they never can.
     mutating func next() async -> (text: [UInt8], hasMore: Bool)?
 }

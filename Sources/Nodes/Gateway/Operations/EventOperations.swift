@@ -13,8 +13,11 @@ extension HTTPOperation {
             "List an entity's events, oldest first, or stream them with `Accept: text/event-stream`",
             role: .read, scope: .entities, label: "events", parameters: [.consistency, .after, .limit],
             responses: .read(.record(["events": .list(of: eventSchema), "more": .flag]))
-                .adding(409, "The entity has no such revision, for example after a restore"),
-            handler: listEvents)
+                .adding(409, "The entity has no such revision, for example after a restore")
+        ) { request in
+            let feed = WatchedEntity(kind: request.target.kind, entity: request.target.id)
+            return try await request.responder.feeds.answer(request.open, about: feed) { try await listEvents(request) }
+        }
     ]
 }
 
@@ -75,6 +78,7 @@ private struct EntityEvents: StreamedEvents {
 
     var watched: WatchedEntity { WatchedEntity(kind: request.target.kind, entity: request.target.id) }
     var heartbeat: [UInt8] { Array(":\n\n".utf8) }
+    var gatheringTime: Duration? { nil }
 
     mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
         // More events may have been committed since the first page.

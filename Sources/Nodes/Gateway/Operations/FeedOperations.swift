@@ -68,12 +68,14 @@ private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Ans
         let runtime = await request.backend.runningKinds().first { $0.name == request.target.kind }
         try EventSelection.check(types: query.types, against: runtime?.eventNames ?? [])
     }
-    return try await request.responder.feeds.answer(request.open, about: request.target.kind) {
-        try await firstPage(query, request, $0)
-    }
+    let feed = WatchedEntity(kind: request.target.kind, entity: [])
+    return try await request.responder.feeds.answer(request.open, about: feed) { try await firstPage(query, request) }
 }
 
-private func firstPage(_ query: FeedQuery, _ request: APIRequest, _ questions: KindQuestions) async throws -> Answer {
+private func firstPage(_ query: FeedQuery, _ request: APIRequest) async throws -> Answer {
+    let questions = try await KindQuestions(request.target.kind) { [open = request.open] question in
+        open.isGone ? .failed(Feeds.abandoned) : await open.loop.perform(question)
+    }
     let after = request.lastEventID ?? query.after
     let start: FeedStart = try after.map { $0 == "now" ? .now : .after(try FeedPosition($0)) } ?? .oldest
     let batch = try await questions.feed(start, types: query.types, limit: query.limit, isFresh: true)
@@ -82,8 +84,7 @@ private func firstPage(_ query: FeedQuery, _ request: APIRequest, _ questions: K
     return try EventStream.answer(
         request,
         with: KindEvents(
-            feeds: request.responder.feeds, questions: questions, types: query.types, limits: request.limits,
-            first: batch, position: batch.position, hasMore: batch.hasMore))
+            questions: questions, types: query.types, limits: request.limits, first: batch, position: batch.position))
 }
 
 private struct FeedQuery {
@@ -162,20 +163,17 @@ extension FeedBatch {
 
 /// A stream of a kind's events. The last event of each batch has the position after the batch as its id.
 private struct KindEvents: StreamedEvents {
-    let feeds: Feeds
     let questions: KindQuestions
     let types: [String]
     let limits: AccessLimits
     /// The first batch, read before the stream began.
     var first: FeedBatch?
     var position: FeedPosition
-    /// Whether more events followed the last batch.
-    var hasMore: Bool
     /// The last position that the client received.
     var last: FeedPosition?
 
-    /// Collects events for this long, as otherwise every commit would query all shards of the kind, for each client.
-    private static let gatheringTime = Duration.milliseconds(8)
+    /// Otherwise every commit would query all shards of the kind, for each client.
+    var gatheringTime: Duration? { .milliseconds(8) }
 
     var watched: WatchedEntity { WatchedEntity(kind: questions.kind, entity: []) }
 
@@ -186,17 +184,6 @@ private struct KindEvents: StreamedEvents {
     private var positionOnly: [UInt8] { Array("id: \(position)\n\n".utf8) }
 
     mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
-        if first == nil, !hasMore, (try? await Task.sleep(for: Self.gatheringTime)) == nil { return nil }
-        let read = try? await feeds.run(about: questions.kind) { [self] in
-            var events = self
-            let result = await events.read()
-            return (events: events, result: result)
-        }
-        if let read { self = read.events }
-        return read?.result
-    }
-
-    private mutating func read() async -> (text: [UInt8], hasMore: Bool)? {
         // The position lets a client resume if it disconnects before the first event.
         if let first = first.take() { return (first.events.isEmpty ? positionOnly : text(of: first), true) }
         do throws(FeedError) {
@@ -204,7 +191,6 @@ private struct KindEvents: StreamedEvents {
                 .after(position), types: types, limit: Parameter.pageSizeMax, isFresh: false
             ).limited(to: limits)
             position = batch.position
-            hasMore = batch.hasMore
             return (text(of: batch), batch.hasMore)
         } catch {
             return error.failure.isTemporary ? ([], false) : nil

@@ -6,12 +6,12 @@ internal import HoldfastProtocol
 internal import NIOCore
 internal import Synchronization
 
-/// Runs the reads of kinds' feeds, for pages and for streams, with a thread and request slots of their own.
+/// Runs every page and stream of events, of a kind or of one entity, with a thread and request slots of their own.
 ///
-/// Each read asks every shard, and encodes up to a thousand events. An event loop reads its sockets only when no task
-/// is ready, so a few hundred readers on a gateway's loop would keep it from reading any command for seconds. The
-/// reads of a kind take turns in the order of their arrival, so that each finishes, and commands do not queue behind
-/// thousands of their questions.
+/// Each read encodes up to a thousand events. An event loop reads its sockets only when no task is ready, so a few
+/// streams that catch up on a gateway's loop would keep it from reading any command until they are done. The reads of
+/// one feed take turns in the order of their arrival, so that each finishes, and commands do not queue behind thousands
+/// of their questions.
 final class Feeds: Sendable {
     private final class Executor: TaskExecutor {
         /// One thread is enough, as the journal also reads all feeds on one.
@@ -35,8 +35,8 @@ final class Feeds: Sendable {
     let slots: Quota
     private let executor = Executor()
     private let backend: any GatewayBackend
-    /// By kind, so that a shard that does not respond delays only its own kind's feed.
-    private let lines = Mutex<[String: Line]>([:])
+    /// By kind and entity, so that a shard that does not respond delays only the feeds that need it.
+    private let lines = Mutex<[WatchedEntity: Line]>([:])
 
     init(_ configuration: GatewayConfiguration, _ backend: any GatewayBackend) {
         // All streams may connect at once, as after a restart, and a browser does not retry one that was rejected.
@@ -44,52 +44,51 @@ final class Feeds: Sendable {
         self.backend = backend
     }
 
-    /// Exchanges the request's slot for one of `slots`, and runs `body`. Call it on the request's event loop.
-    /// - Parameter body: its questions fail once the client has disconnected.
+    /// Exchanges the request's slot for one of `slots`, and runs `body` unless the client has disconnected by then.
+    /// Call it on the request's event loop.
     /// - Throws: `overloaded` if no slot is free or its turn comes too late, and what `body` throws.
     func answer(
-        _ request: OpenRequest, about kind: String, _ body: @escaping @Sendable (KindQuestions) async throws -> Answer
-    ) async throws -> Answer {
+        _ request: OpenRequest, about feed: WatchedEntity, _ body: @escaping @Sendable () async throws -> Answer
+    )
+        async throws -> Answer
+    {
         guard slots.acquire() else {
             backend.countRefusal()
             throw GatewayError.tooManyRequests(slots.limit)
         }
         defer { slots.release() }
         request.connection?.value.releaseSlot()
-        return try await run(about: kind) { [backend] in
+        return try await run(about: feed) { [backend] in
+            if request.isGone { throw Self.abandoned.failure }
             guard ContinuousClock.now - request.begun < request.timeout else {
                 backend.countRefusal()
                 throw Admission.refusal
             }
-            let questions = try await KindQuestions(kind) { question in
-                if request.isGone { return .failed(Self.abandoned) }
-                return await request.loop.perform(question)
-            }
-            return try await body(questions)
+            return try await body()
         }
     }
 
     /// Runs a read once it is its turn.
-    func run<Value: Sendable>(about kind: String, _ body: @escaping @Sendable () async throws -> Value)
+    func run<Value: Sendable>(about feed: WatchedEntity, _ body: @escaping @Sendable () async throws -> Value)
         async throws -> Value
     {
-        await withCheckedContinuation { turn in update(kind) { $0.waiting.append(turn) } }
-        defer { update(kind) { $0.running -= 1 } }
+        await withCheckedContinuation { turn in update(feed) { $0.waiting.append(turn) } }
+        defer { update(feed) { $0.running -= 1 } }
         return try await Task(executorPreference: executor) { try await body() }.value
     }
 
-    /// Changes a kind's line, and starts its next read if there is room.
-    private func update(_ kind: String, _ change: (inout Line) -> Void) {
+    /// Changes a feed's line, and starts its next read if there is room.
+    private func update(_ feed: WatchedEntity, _ change: (inout Line) -> Void) {
         let next = lines.withLock { lines in
-            var line = lines.removeValue(forKey: kind) ?? Line()
+            var line = lines.removeValue(forKey: feed) ?? Line()
             change(&line)
             let next = line.running < Self.runningMax ? line.waiting.popFirst() : nil
             if next != nil { line.running += 1 }
-            if line.running > 0 { lines[kind] = line }
+            if line.running > 0 { lines[feed] = line }
             return next
         }
         next?.resume()
     }
 
-    private static let abandoned = RequestFailure(.notCommitted, .unavailable, "the client has disconnected")
+    static let abandoned = RequestFailure(.notCommitted, .unavailable, "the client has disconnected")
 }
