@@ -8,12 +8,13 @@ import Testing
 
 /// Reading a history from a position does not read what comes before it.
 @Suite(.queued) struct HistoryPageTests {
-    @Test func `every page of random histories matches a scan from the beginning`() throws {
+    @Test(arguments: [16, 128, 4_096])
+    func `every page of random histories matches a scan from the beginning`(rowsPerFlush: Int) throws {
         for seed in UInt64(1)...4 {
             var generator = RandomGenerator(seed: seed)
             let folder = Folder()
             var options = JournalOptions()
-            options.rowsPerFlush = 16
+            options.rowsPerFlush = rowsPerFlush
             let file = try JournalFile.withGroup(folder, options)
             var maker = LogMaker()
             var revisions: [String: UInt64] = [:]

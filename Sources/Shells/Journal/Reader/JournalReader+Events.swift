@@ -185,15 +185,38 @@ extension JournalReader {
         let segment = try Segment(row)
         row.reset()
         for offset in segment.positions.indices where segment.hashes[offset] == scan.hash {
-            let index = segment.first + offset
-            guard index > group.first, let replica = group.replica,
-                let entry = try log.entry(replica, index, at: segment.positions[offset]),
-                let before = try checksum(before: offset, of: segment.run, in: group),
-                entry.follows(before), let revision = scan.firstRevision(in: entry)
-            else { continue }  // If the walk reads a damaged entry, it reports it.
-            return revision
+            if let revision = try firstRevision(at: offset, of: segment.run, scan, in: group) { return revision }
         }
         return nil
+    }
+
+    /// Nil if the entry has no event of the entity. If the walk reads a damaged entry, it reports it.
+    private func firstRevision(at offset: Int, of run: PositionIndex.Run, _ scan: EventScan, in group: StoredGroup)
+        throws(JournalError) -> UInt64?
+    {
+        let index = run.first + offset
+        guard index > group.first, let replica = group.replica,
+            let entry = try log.entry(replica, index, at: run.positions[offset]),
+            let before = try checksum(before: offset, of: run, in: group), entry.follows(before)
+        else { return nil }
+        return scan.firstRevision(in: entry)
+    }
+
+    /// Like `startIndex`, within a run: a busy entity can have thousands of entries there.
+    private func startOffset(of scan: EventScan, in run: PositionIndex.Run, from start: Int, _ group: StoredGroup)
+        throws(JournalError) -> Int
+    {
+        guard scan.after > 0, scan.events.isEmpty else { return start }
+        let (hashes, hash) = (run.hashes, scan.hash)
+        let offsets = (start..<hashes.count).filter { hashes[$0] == hash }
+        var (low, high) = (0, offsets.count)
+        while high - low > 16 {
+            let middle = low + (high - low) / 2
+            let revision = try firstRevision(at: offsets[middle], of: run, scan, in: group)
+            // An entry without a revision says nothing, so the search goes on before it.
+            if let revision, revision - 1 <= scan.after { low = middle } else { high = middle }
+        }
+        return low > 0 ? offsets[low] : start
     }
 
     /// The checksum that an entry of a run continues; nil if the journal does not contain it.
@@ -214,8 +237,9 @@ extension JournalReader {
     /// Collects the entities' events from these entries.
     private func collect(_ run: PositionIndex.Run, in group: StoredGroup, _ walk: inout EventWalk) throws(JournalError)
     {
-        let start = walk.from > run.first ? walk.from - run.first : 0
+        var start = walk.from > run.first ? walk.from - run.first : 0
         guard start < run.positions.count else { return }
+        if walk.scans.count == 1 { start = try startOffset(of: walk.scans[0], in: run, from: start, group) }
         let (filter, hashes) = (walk.filter, run.hashes)
         for offset in start..<hashes.count where filter[EventWalk.bucket(of: hashes[offset])] {
             for slot in walk.slots[run.hashes[offset]] ?? [] where !walk.scans[slot].isDone {
