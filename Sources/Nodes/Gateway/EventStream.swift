@@ -1,4 +1,5 @@
 internal import HTTPTypes
+internal import HoldfastClient
 internal import HoldfastProtocol
 internal import Synchronization
 
@@ -6,6 +7,9 @@ internal import Synchronization
 ///
 /// The node's own replicas announce new events. The stream also looks once a second, for shards without a replica on
 /// this node. A client that does not read only delays its own stream, for which nothing is buffered.
+///
+/// Every few seconds it asks the leaders whether it is behind, and then reads from them. If they cannot be reached and
+/// this node is not ready, the stream ends, so that its client or proxy chooses another node.
 final class EventStream: Sendable {
     static let fields: HTTPFields = [
         .contentType: "text/event-stream", .cacheControl: "no-store", .init("X-Accel-Buffering")!: "no",
@@ -62,22 +66,34 @@ final class EventStream: Sendable {
         var wakes = wakes.makeAsyncIterator()
         try await send(Array("retry: \(Self.retryMilliseconds)\n\n".utf8))
         var written = ContinuousClock.now
-        while let (text, hasMore) = try await readNext(&events), request.isStillAuthorized {
+        var checks = LeaderChecks(interval: min(max(interval, .seconds(1)), LeaderChecks.defaultInterval))
+        var isFresh = false
+        while let (text, hasMore) = try await readNext(&events, isFresh: isFresh), request.isStillAuthorized {
             // A heartbeat also while there are commits, as a filter may hide all of them.
             if !text.isEmpty || ContinuousClock.now - written >= interval {
                 try await send(text.isEmpty ? events.heartbeat : text)
                 written = .now
             }
+            if checks.isDue {
+                let isBehind = await request.responder.feeds.ask { [events] in await events.isBehind() }
+                checks.restart()
+                if isBehind == nil, await !request.backend.obstacles().isEmpty { return }
+                isFresh = isBehind == true
+                if isFresh { continue }
+            }
             if hasMore { continue }
+            isFresh = false
             if await wakes.next() == nil { return }
             if let time = events.gatheringTime, (try? await Task.sleep(for: time)) == nil { return }
         }
     }
 
-    private func readNext(_ events: inout any StreamedEvents) async throws -> (text: [UInt8], hasMore: Bool)? {
+    private func readNext(_ events: inout any StreamedEvents, isFresh: Bool) async throws -> (
+        text: [UInt8], hasMore: Bool
+    )? {
         let (advanced, result) = try await request.responder.feeds.run(about: events.watched) { [events] in
             var events = events
-            let result = await events.next()
+            let result = await events.next(isFresh: isFresh)
             return (events, result)
         }
         events = advanced
@@ -112,7 +128,10 @@ protocol StreamedEvents: Sendable {
     /// How long to wait for further events after a commit.
     var gatheringTime: Duration? { get }
     /// The next events as text: empty if there are none or they cannot be read now, nil if they never can.
-    mutating func next() async -> (text: [UInt8], hasMore: Bool)?
+    /// - Parameter isFresh: whether to ask the leaders instead of the nearest replicas.
+    mutating func next(isFresh: Bool) async -> (text: [UInt8], hasMore: Bool)?
+    /// Whether the leaders have more than the stream has read; nil if they cannot be asked now.
+    func isBehind() async -> Bool?
 }
 
 /// The open event streams: wakes, counts and ends them.

@@ -144,6 +144,7 @@ package struct FeedBatches: Sendable {
     private let resting: Set<Int>
     private var start: FeedStart
     private var ahead: FeedReading?
+    var checks = LeaderChecks()
 
     /// - Parameters:
     ///   - limit: the most events in a batch.
@@ -159,16 +160,18 @@ package struct FeedBatches: Sendable {
 
     /// The next batch; empty if there are no new events. After an error, the next call tries again.
     package nonisolated(nonsending) mutating func next() async throws -> FeedBatch {
-        let reading = ahead.take() ?? read()
+        let isCheck = ahead == nil && checks.isDue
+        defer { if isCheck { checks.restart() } }
+        let reading = ahead.take() ?? read(isFresh: isCheck)
         let batch = try await reading.batch
         start = .after(batch.position)
-        if batch.hasMore { ahead = read() }
+        if batch.hasMore { ahead = read(isFresh: false) }
         return batch
     }
 
-    private func read() -> FeedReading {
+    private func read(isFresh: Bool) -> FeedReading {
         FeedReading { [questions, start, types, limit, resting] in
-            try await questions.feed(start, types: types, limit: limit, isFresh: false, resting: resting)
+            try await questions.feed(start, types: types, limit: limit, isFresh: isFresh, resting: resting)
         }
     }
 }

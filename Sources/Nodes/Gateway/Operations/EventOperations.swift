@@ -80,11 +80,20 @@ private struct EntityEvents: StreamedEvents {
     var heartbeat: [UInt8] { Array(":\n\n".utf8) }
     var gatheringTime: Duration? { nil }
 
-    mutating func next() async -> (text: [UInt8], hasMore: Bool)? {
+    func isBehind() async -> Bool? {
+        do {
+            return try await !request.events(after: revision, from: from, limit: 1, .linearizable).events.isEmpty
+        } catch {
+            return GatewayError(error).status == .gone ? true : nil
+        }
+    }
+
+    mutating func next(isFresh: Bool) async -> (text: [UInt8], hasMore: Bool)? {
         // More events may have been committed since the first page.
         if let first = first.take() { return (text(of: first), true) }
         do {
-            let page = try await request.events(after: revision, from: from, limit: 256, .local)
+            let page = try await request.events(
+                after: revision, from: from, limit: 256, isFresh ? .linearizable : .local)
             return (text(of: page), !page.isLast && !page.events.isEmpty)
         } catch {
             // Erased or trimmed events do not come back, and the client must learn this.

@@ -77,6 +77,11 @@ final class Feeds: Sendable {
         return try await Task(executorPreference: executor) { try await body() }.value
     }
 
+    /// Runs a question that reads hardly any events. It takes no turn, because it may wait long for a leader.
+    func ask<Value: Sendable>(_ body: @escaping @Sendable () async -> Value) async -> Value {
+        await Task(executorPreference: executor) { await body() }.value
+    }
+
     /// Changes a feed's line, and starts its next read if there is room.
     private func update(_ feed: WatchedEntity, _ change: (inout Line) -> Void) {
         let next = lines.withLock { lines in

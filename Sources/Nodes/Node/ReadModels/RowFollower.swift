@@ -58,9 +58,15 @@ struct RowFollower<Store: RowStore>: Sendable {
         var position = try await store.position(of: source.kind, from: questions.beginning)
         var pause = Self.shortestPause
         var ahead: FeedBatch?
+        var checks = LeaderChecks()
         while true {
             try Task.checkCancellation()
             let resting = stops.resting
+            if ahead == nil, checks.isDue {
+                // Without a leader, the local replicas may still have events that the rows lack.
+                ahead = try? await read(questions, position, resting, true)
+                checks.restart()
+            }
             let batch: FeedBatch
             if let read = ahead { batch = read } else { batch = try await read(questions, position, resting, isEnding) }
             ahead = nil
