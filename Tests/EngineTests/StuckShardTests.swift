@@ -95,6 +95,25 @@ import Testing
         #expect(try outcomes(of: read("idle"), in: cluster) == ["served"])
     }
 
+    @Test func `a follower with a stalled disk leaves local reads of events to its leader`() throws {
+        let cluster = try cluster()
+        let nodes = try nodes(of: cluster)
+        cluster.stalled = [nodes[1]]
+        #expect(try keepBusy(cluster, seconds: 2) == ["served"])
+        var readers: [NodeID] = []
+        cluster.performs = { engine, outputs in
+            readers += outputs.reads.map { _ in engine.node }
+            return false
+        }
+        let history = EntityHistory(
+            kind: "counter", entity: Array("busy".utf8), after: 0, limit: 9, consistency: .local)
+        let feed = ShardQuestion(
+            kind: "counter", shard: 0, .read(.events(EventSelection(start: .oldest, limit: 9))), consistency: .local)
+        for request in [Request.history(history), .shard(feed)] { cluster.ask(request, at: nodes[1]) }
+        try cluster.deliver()
+        #expect(readers == [nodes[0], nodes[0]])
+    }
+
     @Test func `a shard that commits slowly is not stuck`() throws {
         let cluster = try cluster()
         let followers = Set(try nodes(of: cluster).dropFirst())

@@ -45,12 +45,17 @@ extension Engine {
         guard let replica = shardReplica(group) else { return forward(pending, to: group) }
         if pending.work != nil, replica.servingTerm == nil { return reject(pending, .moving) }
         if replica.isInstalling { return waitForOwner(pending, replica) }
-        if isLocal, pending.request.needsCode ? mayServe(replica) : replica.knowsEventForm {
+        if isLocal, pending.request.needsCode ? mayServe(replica) : readsEventsLocally(replica) {
             return askLocally(pending, replica)
         }
         if replica.servingTerm != nil { return submit(pending, to: replica) }
         if let leader = replica.raft.leader, leader != node { return forward(pending, to: group) }
         waitForOwner(pending, replica)
+    }
+
+    /// Events are read once the pending writes are durable, so a node with a stalled disk leaves that to the leader.
+    private func readsEventsLocally(_ replica: ShardReplica) -> Bool {
+        replica.knowsEventForm && !(disk.isStuck && replica.raft.leader.map(isFit) == true)
     }
 
     private func waitForOwner(_ pending: OpenRequest, _ replica: ShardReplica) {
