@@ -188,6 +188,14 @@ start_failing_cluster() {
     python3 "$root/tools/system/edges.d/lost_response.py" "$relay_port" "$http" "${members[1]}" "${members[2]}" \
         >attempts 2>relay.log &
     relay=$!
+    # If haproxy's first checks fail, it uses its last resort, which repeats no request.
+    local n
+    for n in 1 2; do
+        until (exec 3<>"/dev/tcp/127.0.0.$n/$relay_port") 2>/dev/null; do
+            kill -0 "$relay"
+            sleep 0.1
+        done
+    done
 }
 
 # status_of PATH [OPTION…]: sends a request through the proxy, and leaves its body in the file `response`.
