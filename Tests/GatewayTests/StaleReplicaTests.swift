@@ -16,6 +16,7 @@ import Testing
     private final class Fault: Sendable {
         enum State { case none, stalled, cutOff }
         let state = Mutex(State.none)
+        let refusals = Mutex(0)
 
         func response(to request: Request, from node: Node) async throws -> Response {
             let state = state.withLock { $0 }
@@ -28,8 +29,9 @@ import Testing
                 else { return .failed(RequestFailure(.invalid, .malformed, "the reader has no position")) }
                 return .document(FeedPage(through: cursor, isLast: true).encoded())
             default:
-                if state == .cutOff { return .failed(RequestFailure(.notCommitted, .noMajority, "it is cut off")) }
-                return await node.perform(request, timeout: hangLimit)
+                guard state == .cutOff else { return await node.perform(request, timeout: hangLimit) }
+                refusals.withLock { $0 += 1 }
+                return .failed(RequestFailure(.notCommitted, .noMajority, "it is cut off"))
             }
         }
 
@@ -42,8 +44,8 @@ import Testing
 
     private static let paths = ["/v1/events/counter", "/v1/entities/counter/a/events"]
 
-    private static func open(_ path: String) -> String {
-        "GET \(path) HTTP/1.1\r\nHost: h\r\nConnection: close\r\nAccept: text/event-stream\r\n\r\n"
+    private static func open(_ path: String, accept: String = "text/event-stream") -> String {
+        "GET \(path) HTTP/1.1\r\nHost: h\r\nConnection: close\r\nAccept: \(accept)\r\n\r\n"
     }
 
     @Test(arguments: paths) func `a stream delivers the events that its replica lacks`(path: String) async throws {
@@ -62,13 +64,31 @@ import Testing
         }
     }
 
-    @Test(arguments: paths) func `a node that is cut off ends its streams`(path: String) async throws {
+    @Test(arguments: paths) func `a browser's stream outlasts the loss of a majority`(path: String) async throws {
         try await GatewayStage.runNodeAlone { node in
             let fault = Fault()
             let backend = fault.backend(node, reasons: ["it has no majority"])
             try await GatewayStage.run(backend, change: { $0.heartbeatSeconds = 1 }) { address in
                 try await HTTPConnection.with(address) { reader, writer in
                     try await writer.send(Self.open(path))
+                    #expect(try await reader.read(until: "retry: "))
+                    fault.state.withLock { $0 = .cutOff }
+                    try await wait("the stream asks the leaders") { fault.refusals.withLock { $0 } > 0 }
+                    fault.state.withLock { $0 = .none }
+                    try await node.entities(Counter.self, shards: 4)["a"].send(Counter.Increment(by: 77))
+                    #expect(try await reader.read(until: #""by":77"#))
+                }
+            }
+        }
+    }
+
+    @Test(arguments: paths) func `a node that is cut off ends a stream with failover`(path: String) async throws {
+        try await GatewayStage.runNodeAlone { node in
+            let fault = Fault()
+            let backend = fault.backend(node, reasons: ["it has no majority"])
+            try await GatewayStage.run(backend, change: { $0.heartbeatSeconds = 1 }) { address in
+                try await HTTPConnection.with(address) { reader, writer in
+                    try await writer.send(Self.open(path, accept: "text/event-stream; failover=true"))
                     #expect(try await reader.read(until: "retry: "))
                     fault.state.withLock { $0 = .cutOff }
                     #expect(try await reader.read(until: "\r\n0\r\n\r\n"))

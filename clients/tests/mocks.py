@@ -257,6 +257,10 @@ def hang_up_when_idle(exchange: Exchange) -> None:
 
 def stream(text: str, then: Answer) -> Answer:
     def answer(exchange: Exchange) -> None:
+        # Without this parameter, a node that is cut off would keep the client's stream.
+        if exchange.headers["Accept"] != "text/event-stream; failover=true":
+            exchange.send(406, error_of("malformed"))
+            return
         exchange.send_response(200)
         exchange.send_header("Content-Type", "text/event-stream")
         exchange.send_header("Transfer-Encoding", "chunked")

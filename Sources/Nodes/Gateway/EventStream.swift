@@ -9,7 +9,8 @@ internal import Synchronization
 /// this node. A client that does not read only delays its own stream, for which nothing is buffered.
 ///
 /// Every few seconds it asks the leaders whether it is behind, and then reads from them. If they cannot be reached and
-/// this node is not ready, the stream ends, so that its client or proxy chooses another node.
+/// this node is not ready, the stream ends for a client that has asked for failover. Other streams stay open, because a
+/// browser's `EventSource` stops for good if its next request gets an error status.
 final class EventStream: Sendable {
     static let fields: HTTPFields = [
         .contentType: "text/event-stream", .cacheControl: "no-store", .init("X-Accel-Buffering")!: "no",
@@ -23,13 +24,24 @@ final class EventStream: Sendable {
     private let wakes: AsyncStream<Void>
 
     /// Whether an `Accept` field asks for a stream.
-    static func isAccepted(by accept: String?) -> Bool {
-        accept?.lowercased().split(separator: ",").contains { range in
-            let parts = range.split(separator: ";").map { $0.filter { $0 != " " && $0 != "\t" } }
-            // A weight of 0 means “not acceptable” (RFC 9110 §12.4.2).
-            return parts.first == "text/event-stream"
-                && !parts.contains { $0.hasPrefix("q=0") && $0.dropFirst(3).allSatisfy { "0.".contains($0) } }
-        } ?? false
+    static func isAccepted(by accept: String?) -> Bool { mediaRange(in: accept) != nil }
+
+    /// Whether the client keeps reconnecting after errors, and so prefers the end of a stream to a stalled one.
+    ///
+    /// This is a parameter of `Accept`, because older nodes would reject a browser's preflight for a new header field.
+    static func isFailoverRequested(by accept: String?) -> Bool {
+        mediaRange(in: accept)?.contains("failover=true") ?? false
+    }
+
+    /// The media type and the parameters with which an `Accept` field asks for a stream.
+    private static func mediaRange(in accept: String?) -> [Substring]? {
+        accept?.lowercased().filter { $0 != " " && $0 != "\t" }.split(separator: ",")
+            .map { $0.split(separator: ";") }
+            .first { parts in
+                // A weight of 0 means “not acceptable” (RFC 9110 §12.4.2).
+                parts.first == "text/event-stream"
+                    && !parts.contains { $0.hasPrefix("q=0") && $0.dropFirst(3).allSatisfy { "0.".contains($0) } }
+            }
     }
 
     /// The stream counts towards `streamsMax` until it is closed or deallocated.
@@ -68,6 +80,7 @@ final class EventStream: Sendable {
         var written = ContinuousClock.now
         var checks = LeaderChecks(interval: min(max(interval, .seconds(1)), LeaderChecks.defaultInterval))
         var isFresh = false
+        let wantsFailover = Self.isFailoverRequested(by: request.fields[.accept])
         while let (text, hasMore) = try await readNext(&events, isFresh: isFresh), request.isStillAuthorized {
             // A heartbeat also while there are commits, as a filter may hide all of them.
             if !text.isEmpty || ContinuousClock.now - written >= interval {
@@ -77,7 +90,7 @@ final class EventStream: Sendable {
             if checks.isDue {
                 let isBehind = await request.responder.feeds.ask { [events] in await events.isBehind() }
                 checks.restart()
-                if isBehind == nil, await !request.backend.obstacles().isEmpty { return }
+                if wantsFailover, isBehind == nil, await !request.backend.obstacles().isEmpty { return }
                 isFresh = isBehind == true
                 if isFresh { continue }
             }

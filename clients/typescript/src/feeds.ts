@@ -47,7 +47,8 @@ export async function* followFeed<Event>(
   for (let hasBegun = false; ; await pause(1_000, options.signal)) {
     let lines: AsyncIterableIterator<string>;
     try {
-      lines = await caller.perform({ ...feedRequest(name, after, options), fields: { Accept: "text/event-stream" } });
+      const fields = { Accept: "text/event-stream; failover=true" };
+      lines = await caller.perform({ ...feedRequest(name, after, options), fields });
     } catch (error) {
       if (hasBegun && error instanceof NotCommitted) continue;
       throw error;

@@ -38,7 +38,8 @@ class _Feed:
         self._rest = b""
         self._batch = []
         self._position = ""
-        request = _Request("POST", self._path, None, _encoded(self._body), {"Accept": "text/event-stream"})
+        fields = {"Accept": "text/event-stream; failover=true"}
+        request = _Request("POST", self._path, None, _encoded(self._body), fields)
         while True:
             if self._has_begun:
                 await caller._sleep(1)
