@@ -86,6 +86,11 @@ import Testing
         #expect(reasons.isSuperset(of: ["message of format 1", "message of format 2"]))
     }
 
+    /// This run ends while a new replica has a checkpoint that lies between some erased entries and their erasure.
+    @Test func `a new replica need not have the messages and timers of erased entities`() {
+        #expect(Simulation(seed: 856_121_180, load: .purses).run().violation == nil)
+    }
+
     @Test func `a short campaign passes, with over a thousand commits and checked operations`() {
         var campaign = Campaign()
         for seed in 1...20 as ClosedRange<UInt64> { campaign.add(Simulation(seed: seed).run()) }

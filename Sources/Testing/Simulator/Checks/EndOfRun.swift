@@ -313,10 +313,10 @@ extension Simulation {
                 if let entity = undetectableWrongState(of: host, group) {
                     stored.states[entity] = tables.states[entity]
                 }
-                if !tables.agrees(with: stored, by: runtime) {
+                if let difference = tables.difference(from: stored, by: runtime) {
                     return fail(
-                        "the checkpoint of group \(group) at \(disk.base.index) on node \(host.name) is not what a replay of its log gives"
-                            + tables.difference(from: stored))
+                        "the checkpoint of group \(group) at \(disk.base.index) on node \(host.name) is not what a replay of its log gives: "
+                            + difference)
                 }
             }
         } catch {
@@ -357,16 +357,9 @@ extension Simulation {
 }
 
 extension SimulatedDisk.Tables {
-    fileprivate func difference(from other: SimulatedDisk.Tables) -> String {
-        func text(_ state: StoredState?) -> String {
-            state.map { "\($0.state.text) at \($0.revision) by version \($0.version ?? 0)" } ?? "nothing"
-        }
-        guard let (entity, state) = sortedStates.first(where: { other.states[$0.key] != $0.value }) else { return "" }
-        return ": \(entity.text) is \(text(other.states[entity])), not \(text(state))"
-    }
-
-    /// Whether the tables are equal. Ignores states from other code versions, which are rebuilt before use.
-    fileprivate func agrees(with other: SimulatedDisk.Tables, by runtime: KindRuntime) -> Bool {
+    /// Describes how another checkpoint differs from this one; nil if they agree. Ignores states from other code
+    /// versions, which are rebuilt before use.
+    fileprivate func difference(from other: SimulatedDisk.Tables, by runtime: KindRuntime) -> String? {
         var (own, others) = (withoutErased(like: other), other.withoutErased(like: self))
         for entity in Set(states.keys).union(other.states.keys) {
             guard [states[entity], other.states[entity]].contains(where: { $0.map { !runtime.isOwn($0) } ?? false })
@@ -374,6 +367,14 @@ extension SimulatedDisk.Tables {
             own.states[entity] = nil
             others.states[entity] = nil
         }
-        return own == others
+        guard own != others else { return nil }
+        func text(_ state: StoredState?) -> String {
+            state.map { "\($0.state.text) at \($0.revision) by version \($0.version ?? 0)" } ?? "nothing"
+        }
+        if let (entity, state) = own.sortedStates.first(where: { others.states[$0.key] != $0.value }) {
+            return "\(entity.text) is \(text(others.states[entity])), not \(text(state))"
+        }
+        if own.meta != others.meta { return "its meta value is \(others.meta.text), not \(own.meta.text)" }
+        return "it is \(others), not \(own)"
     }
 }

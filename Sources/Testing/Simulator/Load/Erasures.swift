@@ -225,13 +225,14 @@ extension SimulatedDisk.Tables {
         keys = keys.filter { !scrub.isOf($0.key.entity) || $0.value.reply.index > scrub.index }
     }
 
-    /// Leaves out what may differ until all replicas have applied an erasure: the erased entities, and answers that are
-    /// already blank.
+    /// Leaves out what may differ until all replicas have applied an erasure: the erased entities, their work items, and
+    /// responses that are already blank.
     func withoutErased(like other: SimulatedDisk.Tables) -> SimulatedDisk.Tables {
         var tables = self
         tables.states = states.filter { !Simulation.isErasable($0.key) }
         tables.keys = keys.filter { !Simulation.isErasable($0.key.entity) }
-        tables.meta = Array(meta.text.replacing(#","hasBlanks":true"#, with: "").utf8)
+        // A replica that received an entry after it was erased has never seen the messages and timers that it created.
+        if [meta, other.meta].contains(where: { $0.text.contains(#""hasBlanks":true"#) }) { tables.removeErasedWork() }
         for (client, session) in other.sessions {
             guard var own = tables.sessions[client], own.replies.count == session.replies.count else { continue }
             for (offset, reply) in session.replies.enumerated()
@@ -241,5 +242,17 @@ extension SimulatedDisk.Tables {
             tables.sessions[client] = own
         }
         return tables
+    }
+
+    /// Also removes the flag `hasBlanks`. Depending on the format floor, work items are rows or part of the meta value.
+    private mutating func removeErasedWork() {
+        guard var fields = (try? JSONValue.parse(meta))?.object else { return }
+        func isErasable(_ entity: String?) -> Bool { Simulation.isErasable(Array((entity ?? "").utf8)) }
+        let rowCount = work.count
+        work = work.filter { !isErasable($0.value.entity) }
+        fields["workRows"] = fields["workRows"]?.integer.map { .integer($0 - Int64(rowCount - work.count)) }
+        fields["work"] = fields["work"]?.array.map { .array($0.filter { !isErasable($0["entity"]?.string) }) }
+        fields["hasBlanks"] = JSONValue?.none
+        meta = JSONValue.object(fields).serialized()
     }
 }
