@@ -51,6 +51,8 @@ import Testing
                 let answer = try await increment(#"{"by":1,"\#(field)":"x"}"#)
                 #expect(answer.status == 400 && answer.errorCode == "unknown-member", "\(answer)")
             }
+            let proxied = try await increment(#"{"by":1,"key":"k"}"#, ["Idempotency-Key: holdfast-proxy-4711"])
+            #expect(proxied.status == 400 && proxied.errorCode == "unknown-member", "\(proxied)")
             let repeated = try await increment(#"{"by":1,"id":"a","key":"k","Max":null}"#, ["Idempotency-Key: k"])
             #expect(repeated.json["reply"] == 1 && repeated.json["ignored"] == ["Max", "id", "key"], "\(repeated)")
             let own = try await increment(#"{"by":1,"id":"event-17","kind":"download","query":"shoes","payload":{}}"#)

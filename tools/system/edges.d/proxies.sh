@@ -146,6 +146,8 @@ check_hung_node() {
         kill -0 "$1"
         sleep 0.1
     done
+    # The proxy's key must not hide that the caller has put its own key in the wrong place.
+    [ "$(status_of /v1/entities/counter/alice/increment --json '{"by": 1, "key": "call-1"}')" = 400 ]
     kill -STOP "${members[3]}"
     # The other nodes take over its shards.
     HOLDFAST_CONNECT=127.0.0.1:$port holdfast counter increment alice
