@@ -256,6 +256,22 @@ import Testing
         }
     }
 
+    @Test func `a CA finds its own certificate in a file with two`() throws {
+        let validity = Date(timeIntervalSinceNow: -60)...Date(timeIntervalSinceNow: 3_600)
+        let old = try CertificateAuthority.make(name: "old", validity: validity.lowerBound...Date())
+        let new = try CertificateAuthority.make(name: "new", validity: validity)
+        for file in [old.certificatePEM + new.certificatePEM, new.certificatePEM + old.certificatePEM] {
+            // The old CA would refuse this validity, because it expires earlier.
+            let authority = try CertificateAuthority(certificatePEM: file, keyPEM: new.keyPEM)
+            #expect(throws: Never.self) { try authority.issue(name: "operator", use: .client, validity: validity) }
+        }
+        for file in [old.certificatePEM, ""] {
+            #expect(throws: CertificateError.self) {
+                try CertificateAuthority(certificatePEM: file, keyPEM: new.keyPEM)
+            }
+        }
+    }
+
     @Test func `connections end when a CA is removed, and not when one is added`() async throws {
         try await Network.run { network in
             let security = try stage.make("node")

@@ -46,21 +46,25 @@ public struct CertificateAuthority: Sendable {
         }
     }
 
-    /// - Throws: unless it is a CA's certificate with its key, in PEM.
+    /// `certificatePEM` may also contain other certificates, as it does while a CA is being replaced.
+    /// - Throws: unless it has a CA's certificate that belongs to the key, both in PEM.
     public init(certificatePEM: String, keyPEM: String) throws(CertificateError) {
-        certificate = try CertificateError.wrap("it is not a PEM certificate") {
-            try Certificate(pemEncoded: certificatePEM)
+        let certificates = try CertificateError.wrap("it is not a PEM certificate") {
+            try PEMDocument.parseMultiple(pemString: certificatePEM).map { try Certificate(pemDocument: $0) }
         }
-        key = try CertificateError.wrap("it is not a PEM private key") {
+        guard !certificates.isEmpty else { throw CertificateError("it is not a PEM certificate") }
+        let key = try CertificateError.wrap("it is not a PEM private key") {
             try Certificate.PrivateKey(pemEncoded: keyPEM)
         }
-        guard key.publicKey == certificate.publicKey else {
+        guard let certificate = certificates.first(where: { $0.publicKey == key.publicKey }) else {
             throw CertificateError("the key does not belong to the certificate")
         }
         guard let constraints = try? certificate.extensions.basicConstraints, case .isCertificateAuthority = constraints
         else {
             throw CertificateError("the certificate is not a CA certificate")
         }
+        self.certificate = certificate
+        self.key = key
     }
 
     /// - Throws: for a host that is neither a name nor an address, for a node without hosts, and for a validity outside
