@@ -23,11 +23,11 @@ export interface Kind<Item, State, Event> {
    * SQLite expression. A sum beyond 2^53 is an error, unless the client has `exactIntegers`.
    */
   aggregate(options?: _AggregateOptions): Promise<Aggregated>;
-  /** All events up to now, after a position or from the oldest one on. */
+  /** The stored events up to now, after a position or from the oldest one on. */
   events(options?: FeedOptions): AsyncIterableIterator<Event>;
   /**
-   * All events and then new ones as they happen, without end. Reconnects if necessary. `after: "now"` skips the
-   * existing events.
+   * The stored events and then new ones as they happen, without end. Reconnects if necessary. `after: "now"` skips
+   * the existing events.
    */
   follow(options?: FeedOptions): AsyncIterableIterator<Event>;
 }

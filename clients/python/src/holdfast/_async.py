@@ -206,11 +206,11 @@ class AsyncKind(Generic[_Entity, _State, _Event]):
         return aggregated
 
     def events(self, *, after: str | None = None, types: Sequence[str] = ()) -> AsyncIterator[_Event]:
-        """All events up to now, after a position or from the oldest one on."""
+        """The stored events up to now, after a position or from the oldest one on."""
         return _items(self._cluster, _Feed(self._name, after, types).page())
 
     async def follow(self, *, after: str | None = None, types: Sequence[str] = ()) -> AsyncIterator[_Event]:
-        """All events and then new ones as they happen, without end. Reconnects if necessary.
+        """The stored events and then new ones as they happen, without end. Reconnects if necessary.
 
         `after="now"` skips the existing events.
         """

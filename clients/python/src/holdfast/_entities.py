@@ -113,11 +113,11 @@ class Kind(Generic[_Entity, _State, _Event]):
         return aggregated
 
     def events(self, *, after: str | None = None, types: Sequence[str] = ()) -> Iterator[_Event]:
-        """All events up to now, after a position or from the oldest one on."""
+        """The stored events up to now, after a position or from the oldest one on."""
         return self._cluster._items(_Feed(self._name, after, types).page())
 
     def follow(self, *, after: str | None = None, types: Sequence[str] = ()) -> Iterator[_Event]:
-        """All events and then new ones as they happen, without end. Reconnects if necessary.
+        """The stored events and then new ones as they happen, without end. Reconnects if necessary.
 
         `after="now"` skips the existing events.
         """
