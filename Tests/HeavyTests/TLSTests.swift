@@ -259,7 +259,7 @@ import Testing
     @Test func `a CA finds its own certificate in a file with two`() throws {
         let validity = Date(timeIntervalSinceNow: -60)...Date(timeIntervalSinceNow: 3_600)
         let old = try CertificateAuthority.make(name: "old", validity: validity.lowerBound...Date())
-        let new = try CertificateAuthority.make(name: "new", validity: validity)
+        let new = try CertificateAuthority.make(name: "new", validity: validity.lowerBound...Date() + 7_200)
         for file in [old.certificatePEM + new.certificatePEM, new.certificatePEM + old.certificatePEM] {
             // The old CA would refuse this validity, because it expires earlier.
             let authority = try CertificateAuthority(certificatePEM: file, keyPEM: new.keyPEM)
