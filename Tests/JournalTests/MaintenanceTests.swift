@@ -148,7 +148,7 @@ import Testing
         let file = try open(shards: 1)
         defer { file.kill() }
         disk.setCapacity(6 << 20)
-        let shell = try Connection(path: file.path, access: .readOnly, vfs: disk.name)
+        let shell = try Connection(path: file.path, access: .readOnly, file.options)
         try shell.execute("BEGIN; SELECT count(*) FROM journal")
         while !file.health.isFull { try write(entries(1, bytes: entryBytes), to: file) }
         #expect(file.health.isWALHeld)

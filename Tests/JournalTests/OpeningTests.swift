@@ -23,6 +23,28 @@ import Testing
         #expect(try manager.contentsOfDirectory(atPath: folder.path).sorted() == ["journal.db", "lock"])
     }
 
+    @Test(arguments: ["node", "reader", "status", "schema", "identity"])
+    func `every way to open a journal waits for another program's brief lock`(opener: String) throws {
+        let folder = Folder()
+        try JournalFile.withGroup(folder).close()
+        nonisolated(unsafe) let other = try Connection(path: folder.file, access: .readWrite)
+        try other.execute("PRAGMA user_version; PRAGMA locking_mode = EXCLUSIVE; BEGIN IMMEDIATE; COMMIT")
+        let released = DispatchSemaphore(value: 0)
+        Thread.detachNewThread {
+            Thread.sleep(forTimeInterval: 0.1)
+            other.close()
+            released.signal()
+        }
+        defer { released.wait() }
+        switch opener {
+        case "node": try JournalFile.open(directory: folder.path).close()
+        case "reader": #expect(try JournalReader(directory: folder.path).identity().starts.count == 1)
+        case "status": #expect(try JournalStatus(ofFile: folder.file).unconfirmedEvents == 0)
+        case "schema": #expect(try JournalFile.schema(in: folder.path) == JournalFile.newestSchema)
+        default: #expect(try JournalFolder(locking: folder.path).identity()?.starts.count == 1)
+        }
+    }
+
     @Test func `identity lasts and the start counter grows with every opening`() throws {
         let folder = Folder()
         let (file, first) = try JournalFile.opened(folder)

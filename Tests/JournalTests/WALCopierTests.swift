@@ -54,7 +54,7 @@ import Testing
     /// SQLite before 3.51.3 would lose transactions otherwise.
     @Test func `the WAL does not start over during a copy, even if another program has copied all of it`() throws {
         try commitUntilRequest()
-        let other = try Connection(path: file.path, access: .readWrite, vfs: disk.name)
+        let other = try Connection(path: file.path, access: .readWrite, file.options)
         defer { other.close() }
         #expect(try other.text("PRAGMA wal_checkpoint") == "0" && file.connection.walExtent()?.uncopiedBytes == 0)
         let frames = file.connection.walFrames

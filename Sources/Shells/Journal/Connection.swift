@@ -24,7 +24,7 @@ final class Connection {
     /// - SeeAlso: https://www.sqlite.org/c3ref/c_config_covering_index_scan.html#sqliteconfigmemstatus
     private static let memoryIsUncounted = holdfast_sqlite3_leave_memory_uncounted()
 
-    init(path: String, access: Access, vfs: String? = nil) throws(JournalError) {
+    init(path: String, access: Access, _ options: JournalOptions = JournalOptions()) throws(JournalError) {
         _ = Self.memoryIsUncounted
         self.path = path
         let flags =
@@ -36,13 +36,15 @@ final class Connection {
             }
         var opened: OpaquePointer?
         let name = access == .immutable ? Self.immutableURI(path) : path
-        let result = sqlite3_open_v2(name, &opened, flags | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE, vfs)
+        let result = sqlite3_open_v2(name, &opened, flags | SQLITE_OPEN_NOMUTEX | SQLITE_OPEN_EXRESCODE, options.vfs)
         guard result == SQLITE_OK, let opened else {
             let message = opened.map { String(cString: sqlite3_errmsg($0)) } ?? "out of memory"
             sqlite3_close_v2(opened)
             throw .sqlite(result, message, doing: "open", path: path)
         }
         handle = opened
+        // Even a reader locks the file briefly, when it is the first to open it or the last to close it.
+        sqlite3_busy_timeout(opened, options.busyTimeoutMilliseconds)
         let isWriter = access == .readWrite || access == .create
         methods = isWriter ? Self.file(of: opened).flatMap(FreeSpace.wipe(whenWriting:)) : nil
         // Apple's SQLite keeps an empty WAL by default, which must not stay beside a file that is then renamed.
@@ -51,18 +53,18 @@ final class Connection {
         sqlite3_file_control(opened, "main", SQLITE_FCNTL_PERSIST_WAL, &leavesWAL)
         // Closing must neither write nor fail: WAL checkpoints are made explicitly, by the writing connection alone.
         setKeepsWAL(true)
-        if access == .readOnly { provideSideFiles(vfs: vfs) }
+        if access == .readOnly { provideSideFiles(options) }
     }
 
     /// Apple's SQLite does not create a missing WAL or WAL index for a read-only connection, whose statements then
     /// fail. A writable connection creates the same empty files as other builds of SQLite do, and changes no data.
     /// If that fails too, the caller's first statement reports it.
-    private func provideSideFiles(vfs: String?) {
+    private func provideSideFiles(_ options: JournalOptions) {
         let files = LocalFileSystem()
         let read = "PRAGMA schema_version"
         guard files.size(path) != nil, files.size(path + "-wal") == nil || files.size(path + "-shm") ?? 0 == 0,
             sqlite3_exec(handle, read, nil, nil, nil) & 0xff == SQLITE_CANTOPEN,
-            let writer = try? Connection(path: path, access: .readWrite, vfs: vfs)
+            let writer = try? Connection(path: path, access: .readWrite, options)
         else { return }
         sqlite3_exec(writer.handle, read, nil, nil, nil)
         writer.close()

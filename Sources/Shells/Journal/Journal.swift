@@ -271,7 +271,7 @@ public struct JournalOptions: Sendable {
     /// Below this free space, `health.isFull` is true and batches that append records are refused. What the database
     /// needs to take in the WAL does not count as free.
     public var reserveBytes: UInt64 = 64 << 20
-    /// How long a write waits for a lock that another process holds.
+    /// How long a read or a write waits for a lock that another process holds.
     public var busyTimeoutMilliseconds: Int32 = 2_000
     /// The WAL is copied into the database in the background whenever this much of it is new, or the node is idle.
     public var walIdleBytes = 4 << 20

@@ -49,7 +49,7 @@ extension JournalFile {
 
     /// Every journal is in WAL mode from the start. Changing the mode flushes the file.
     private func enterWALMode(_ draft: String) throws(JournalError) {
-        let connection = try Connection(path: draft, access: .readWrite, vfs: options.vfs)
+        let connection = try Connection(path: draft, access: .readWrite, options)
         defer { connection.close() }
         try connection.wipeFreeSpace(pageBytes: Self.pageBytes)
         try connection.setJournalMode("wal")

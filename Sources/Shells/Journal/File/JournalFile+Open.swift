@@ -49,7 +49,7 @@ extension JournalFile {
         try requireContent(of: path, FolderLock.content(in: directory), options)
         try refreshWAL(path, options)
         let wasCopiedByOthers = lock.previousNote != nil && (options.files.size(path + "-wal") ?? 0) == 0
-        let connection = try Connection(path: path, access: .readWrite, vfs: options.vfs)
+        let connection = try Connection(path: path, access: .readWrite, options)
         try configure(connection, options)
         if wasCopiedByOthers { try wipeFreeSpace(connection) }
         try JournalSchema.migrate(connection)
@@ -72,7 +72,7 @@ extension JournalFile {
     private static func requireContent(of path: String, _ note: String, _ options: JournalOptions) throws(JournalError)
     {
         guard note.contains(where: { $0 != " " }) else { return }
-        let connection = try Connection(path: path, access: .readOnly, vfs: options.vfs)
+        let connection = try Connection(path: path, access: .readOnly, options)
         defer { connection.close() }
         if let problem = try ContentNote.problem(note, connection) { throw .corrupt(path, problem) }
     }
@@ -83,7 +83,7 @@ extension JournalFile {
         let draft = path + ".new"
         options.files.removeDatabase(draft)
         do throws(JournalError) {
-            let connection = try Connection(path: draft, access: .create, vfs: options.vfs)
+            let connection = try Connection(path: draft, access: .create, options)
             defer { connection.close() }
             try options.files.limitToOwner(draft)
             try connection.execute("PRAGMA page_size = \(pageBytes)")
@@ -139,7 +139,7 @@ extension JournalFile {
         throws(JournalError) -> Int
     {
         guard options.files.size(path) != 0 else { throw .notADatabase(path, "the file is empty") }
-        let connection = try Connection(path: path, access: access, vfs: options.vfs)
+        let connection = try Connection(path: path, access: access, options)
         defer { connection.close() }
         guard try connection.integer("PRAGMA application_id") == applicationID else {
             // Fails for a file that is no database; another program's database passes.
@@ -179,8 +179,6 @@ extension JournalFile {
 
     /// Sets the pragmas that durability depends on, and reads them back, as SQLite ignores some without an error.
     static func configure(_ connection: Connection, _ options: JournalOptions) throws(JournalError) {
-        sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
-        // `busy_timeout` has its own call, so that the first pragma already waits for locks.
         var wanted: [(name: String, value: String, readBack: String)] = [
             ("journal_mode", "WAL", "wal"),
             ("synchronous", "FULL", "2"),

@@ -17,11 +17,13 @@ final class WALCopier: @unchecked Sendable {
     private let state = Mutex<Result<Int?, JournalError>>(.success(nil))
 
     init(path: String, _ options: JournalOptions) throws(JournalError) {
-        copying = try Connection(path: path, access: .readWrite, vfs: options.vfs)
+        copying = try Connection(path: path, access: .readWrite, options)
         try JournalFile.configure(copying, options)
-        reading = try Connection(path: path, access: .readOnly, vfs: options.vfs)
+        reading = try Connection(path: path, access: .readOnly, options)
         // Opens the WAL now, as the process may run out of file descriptors later.
         for connection in [copying, reading] { _ = try connection.userVersion() }
+        // `request` runs on the writer's thread, and can be repeated later.
+        sqlite3_busy_timeout(reading.handle, 0)
     }
 
     /// The WAL's length when the unfinished copy was requested; nil if there is none. Does not wait.

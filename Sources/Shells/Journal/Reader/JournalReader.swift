@@ -44,9 +44,7 @@ public final class JournalReader {
             _ = try JournalFile.checkedVersion(path, options, Connection.readingAccess(path, options.files))
         }
         connection = try Connection(
-            path: path, access: index == nil ? Connection.readingAccess(path, options.files) : .readOnly,
-            vfs: options.vfs)
-        sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
+            path: path, access: index == nil ? Connection.readingAccess(path, options.files) : .readOnly, options)
         try connection.execute("PRAGMA query_only = ON")
         try connection.execute("PRAGMA cache_size = -\(cacheKiB)")
         self.options = options

@@ -1,4 +1,3 @@
-import CHoldfastSQLite
 import HoldfastMigrations
 
 /// Whether the numbers in a file's views are complete: the row of the view `journal_status`.
@@ -31,13 +30,11 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
     }
 
     private init(ofFile path: String, temporaryStore: String) throws(JournalError) {
-        let options = JournalOptions()
         let reader = try JournalReader(path: path, index: nil)
         defer { reader.close() }
         loss = reader.losses().first
-        let connection = try Connection(path: path, access: Connection.readingAccess(path, options.files))
+        let connection = try Connection(path: path, access: Connection.readingAccess(path, reader.options.files))
         defer { connection.close() }
-        sqlite3_busy_timeout(connection.handle, options.busyTimeoutMilliseconds)
         try connection.execute("PRAGMA temp_store = \(temporaryStore)")
         for (table, column, substitute) in Self.additions where try !connection.hasColumn(column, in: table) {
             try connection.execute("CREATE TEMP " + substitute)
