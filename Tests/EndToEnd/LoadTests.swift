@@ -9,6 +9,11 @@ extension EndToEnd {
     @Suite struct Loading {
         private static let lines = 30_000
 
+        private struct Counts: Decodable {
+            let applied: Int
+            let repeated: Int
+        }
+
         /// Adds 1 to each of 100 counters in turn.
         private func usage(in stage: Stage) throws -> String {
             let path = stage.folder + "/usage.csv"
@@ -92,8 +97,11 @@ extension EndToEnd {
                 let restore = ["journal", "restore", "--from", backup, "--data", stage.folder + "/new"]
                 #expect(try await stage.run(restore).exit == .code(0))
                 let new = try await stage.start(stage.launch("new"))
+                #expect(try await balances(at: new).reduce(0, +) == Int64(done))
                 let rest = try await stage.run(["counter", "load", path, "--json"], at: new)
-                #expect(rest.line.contains(#""applied":\#(Self.lines - done),"repeated":\#(done)"#), "\(rest)")
+                let counts = try JSONDecoder().decode(Counts.self, from: Data(rest.line.utf8))
+                // A line also counts as repeated if its response was late, and the loader has sent it again.
+                #expect(counts.repeated >= done && counts.applied + counts.repeated == Self.lines, "\(rest)")
                 #expect(try await balances(at: new) == Array(repeating: Int64(Self.lines / 100), count: 100))
             }
         }
