@@ -60,24 +60,26 @@ import Testing
         var steps: @Sendable (inout LogMaker, [Entry]) -> [@Sendable (JournalFile) throws -> Void]
     }
 
-    static let works: [Work] = [
-        Work(testDescription: "birth") { log, _ in
-            [
-                { file in
-                    try file.write(
-                        batch {
-                            $0.createGroup(descriptor(7))
-                            $0.hardState(GroupID(7), term: Term(1), vote: NodeID(1))
-                        })
-                }
-            ]
-        },
-        Work(testDescription: "append") { log, _ in
-            (0..<4).map { _ in
-                let entries = log.increments(5)
-                return { file in try file.write(batch { $0.append(group1, entries) }) }
+    private static let birth = Work(testDescription: "birth") { _, _ in
+        [
+            { file in
+                try file.write(
+                    batch {
+                        $0.createGroup(descriptor(7))
+                        $0.hardState(GroupID(7), term: Term(1), vote: NodeID(1))
+                    })
             }
-        },
+        ]
+    }
+
+    private static let append = Work(testDescription: "append") { log, _ in
+        (0..<4).map { _ in
+            let entries = log.increments(5)
+            return { file in try file.write(batch { $0.append(group1, entries) }) }
+        }
+    }
+
+    static let otherWorks: [Work] = [
         Work(testDescription: "truncate") { log, history in
             log = LogMaker(last: LogPoint(history[17]))
             let entries = log.increments(3, of: "bob", term: 2)
@@ -214,16 +216,24 @@ import Testing
         (.error, false, .all), (.error, true, .changes), (.full, false, .changes), (.full, true, .changes),
     ]
 
-    @Test(arguments: works)
-    func `whichever call fails, the journal stops, and what it acknowledged is there at the next start`(work: Work)
-        throws
-    {
+    @Test func `whichever call fails in a new journal, it stops and keeps what it acknowledged`() throws {
+        try failEachCall(of: Self.birth, isBirth: true)
+    }
+
+    @Test func `whichever call fails in an append, the journal stops and keeps what it acknowledged`() throws {
+        try failEachCall(of: Self.append)
+    }
+
+    @Test(arguments: otherWorks)
+    func `whichever call fails in other work, the journal stops and keeps what it acknowledged`(work: Work) throws {
+        try failEachCall(of: work, isAbridged: !isLongRun)
+    }
+
+    /// - Parameter isBirth: whether the work begins on an empty disk.
+    /// - Parameter isAbridged: whether to fail only every third call, and to leave out what the test of an append
+    ///   covers: the calls that open the same journal, and lasting failures, as the journal stops at the first.
+    private func failEachCall(of work: Work, isBirth: Bool = false, isAbridged: Bool = false) throws {
         let folder = Folder()
-        let isBirth = work.testDescription == "birth"
-        // All other works begin by opening the same journal, so a short run fails those calls for one of them.
-        // It also leaves lasting failures to that one, as the journal stops at the first.
-        // In the remaining works, a short run fails only every third call.
-        let isAbridged = !isLongRun && !isBirth && work.testDescription != "append"
         var (prepared, log, history) = try prepare(folder)
         if isBirth { prepared = FaultyDisk() }
         let steps = work.steps(&log, history)
