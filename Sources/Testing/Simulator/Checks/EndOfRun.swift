@@ -44,7 +44,9 @@ extension Simulation {
             }
         case .healing(let until):
             if hasRecovered { return scenario.endsWithRestart ? restartAll() : finish() }
-            if now >= until {
+            if now >= until, awaitsThrottledCopies() {
+                phase = .healing(until: now + Self.bound)
+            } else if now >= until {
                 return fail(
                     endlessWork ?? "no progress: \(obstacle) \(Self.bound.milliseconds / 1_000) s after the load ended")
             }

@@ -17,6 +17,8 @@ struct ProgressCheck {
     var caughtUp: Set<Replica> = []
     /// Each group's number of committed entries at the last check.
     var committed: [GroupID: Int] = [:]
+    /// How many entries the shards' learners lacked at the last call of `awaitsThrottledCopies`.
+    var uncopied = Int.max
 }
 
 /// The time between the last fault and the end of the load. Any cluster catches up once nothing is written, so only
@@ -46,6 +48,26 @@ extension Simulation {
         return missing.compactMap { $0 }.first ?? (progress.hasCommitted ? nil : "no command has succeeded")
     }
 
+    /// A low limit on copies may be below the rate of the writes. It does not apply to voters.
+    private var isThrottled: Bool { scenario.settings.copyBytesPerSecondMax < EngineSettings().copyBytesPerSecondMax }
+
+    /// Whether learners still lack entries under a low limit on copies, but fewer than at the last call.
+    ///
+    /// The time for such copies grows with the logs, so no fixed bound fits. Copies that make no progress still fail.
+    func awaitsThrottledCopies() -> Bool {
+        guard isThrottled else { return false }
+        var uncopied = 0
+        for host in hosts {
+            for shard in watch.directory.shards {
+                guard let raft = host.engine?.raft(of: shard.group), raft.role == .leader else { continue }
+                for peer in raft.progress where peer.isLearner { uncopied += Int(raft.lastIndex - peer.matching) }
+            }
+        }
+        log("learners lack \(uncopied) entries")
+        defer { progress.uncopied = uncopied }
+        return uncopied > 0 && uncopied < progress.uncopied
+    }
+
     /// Asks the owner a linearizable question until it has answered one, as not every shard gets commands.
     private func silence(of group: GroupID, at owner: SimulatedHost) -> String? {
         guard let shard = watch.directory.shards.first(where: { $0.group == group }),
@@ -59,8 +81,6 @@ extension Simulation {
     private func laggard(of group: GroupID, at owner: SimulatedHost) -> String? {
         let configuration = owner.engine?.raft(of: group)?.configuration ?? .none
         let planned = watch.directory.shards.first { $0.group == group }?.replicas ?? []
-        // A low limit on copies may be below the rate of the writes. It does not apply to voters.
-        let isThrottled = scenario.settings.copyBytesPerSecondMax < EngineSettings().copyBytesPerSecondMax
         let nodes = isThrottled ? configuration.voters : configuration.members + planned
         var laggard: String?
         for node in nodes where !watch.isRemoved(node) {
