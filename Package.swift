@@ -139,8 +139,7 @@ let package = Package(
             "Nodes/Gateway",
             core(
                 "CHoldfastPlatform", "HoldfastTransport", "HoldfastNode", "HoldfastLedger", "HoldfastSchemas",
-                .coreMetrics, .dequeModule, .httpTypes, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing),
-            resources: [.embedInCode("Dashboard/dashboard.html")]),
+                .coreMetrics, .dequeModule, .httpTypes, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing)),
         .module("Nodes/OperationSupport", core("HoldfastJournal", "HoldfastNode", "HoldfastProcesses")),
         .module(
             "Nodes/Loads",
@@ -182,10 +181,7 @@ let package = Package(
         // Generates the Python and TypeScript clients.
         .module(
             "Programs/TypedClients",
-            ["HoldfastJSON", "HoldfastEntities", "HoldfastLedger", "HoldfastProtocol", "HoldfastSchemas"],
-            resources: ["client.py", "client.ts", "reservations.py", "reservations.ts"].map {
-                .embedInCode("Runtime/\($0).txt")
-            }),
+            ["HoldfastJSON", "HoldfastEntities", "HoldfastLedger", "HoldfastProtocol", "HoldfastSchemas"]),
         // The command line, and the programs that use it: `holdfast`, applications and the examples.
         .module(
             "Programs/CLI",
@@ -519,11 +515,11 @@ extension Target.Dependency {
 
 extension Target {
     /// The module in a folder of `Sources`, named as the folder with the prefix `Holdfast`.
-    static func module(_ folder: String, _ dependencies: [Dependency] = [], resources: [Resource]? = nil) -> Target {
+    static func module(_ folder: String, _ dependencies: [Dependency] = []) -> Target {
         let name = String(folder.split(separator: "/")[1])
         return .target(
             name: name.hasPrefix("Holdfast") ? name : "Holdfast" + name, dependencies: dependencies,
-            path: "Sources/" + folder, resources: resources)
+            path: "Sources/" + folder)
     }
 
     /// A test target, which may use `TestSupport`.

@@ -9,13 +9,13 @@ struct PythonSource {
         var lines = [
             "# A typed client of \(Words.quoted(client.program)), made by its command `client python`: do not edit it, make it again."
         ]
-        lines.append(String(decoding: PackageResources.client_py_txt, as: UTF8.self))
+        lines.append(pythonClient)
         lines +=
             ["", "class _Filters(TypedDict, total=False):"] + ListParameter.filters.map { "    \($0.rawValue): str" }
             + [""]
         for declaration in client.declarations { lines += [""] + declare(declaration) + [""] }
         for kind in client.kinds { lines += [""] + preparer(kind) + ["", ""] + entity(kind) + [""] }
-        if client.hasLedgers { lines += ["", String(decoding: PackageResources.reservations_py_txt, as: UTF8.self)] }
+        if client.hasLedgers { lines += ["", pythonReservations] }
         lines += ["", "class Client(Cluster):", "    \"\"\"The entities of the program.\"\"\""]
         var names = UniqueNames(reserved: Self.keywords)
         // A member named `property` hides the decorator from all members after it.

@@ -10,7 +10,7 @@ struct TypeScriptSource {
             "// A typed client of \(Words.quoted(client.program)), made by its command `client typescript`: do not edit it, make it again.",
             "//",
         ]
-        lines.append(String(decoding: PackageResources.client_ts_txt, as: UTF8.self))
+        lines.append(typeScriptClient)
         lines += [
             "const _filters = \(ListParameter.filters.map(\.rawValue)) as const;",
             "type _Filters = { [name in (typeof _filters)[number]]?: string };", "",
@@ -18,7 +18,7 @@ struct TypeScriptSource {
         for declaration in client.declarations { lines += declare(declaration) + [""] }
         lines += refusals + [""]
         for kind in client.kinds { lines += entity(kind) + [""] }
-        if client.hasLedgers { lines.append(String(decoding: PackageResources.reservations_ts_txt, as: UTF8.self)) }
+        if client.hasLedgers { lines.append(typeScriptReservations) }
         lines += ["/** The entities of the program. */", "export class Client extends Cluster {"]
         // `await` calls a method `then` if there is one.
         var names = UniqueNames(reserved: ["constructor", "then"])

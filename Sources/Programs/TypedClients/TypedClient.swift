@@ -73,7 +73,7 @@ package struct TypedClient {
             })
     }
 
-    /// Further names that `Runtime/reservations.*` declare or use.
+    /// Further names that `Runtime/*Reservations.swift` declare or use.
     static let reservationTypes: Set<String> = [
         "BlockingLedgerReservation", "LedgerEstimate", "LedgerReservation", "LedgerReservationOptions",
     ]

@@ -146,7 +146,7 @@ private func describeAPI(_ request: APIRequest) async -> Answer {
 
 /// The page has no data and no external resources. It asks the user for a token.
 private func dashboard(_ request: APIRequest) -> Answer {
-    var answer = Answer(type: "text/html; charset=utf-8", PackageResources.dashboard_html)
+    var answer = Answer(type: "text/html; charset=utf-8", Array(dashboardPage.utf8))
     answer.fields[.contentSecurityPolicy] = dashboardPolicy
     answer.fields[.referrerPolicy] = "no-referrer"
     return answer
@@ -158,9 +158,10 @@ private let dashboardPolicy =
     + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 private func hash(of element: String) -> String {
-    let page = String(decoding: PackageResources.dashboard_html, as: UTF8.self)
     let content =
-        page.components(separatedBy: "<\(element)>").dropFirst().first?.components(separatedBy: "</\(element)>")
+        dashboardPage.components(separatedBy: "<\(element)>").dropFirst().first?.components(
+            separatedBy: "</\(element)>"
+        )
         .first ?? ""
     return "'sha256-\(Data(String(content).withBytes(SHA256.hash).bytes).base64EncodedString())'"
 }

@@ -1,3 +1,8 @@
+// swift-format-ignore-file
+
+/// The dashboard's only page. It is a string literal because SwiftPM compiles an embedded resource byte by byte, which
+/// is many times slower.
+let dashboardPage: String = #"""
 <!doctype html>
 <html lang="en">
 <!-- One file, as it is served whole out of the program, which allows its script and its style by their hashes. -->
@@ -1177,3 +1182,5 @@ async function send(command) {
 refresh();
 </script>
 </html>
+
+"""#

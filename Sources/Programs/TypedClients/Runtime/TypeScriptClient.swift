@@ -1,3 +1,7 @@
+// swift-format-ignore-file
+// Written by clients/print from the packages' modules: do not edit it.
+
+let typeScriptClient: String = ###"""
 // Durable entities over HTTP, for browsers and Node.js 20 and newer; nothing to install:
 // tsc --strict --target es2022 --module es2022
 
@@ -1893,3 +1897,5 @@ function kindOf<Item, State, Event>(
     follow: (options?: FeedOptions) => followFeed<Event>(caller, name, options),
   });
 }
+
+"""###

@@ -1,3 +1,7 @@
+// swift-format-ignore-file
+// Written by clients/print from the packages' modules: do not edit it.
+
+let pythonClient: String = ###"""
 """Durable entities over HTTP, for Python 3.11 and newer; nothing to install."""
 
 from __future__ import annotations
@@ -1935,3 +1939,5 @@ class Kind(Generic[_Entity, _State, _Event]):
                 _pass_on_alarm(error)
             finally:
                 connection.socket.close()
+
+"""###

@@ -1,3 +1,7 @@
+// swift-format-ignore-file
+// Written by clients/print from the packages' modules: do not edit it.
+
+let typeScriptReservations: String = ###"""
 // Makes a reservation's note acceptable to a ledger, because a rejected note would leave the work uncharged.
 
 const noteBytesMax = 256;
@@ -1045,3 +1049,5 @@ function openHolds(
 ): Promise<LedgerReservation> {
   return LedgerReservation._open(cluster, estimates, options, options.atomic ? _AtomicReservation : LedgerReservation);
 }
+
+"""###

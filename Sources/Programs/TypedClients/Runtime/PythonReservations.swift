@@ -1,3 +1,7 @@
+// swift-format-ignore-file
+// Written by clients/print from the packages' modules: do not edit it.
+
+let pythonReservations: String = ###"""
 # A reservation's list and dictionaries, which refuse changes that would not be charged.
 
 _TOO_LATE = (
@@ -994,3 +998,5 @@ def _reserve(
         self, estimates, key=key, release_in=release_in, note=note, wait=wait, strict=strict, atomic=atomic
     ) as hold:
         yield hold
+
+"""###
