@@ -1,4 +1,5 @@
 import HoldfastMigrations
+import Synchronization
 
 /// Brings a journal's tables and views up to date with `Migrations`, and verifies its views.
 enum JournalSchema {
@@ -75,12 +76,18 @@ enum JournalSchema {
         return written
     }
 
+    /// The results of `views(createdBy:)`. Computing them takes most of the time that opening a journal needs.
+    private static let knownViews = Mutex<[[String]: [String: String]]>([:])
+
     /// Runs `scripts` in an empty database, to get the views' definitions exactly as SQLite stores them.
     private static func views(createdBy scripts: [String]) throws(JournalError) -> [String: String] {
+        if let known = knownViews.withLock({ $0[scripts] }) { return known }
         let scratch = try Connection(path: ":memory:", access: .create)
         defer { scratch.close() }
         for script in scripts { try scratch.execute(script) }
-        return try definitions(scratch)
+        let views = try definitions(scratch)
+        knownViews.withLock { $0[scripts] = views }
+        return views
     }
 
     /// The SQL of views, by name.
