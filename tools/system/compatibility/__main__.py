@@ -46,7 +46,7 @@ def perform(node: Node, earlier: list[Recording], is_wanted: Callable[[Call], bo
 
 def record(node: Node) -> None:
     release = node.output("--version").strip()
-    if not re.fullmatch(r"[\d.]+", release) or (recordings.FOLDER / release).exists():
+    if not re.fullmatch(r"[\d.]+", release) or recordings.archive_of(release).exists():
         sys.exit(f"{release} is not a release, or is recorded already. Nothing was written.")
     results = perform(node, [], lambda _: True)
     successes = {name: result for (_, name), result in results.items() if not isinstance(result, Failed)}
@@ -94,8 +94,8 @@ def compare_listed(results: Results, entries: list[corrections.Entry], is_rewrit
         if any(corrections.matches(pattern, name) for entry in entries for pattern in entry.calls)
     }
     if is_rewriting:
-        recordings.write_results(recordings.CHANGED, listed)
-    accepted = recordings.read_results(recordings.CHANGED)
+        recordings.CHANGED.write_text(recordings.encode_results(listed), encoding="utf-8")
+    accepted = recordings.decode_results(recordings.CHANGED.read_bytes())
     return [
         f"{recordings.CHANGED.name}: {name}\n"
         f"  was {json.dumps(accepted.get(name))}\n  now {json.dumps(listed.get(name))}"

@@ -1,6 +1,8 @@
-"""A release's results and printed clients, as files."""
+"""A release's results and printed clients, as one archive for each release."""
 
+import io
 import json
+import tarfile
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -9,6 +11,7 @@ from .clients import LANGUAGES
 
 ROOT = Path(__file__).resolve().parents[3]
 FOLDER = ROOT / "Tests/Releases/Transcript"
+SUFFIX = ".tar.gz"
 # What the calls in the list of accepted differences give now.
 CHANGED = FOLDER / "changed.jsonl"
 
@@ -22,28 +25,35 @@ class Recording:
     clients: dict[str, str]
 
     def write(self) -> None:
-        folder = FOLDER / self.release
-        folder.mkdir()
-        write_results(folder / "results.jsonl", self.results)
-        for language, text in self.clients.items():
-            (folder / f"{language}-client.txt").write_text(text, encoding="utf-8")
+        files = {f"{language}-client.txt": text for language, text in self.clients.items()}
+        files["results.jsonl"] = encode_results(self.results)
+        with tarfile.open(archive_of(self.release), "x:gz") as archive:
+            for name, text in sorted(files.items()):
+                content = text.encode()
+                member = tarfile.TarInfo(name)
+                member.size = len(content)
+                archive.addfile(member, io.BytesIO(content))
 
 
-def write_results(path: Path, results: dict[str, JSON]) -> None:
+def archive_of(release: str) -> Path:
+    return FOLDER / f"{release}{SUFFIX}"
+
+
+def encode_results(results: dict[str, JSON]) -> str:
     lines = [json.dumps(item, ensure_ascii=False, separators=(",", ":")) for item in sorted(results.items())]
-    path.write_text("".join(line + "\n" for line in lines), encoding="utf-8")
+    return "".join(line + "\n" for line in lines)
 
 
-def read_results(path: Path) -> dict[str, JSON]:
-    return dict(map(json.loads, path.read_bytes().splitlines()))
+def decode_results(content: bytes) -> dict[str, JSON]:
+    return dict(map(json.loads, content.splitlines()))
+
+
+def read_archive(path: Path) -> Recording:
+    with tarfile.open(path) as archive:
+        files = {member.name: file.read() for member in archive if (file := archive.extractfile(member))}
+    clients = {language: files[f"{language}-client.txt"].decode() for language in LANGUAGES}
+    return Recording(path.name.removesuffix(SUFFIX), decode_results(files["results.jsonl"]), clients)
 
 
 def read() -> list[Recording]:
-    return [
-        Recording(
-            path.parent.name,
-            read_results(path),
-            {language: path.with_name(f"{language}-client.txt").read_text(encoding="utf-8") for language in LANGUAGES},
-        )
-        for path in sorted(FOLDER.glob("*/results.jsonl"))
-    ]
+    return [read_archive(path) for path in sorted(FOLDER.glob(f"*{SUFFIX}"))]
