@@ -2,12 +2,9 @@
 //
 // The scripts in tools set these environment variables. Applications need none of them.
 //
-//   HOLDFAST_TESTS=A,B        builds these test suites, or `all`; by default, those that need no heavy package
-//   HOLDFAST_OPTIMIZE         optimizes the core, the journal and the simulator in a debug build (tools/lib/build-tests)
-//   HOLDFAST_CHECKED_ACCESS   checks exclusive access where release programs skip that (tools/simulate)
-//   HOLDFAST_FUZZ             builds Tests/Fuzz as a program instead of a test suite (tools/fuzz)
-//   HOLDFAST_MACROS           adds entities with macros to FixedWork (tools/benchmarks/guard --macros)
-//   HOLDFAST_RELEASES         adds the programs of earlier releases (tools/lib/build-tests)
+//   HOLDFAST_TESTS=A,B   leaves out all other test suites, as SwiftPM cannot build a single one (tools/lib/build-tests)
+//   HOLDFAST_FUZZ        builds Tests/Fuzz as a program instead of a test suite (tools/fuzz)
+//   HOLDFAST_RELEASES    adds the programs of earlier releases (tools/lib/build-tests)
 
 import CompilerPluginSupport
 import Foundation
@@ -279,7 +276,7 @@ let package = Package(
             path: "tools/benchmarks/ReadModels"),
 
         // What all suites share.
-        .target(name: "TestSupport", path: "Tests/Support/TestSupport"),
+        .target(name: "TestSupport", dependencies: ["HoldfastTestSwitches"], path: "Tests/Support/TestSupport"),
         .suite("PrimitivesTests", ["HoldfastPrimitives"]),
         .suite("JSONTests", ["HoldfastJSON"]),
         .suite("EntitiesTests", ["HoldfastEntities", "HoldfastJSON", "HoldfastPrimitives"]),
@@ -398,22 +395,8 @@ if Context.environment["HOLDFAST_FUZZ"] == nil {
         .executableTarget(
             name: "fuzz", dependencies: decoders, path: "Tests/Fuzz", exclude: ["DecoderTests.swift", "Corpus"]))
 }
-// Only for `tools/benchmarks/guard --macros`, as everything else is built without swift-syntax.
-if Context.environment["HOLDFAST_MACROS"] != nil, let work = package.targets.first(where: { $0.name == "FixedWork" }) {
-    work.dependencies.append("HoldfastMacros")
-    work.swiftSettings = [.define("MACROS")]
-}
 
-/// These need a second BoringSSL, an HTTP client, GRDB or swift-syntax, each of which takes minutes to compile.
-let heavySuites = ["EndToEndTests", "ExamplesTests", "HeavyTests", "MacrosTests", "ReadModelsTests"]
-switch Context.environment["HOLDFAST_TESTS"] {
-case nil:
-    package.targets.removeAll { heavySuites.contains($0.name) }
-case "all":
-    // SwiftPM builds all programs with the tests, but no test starts these.
-    package.targets.removeAll { $0.path?.hasPrefix("tools/") == true }
-case let names?:
-    let suites = names.split(separator: ",").map(String.init)
+if let suites = Context.environment["HOLDFAST_TESTS"]?.split(separator: ",").map(String.init) {
     package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
 }
 
@@ -425,15 +408,6 @@ for target in package.targets where target.type != .system {
             .enableUpcomingFeature("MemberImportVisibility"),
             .enableUpcomingFeature("InternalImportsByDefault"),
         ]
-    // For tools/simulate: exclusive access is checked as in a debug build, also where release programs skip it for speed.
-    if Context.environment["HOLDFAST_CHECKED_ACCESS"] != nil { target.swiftSettings?.append(.define("CHECKED_ACCESS")) }
-    // For tools/lib/build-tests: fast enough for the simulator, but with the checks of a debug build.
-    let isHot = ["Core/", "Journal", "Queries", "Simulator", "Linearizability"].contains {
-        target.path?.contains($0) ?? false
-    }
-    if isHot, target.name != "HoldfastSchemas", Context.environment["HOLDFAST_OPTIMIZE"] != nil {
-        target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug", "-enable-default-cmo"]))
-    }
 }
 
 // For tools/system/releases. Compiled as applications are: without package access or the features above.
@@ -443,7 +417,7 @@ if Context.environment["HOLDFAST_RELEASES"] != nil {
         "HoldfastOperations", "HoldfastPostgreSQL", "HoldfastReadModels", "HoldfastS3", "HoldfastTesting",
         "HoldfastWebhooks", .httpTypes, .logging, .serviceLifecycle, .tracing,
     ]
-    package.targets += ["API010", "API020", "API030", "API040", "API050", "API060", "API070"].map {
+    package.targets += ["API010", "API020", "API030", "API040", "API050", "API060", "API070", "API080"].map {
         .executableTarget(name: $0, dependencies: products, path: "Tests/Releases/\($0)", packageAccess: false)
     }
     let examples = "EarlierExamples"

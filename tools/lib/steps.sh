@@ -11,7 +11,7 @@ timed() {
 # A step above its budget is marked but does not fail, as another machine has other times.
 show_times() {
     awk -v wall="$SECONDS" '
-        BEGIN { row = "%-20s %6s %10s %7s%s\n"; printf "\n" row, "step, in seconds", "wall", "processor", "budget", "" }
+        BEGIN { row = "%-20s %6s %10s %7s%s\n"; printf "\n" row, "step, in seconds", "wall", "CPU", "budget", "" }
         NR == FNR { budgets[$1] = $2; next }
         NF == 4 {
             used = int($3 + $4 + 0.5)

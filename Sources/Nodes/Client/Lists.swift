@@ -2,6 +2,7 @@ public import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
+import HoldfastTestSwitches
 
 /// Some of a kind's entities, and where to go on.
 public struct EntityList<E: Entity>: Sendable {
@@ -267,7 +268,7 @@ extension KindQuestions {
                 found.next.map { ListCursor(shard: cursor.shard, id: Array($0.utf8)) }
                 ?? ListCursor(shard: cursor.shard + 1, id: [])
             let mayEnd = cursor.shard < searched.upperBound && (query[.tag] == nil || !page.entities.isEmpty)
-            if mayEnd, bytes >= Self.pageBytes || ContinuousClock.now >= end {
+            if mayEnd, bytes >= Self.pageBytes || PageTimeLimit.hasPassed(end) {
                 page.next = continuation
                 return page
             }

@@ -16,7 +16,7 @@ package struct EntityWalk {
     /// The expressions of `result`.
     private let values: [RowCondition]
     private var hasCheckedNames = false
-    private let timer: PageTimer
+    private let timer: PageTimer?
     private var count = 0
     package private(set) var isFull = false
 
@@ -40,9 +40,9 @@ package struct EntityWalk {
 
     private static let rowsPerCheck = 64
 
-    /// - Parameter changedCount: the number of entities that come from memory instead of the checkpoint.
-    package init(_ selection: EntitySelection, changedCount: Int = 0) throws(ConditionError) {
-        timer = PageTimer(changedCount: changedCount)
+    /// - Parameter timer: ends the page early. Without one, the page ends only when it is full.
+    package init(_ selection: EntitySelection, timer: PageTimer? = nil) throws(ConditionError) {
+        self.timer = timer
         let (members, schema) = (selection.stateMembers, selection.stateSchema)
         func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition? {
             text.isEmpty ? nil : try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
@@ -138,7 +138,7 @@ package struct EntityWalk {
     private mutating func endRow() {
         count += 1
         let size = (ranking?.bytes ?? bytes) + grouping.bytes
-        isFull = entities.count >= limit || size >= EntitySelection.pageBytesMax || timer.isOver
+        isFull = entities.count >= limit || size >= EntitySelection.pageBytesMax || timer?.isOver == true
     }
 
     /// - Parameter isLastID: whether it is known to sort after all earlier rows, so that it loses a tie.

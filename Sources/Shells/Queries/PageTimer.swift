@@ -11,7 +11,7 @@ import CHoldfastSQLite
 /// Ends a page of a walk, so that other requests get the thread and the caller gets a response.
 ///
 /// Its clock is exact only to some milliseconds, which makes it cheap enough to read after every entity.
-struct PageTimer {
+package struct PageTimer {
     private let end: Int64
 
     private static let nanoseconds: (base: Int64, perChangedEntity: Int64, max: Int64) = (
@@ -20,7 +20,7 @@ struct PageTimer {
 
     /// - Parameter changedCount: the entities that have changed since the checkpoint. Each page copies and sorts them
     ///   again, so a page lasts long enough for that to be a small part of its time.
-    init(changedCount: Int) {
+    package init(changedCount: Int) {
         let (base, perChangedEntity, max) = Self.nanoseconds
         end = Self.now + min(base + perChangedEntity * Int64(changedCount), max)
     }

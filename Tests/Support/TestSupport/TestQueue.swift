@@ -1,19 +1,20 @@
 import Foundation
+import HoldfastTestSwitches
 package import Testing
 
 extension Trait where Self == QueuedTrait {
     /// Runs each test of the suite alone, and its cases one after the other. Every suite has this trait, because
     /// `swift test` starts all tests at once: those that compute would starve those that wait for a node.
+    ///
+    /// Within such a test, pages of lists and feeds have no time limit unless it calls `limitTimeOfPages()`.
     package static var queued: Self { Self() }
 }
 
+/// Lets pages end by their real time limits for the rest of this test, which must then accept pages of any length.
+package func limitTimeOfPages() { PageTimeLimit.isOn = true }
+
 package struct QueuedTrait: SuiteTrait, TestTrait, TestScoping {
     package var isRecursive: Bool { true }
-
-    package func prepare(for test: Test) async throws {
-        let isLeftOut = try ShortSet.leavesOut(test)
-        try await ConditionTrait.disabled(if: isLeftOut, "slow: needs HOLDFAST_TESTS=all").prepare(for: test)
-    }
 
     /// Around all cases of a test, so that its time limit does not count the wait.
     package func scopeProvider(for test: Test, testCase: Test.Case?) -> Self? {
@@ -24,6 +25,8 @@ package struct QueuedTrait: SuiteTrait, TestTrait, TestScoping {
         for test: Test, testCase: Test.Case?, performing function: @Sendable () async throws -> Void
     ) async throws {
         try await TestQueue.run(isAlone: true) {
+            PageTimeLimit.isOn = false
+            defer { PageTimeLimit.isOn = true }
             try await ParallelizationTrait.serialized.provideScope(for: test, testCase: nil, performing: function)
         }
     }

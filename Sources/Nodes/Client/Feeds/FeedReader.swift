@@ -1,6 +1,7 @@
 public import HoldfastEntities
 internal import HoldfastPrimitives
 package import HoldfastProtocol
+import HoldfastTestSwitches
 
 /// Where to begin reading a kind's events.
 public enum FeedStart: Hashable, Sendable {
@@ -117,7 +118,7 @@ extension KindQuestions {
         var next: Int?
         let end = ContinuousClock.now + Self.pageTime
         // Ends when half of the limit is reached, as the rest is not worth another round of requests.
-        while !asked.isEmpty, 2 * batch.events.count < limit, ContinuousClock.now < end {
+        while !asked.isEmpty, 2 * batch.events.count < limit, !PageTimeLimit.hasPassed(end) {
             let share = max(1, (limit - batch.events.count) / asked.count)
             let cursors = batch.position.cursors
             let answers = await ask(asked) { shard in

@@ -2,6 +2,7 @@ import HoldfastPrimitives
 import HoldfastProtocol
 import HoldfastQueries
 import HoldfastShards
+import HoldfastTestSwitches
 
 /// Finds the ids that a journal stores although they have no events, such as those of refused commands.
 extension JournalReader {
@@ -48,7 +49,7 @@ extension JournalReader {
                 // With the JSON around it.
                 bytes += entity.count + 64
             }
-            if bytes >= EntitySelection.pageBytesMax || ContinuousClock.now >= end { break }
+            if bytes >= EntitySelection.pageBytesMax || PageTimeLimit.hasPassed(end) { break }
         }
         page.next = cursor.map { "\($0.rawValue)" }
         return .success(page)

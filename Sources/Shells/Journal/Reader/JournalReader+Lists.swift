@@ -3,6 +3,7 @@ public import HoldfastPrimitives
 public import HoldfastProtocol
 public import HoldfastQueries
 public import HoldfastShards
+import HoldfastTestSwitches
 
 /// Lists entities for clients, and shards and events for the command line.
 extension JournalReader {
@@ -22,8 +23,9 @@ extension JournalReader {
         stale: StaleStates = StaleStates(), isWanted: () -> Bool = { true }
     ) throws(JournalError) -> Result<EntityPage, ConditionError> {
         if selection.result == .idsWithoutEvents { return try idsWithoutEvents(id, selection, stale) }
+        let timer = PageTimeLimit.isOn ? PageTimer(changedCount: changed.count) : nil
         var walk: EntityWalk
-        do throws(ConditionError) { walk = try EntityWalk(selection, changedCount: changed.count) } catch {
+        do throws(ConditionError) { walk = try EntityWalk(selection, timer: timer) } catch {
             return .failure(error)
         }
         let beginning = walk.beginning()
