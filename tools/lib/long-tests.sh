@@ -18,7 +18,7 @@ binary="$build @HoldfastBinary"
 server="$binary $no_clients"
 lifetime="$binary @Bank @BankBefore Tests/Releases/newest tools/harness tools/system/lifetime"
 product="$build Migrations Sources Tests/Releases/newest"
-tests="$product $no_clients Tests tools/lib/run-tests"
+tests="$product $no_clients Tests tools/lib/run-tests tools/lib/suites.sh"
 packaging="clients/python clients/typescript deploy docs *.md LICENSE tools/release tools/lib tools/system/deploy"
 monitoring="$server @HoldfastExamples deploy docs/operate/deploy.md tools/release tools/lib tools/system/deploy tools/system/monitor-drill"
 
@@ -34,10 +34,10 @@ in_clone() {
     rm -rf "$state/clone"
 }
 
-# with_tests COMMAND…: names the programs of tools/test to a script that would build its own.
+# with_tests COMMAND…: names the binaries of tools/test --rest to a script that would build its own.
 with_tests() {
-    local programs=$PWD/.build/test/debug
-    tools/lib/build-tests
+    local programs=$PWD/.build/optimized/debug
+    tools/lib/build-tests --optimized
     HOLDFAST_PROGRAM=$programs/holdfast HOLDFAST_APPLICATION=$programs/holdfast-examples "$@"
 }
 
@@ -113,7 +113,6 @@ step() {
     [ ${#chosen[@]} -eq 0 ] || [[ " ${chosen[*]} " == *" $group "* || " ${chosen[*]} " == *" $name "* ]] || return 0
     [ ! -f "$state/$name.record" ] || read -r outcome hash seed text <"$state/$name.record"
     [ ! -f "$state/$name.waiver" ] || read -r waived_hash waiver <"$state/$name.waiver"
-    [ "$name" != ci ] || waived_hash=''
     "$action" "$@"
 }
 
@@ -158,7 +157,7 @@ run() {
     set -e
     # CI and the steps `full-sets` and `archive-drill` run these.
     grep -aE '^skipped |(Test|Suite|Step) .* skipped(:|\.$)' "$log" |
-        grep -vE 'needs HOLDFAST_(LONG|TESTS)|run by tools/system/archive-drill' | sort -u >"$state/$name.skipped" || true
+        grep -vE 'needs HOLDFAST_LONG|run by tools/system/archive-drill' | sort -u >"$state/$name.skipped" || true
     outcome=passed text="in $((SECONDS - begin)) s at $(git describe --always --dirty --abbrev=8)"
     if [ $status -ne 0 ]; then
         outcome=FAILED text="with exit code $status $text"
@@ -202,7 +201,6 @@ names() { printf '%s\n' "$group" "$name"; }
 print_inputs() { echo "$inputs"; }
 
 check_waiver() {
-    [ "$name" != ci ] || refuse "The step ci cannot be waived. Name only the steps to waive; nothing was recorded."
     [[ " ${chosen[*]} " == *" $name "* ]] || refuse "--waive needs the name of each step; nothing was recorded."
 }
 
@@ -213,7 +211,7 @@ usage() {
 
   --again          also repeats steps that have passed
   --list           runs nothing, and shows the hash of each step's inputs, and its result or waiver
-  --waive REASON   runs nothing, and accepts the named steps until their inputs change again. The step ci cannot be waived
+  --waive REASON   runs nothing, and accepts the named steps until their inputs change again
   --seed N         the first seed; default: a new one, or for a step that has failed the one it failed with
   --size PERCENT   of the usual number of seeds, faults and seconds: 500 for a night, 5 to try a step. A release needs 100
 
