@@ -45,7 +45,7 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: [("0.3.0-3", 3), ("0.3.0-floor2", 2), ("0.4.0-3", 4)])
+        @Test(arguments: [("0.3.0-3", 3), ("0.3.0-floor2", 2), ("0.4.0-3", 4), ("0.8.0-3", 7)])
         func `a cluster of a release keeps its keys, timers and erasures, and delivers its open messages`(
             archive: String, format: Int
         ) async throws {
@@ -72,8 +72,8 @@ extension EndToEnd {
         }
 
         private static let copies: [(release: String, file: String)] =
-            ["0.3.0-3", "0.3.0-floor2", "0.4.0-3"].flatMap { [($0, "backup"), ($0, "export.jsonl")] }
-            + [("0.4.0-3", "archive")]
+            ["0.3.0-3", "0.3.0-floor2", "0.4.0-3", "0.8.0-3"].flatMap { [($0, "backup"), ($0, "export.jsonl")] }
+            + [("0.4.0-3", "archive"), ("0.8.0-3", "archive")]
 
         @Test(arguments: copies)
         func `a backup, export or archive of a release becomes a cluster`(release: String, file: String) async throws {
@@ -131,7 +131,10 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: [("0.4.0-3", "holdfast-examples"), ("0.5.0-3", "holdfast"), ("0.6.0-3", "holdfast")])
+        @Test(arguments: [
+            ("0.4.0-3", "holdfast-examples"), ("0.5.0-3", "holdfast"), ("0.6.0-3", "holdfast"),
+            ("0.8.0-3", "holdfast-examples"),
+        ])
         func `a cluster of a release continues its archive`(release: String, program: String) async throws {
             try await Stage.run { stage in
                 try await unpack(release, on: stage)

@@ -6,14 +6,7 @@ result was wrong. If the old result was right, restore it instead. Empty the lis
 
 import pytest
 
-EXPECTED_FAILURES: dict[str, str] = {
-    "test_reservations.py::test_javascript_does_not_charge_the_estimate_for_an_unread_stream": (
-        "It expects an error for a Node.js or web stream, which left finished work at a flat price uncharged."
-    ),
-    "test_interruptions.py::test_a_signal_aborts_a_reservation_but_not_its_settlement": (
-        "It expects no warning when a client closes with an open reservation, which hid work that was never charged."
-    ),
-}
+EXPECTED_FAILURES: dict[str, str] = {}
 
 
 # It runs before -k deselects any test.
