@@ -261,19 +261,12 @@ let package = Package(
             path: "tools/lib/simulator"),
         // The operations whose instructions tools/benchmarks/guard counts.
         .executableTarget(name: "FixedWork", dependencies: core("HoldfastJournal"), path: "tools/benchmarks/FixedWork"),
-        // The disk and SQLite alone, for tools/measure.
-        .executableTarget(
-            name: "BenchLimits", dependencies: ["CHoldfastSQLite", "HoldfastJournal", "HoldfastPrimitives"],
-            path: "tools/benchmarks/Limits"),
+        // Many idempotency keys and long journals, for tools/measure.
         .executableTarget(
             name: "BenchKeys",
             dependencies: [
                 "Holdfast", "HoldfastEngine", "HoldfastJournal", "HoldfastPrimitives", "HoldfastRaft", "HoldfastShards",
             ], path: "tools/benchmarks/Keys"),
-        .executableTarget(
-            name: "ReadModelBench",
-            dependencies: ["Holdfast", "HoldfastPostgreSQL", "HoldfastReadModels", "CHoldfastSQLite"],
-            path: "tools/benchmarks/ReadModels"),
 
         // What all suites share.
         .target(name: "TestSupport", dependencies: ["HoldfastTestSwitches"], path: "Tests/Support/TestSupport"),

@@ -4,7 +4,6 @@ import collections
 import contextlib
 import os
 import pathlib
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -25,7 +24,7 @@ JOBS = {"increment": 500, "read": 500, "metered": 250, "paid": 125}
 CALLERS = {"blocking Python": 1, "asyncio": 16, "Node.js": 16}
 # Node.js needs some thousand calls until it has compiled their code.
 WARM_UP_ROUNDS = {"blocking Python": 0.2, "asyncio": 0.2, "Node.js": 2}
-OURS, PREVIOUS = "Holdfast", "the previous release"
+OURS = "Holdfast"
 
 
 class TaggedKinds(Holdfast):
@@ -72,27 +71,21 @@ def _packages(clients: pathlib.Path, built: pathlib.Path) -> dict[str, str]:
 
 @contextlib.contextmanager
 def _callers(run: Run, addresses: dict[str, str]) -> Iterator[list[Caller]]:
-    archive = run.folder / "previous.tar"
-    release = (ROOT / "Tests/Releases/newest").read_text().strip()
-    output_of("git", "-C", ROOT, "archive", "--output", archive, release, "clients")
-    shutil.unpack_archive(archive, run.folder)
-    current = _packages(ROOT / "clients", run.folder / "current")
-    previous = _packages(run.folder / "clients", run.folder / "previous")
+    environment = _packages(ROOT / "clients", run.folder / "packages")
     python = [str(PEERS / "bin/python"), "-B", str(ROOT / "clients/benchmarks/caller.py")]
     node = ["node", str(ROOT / "clients/benchmarks/caller.cjs")]
     cases = [
         *[(runtime, name, [*python, mode], system)
           for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
-          for name, system in [(OURS, "holdfast"), (PREVIOUS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]
-          ],
+          for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]],
         ("Node.js", OURS, [*node, "node:http"], "holdfast"), ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
-        ("Node.js", PREVIOUS, [*node, "fetch"], "holdfast"), ("Node.js", "pg", [*node, "none"], "postgres")]
+        ("Node.js", "pg", [*node, "none"], "postgres")]
     with contextlib.ExitStack() as stack:
         callers = []
         for runtime, name, command, system in cases:
             process = stack.enter_context(subprocess.Popen(
                 [*command, system, addresses[system], str(CALLERS[runtime])], stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE, text=True, env=previous if name == PREVIOUS else current))
+                stdout=subprocess.PIPE, text=True, env=environment))
             stack.callback(process.kill)
             callers.append(Caller(runtime, name, system, process))
         yield callers
@@ -122,10 +115,10 @@ def _report(run: Run, job: str, runtime: str, rates: dict[str, list[float]]) -> 
 
 
 def client_calls(run: Run) -> None:
-    """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg, pg and the last release."""
+    """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg and pg."""
     _install_peers()
     made: collections.Counter[tuple[str, str]] = collections.Counter()
-    with (TaggedKinds(run, 1, has_http=True, environment=DEPLOYED) as node, Redis(run, "redis-server") as redis,
+    with (TaggedKinds(run, 1, has_http=True, environment=DEPLOYED) as node, Redis(run) as redis,
           KeyedPostgres(run, KEYS) as postgres):
         for schema in (METERED, PAID):
             postgres.psql("-v", f"keys={KEYS}", "-f", HERE / f"postgres/{schema.name}-call-schema.sql")

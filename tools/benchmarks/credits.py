@@ -31,14 +31,6 @@ class Ledgers(Holdfast):
         self.unanswered += CONNECTIONS
         return sample
 
-    def open_holds(self, count: int) -> None:
-        """On the first customer's ledgers. Half of them run out before those of the calls, and half after."""
-        lines = [
-            f"{ledger}:0,open{number},{-1 if ledger == 'credit' else 1},{200 + number % 200}\n"
-            for ledger in LEDGERS for number in range(count)]
-        (self.folder / "holds.csv").write_text("id,hold,by,releaseIn\n" + "".join(lines))
-        self.command("entity", "load", "ledger", "reserve", self.folder / "holds.csv")
-
     def check_ledgers(self) -> None:
         wait_until("the last quotas", lambda: not json.loads(self.get("/v1/outbox?kind=ledger"))["items"])
         words = ["entity", "aggregate", "ledger", "--sum", "balance", "--prefix"]
@@ -77,12 +69,6 @@ def _beside_postgres(run: Run, customers: int) -> None:
 
 
 def paid_calls(run: Run) -> None:
-    """Calls that reserve on three ledgers and settle, on one node beside PostgreSQL; and with 5,000 open holds."""
+    """Calls that reserve on three ledgers and settle, on one node beside PostgreSQL."""
     for customers in (1_000, 1):
         _beside_postgres(run, customers)
-    with Ledgers(run) as few, Ledgers(run) as many:
-        many.open_holds(run.size(5_000))
-        nodes = {"5,000 further open holds": many, "no further holds": few}
-        for name in run.alternating(*nodes):
-            run.measure(name, nodes[name], partial(nodes[name].pay, 1, 2 * run.seconds))
-        run.ratio("processor time of a paid call with 5,000 further open holds, against none", *nodes, field="cpu")

@@ -1,17 +1,13 @@
-"""The parts of tools/measure for what a real installation adds: TLS, a balancer, a disk, `sqlite3`, and restores."""
+"""The parts of tools/measure for what a real installation adds: TLS, a balancer, a disk, and `sqlite3`."""
 
 import contextlib
 import os
-import shutil
 import sqlite3
-import threading
 import time
-from collections.abc import Iterator
-from functools import partial
 from pathlib import Path
 
 from harness.nodes import read_only
-from processes import costs_of, output_of, timed
+from processes import costs_of, output_of
 from report import Run
 from systems import DEPLOYED, Holdfast
 
@@ -150,90 +146,3 @@ def backup_balances(run: Run) -> None:
     run.figure(
         "a sum over `counters` in a backup with ten times the history, CPU time",
         _query_ratios(run, (backups[10] / "shards.db", BALANCES), (backups[1] / "shards.db", BALANCES)))
-
-
-class Cold(Holdfast):
-    """A stopped node with a copy of a journal, and memory for few of its entities."""
-
-    def __init__(self, run: Run, program: str, original: Path) -> None:
-        super().__init__(run, 1, program=program)
-        self.original = original
-
-    def start(self) -> None:
-        shutil.copytree(self.original, self.folder / "0")
-        super().start()
-        self.stop()
-        os.sync()
-
-    def node_options(self) -> list[object]:
-        return ["--entity-memory-bytes", 1 << 20]
-
-
-@contextlib.contextmanager
-def _uncached(file: Path) -> Iterator[None]:
-    """Drops the file from the page cache ten times a second, as if it were many times larger than the memory."""
-    done = threading.Event()
-
-    def drop() -> None:
-        while not done.wait(0.1):
-            os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-
-    with file.open("rb") as opened:
-        thread = threading.Thread(target=drop)
-        thread.start()
-        try:
-            yield
-        finally:
-            done.set()
-            thread.join()
-
-
-def _programs(run: Run) -> dict[str, str]:
-    return {"this build": "holdfast"} | ({"the other": run.options.other} if run.options.other else {})
-
-
-def cold(run: Run) -> None:
-    """Increments of a million counters that must be read from disk, and a start after `kill -9`; also of --other."""
-    count = run.size(1_000_000)
-    starts: dict[str, list[float]] = {name: [] for name in _programs(run)}
-
-    def restart(node: Holdfast) -> None:
-        node.start_node()
-        node.command("counter", "get", *[f"bench-{number}" for number in range(100)])
-
-    with Holdfast(run, 1, program=run.options.other or "holdfast") as filled, contextlib.ExitStack() as stack:
-        filled.touch(count, callers=1024)
-        filled.stop()
-        nodes = {name: stack.enter_context(Cold(run, program, filled.data)) for name, program in _programs(run).items()}
-        for name in run.alternating(*nodes):
-            node = nodes[name]
-            node.start_node()
-            with _uncached(node.data / "journal.db"):
-                node.measure(name, seconds=2 * run.seconds, keys=count)
-            node.load(256, 2 * run.seconds, keys=count)
-            node.discard()
-            starts[name].append(timed(partial(restart, node)))
-            node.stop()
-    for name in nodes:
-        run.figure(f"increments/s of counters on disk, {name}", run.values(name))
-        run.figure(f"answers of all shards after `kill -9` under load, s, {name}", starts[name])
-    if run.options.other:
-        version = output_of(run.options.other, "--version").strip()
-        run.ratio(f"increments of counters on disk, against {version}", *nodes)
-
-
-def restore(run: Run) -> None:
-    """The restore of a cluster's backup, with a million events of 100,000 counters, against its verification."""
-    backup, restored = run.folder / "backup", run.folder / "restored"
-    with Holdfast(run, 1) as node:
-        events = node.fill(run.size(1_000_000), keys=run.size(100_000))
-        node.command("cluster", "backup", "--to", backup)
-    restores, ratios = [], []
-    for _ in run.rounds:
-        verified = costs_of(node.program, "journal", "verify", "--from", backup)["processor s"]
-        costs = costs_of(node.program, "journal", "restore", "--from", backup, "--data", restored)
-        restores.append(costs["processor s"])
-        ratios.append(restores[-1] / verified)
-        shutil.rmtree(restored)
-    run.figure("a restore: processor µs for an event", [1e6 * seconds / events for seconds in restores])
-    run.figure("the same against `journal verify`", ratios)

@@ -21,7 +21,7 @@ def _compare(run: Run, work: str, cases: dict[str, Measurement]) -> None:
 
 def redis(run: Run) -> None:
     """One node beside Redis with `appendfsync always`: over 64 connections, and with 256 commands in flight."""
-    with Holdfast(run, 1, has_http=True) as node, Redis(run, "redis-server") as store:
+    with Holdfast(run, 1, has_http=True) as node, Redis(run) as store:
         node.post(64, 1)
         _compare(run, f"1 node, HTTP, 64 connections, against {store.name} with 64 connections", {
             "HTTP, 64 connections": partial(node.measure_http, connections=64),
@@ -44,16 +44,6 @@ def etcd(run: Run) -> None:
             f"{store.name}, 64 callers": partial(store.measure, callers=64)})
         _compare(run, f"3 nodes, native, 256 callers, against puts of {store.name}", {
             "native, 256 callers": cluster.measure, f"{store.name}, 256 callers": store.measure})
-        cluster.check_counters()
-
-
-def batches(run: Run) -> None:
-    """HTTP batches of 100 increments with keys at one of three nodes, beside the native client without keys."""
-    with Holdfast(run, 3, has_http=True) as cluster:
-        cluster.post(4, 1, has_keys=True, batch=100)
-        _compare(run, "3 nodes, HTTP batches of 100 with keys, against the native client with as many in flight", {
-            "4 connections, batches of 100": partial(cluster.measure_http, connections=4, has_keys=True, batch=100),
-            "native, 400 callers": partial(cluster.measure, callers=400)})
         cluster.check_counters()
 
 

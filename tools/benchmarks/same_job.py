@@ -46,7 +46,7 @@ def _node(run: Run) -> Holdfast:
 
 
 def _beside_redis(run: Run) -> None:
-    with _node(run) as node, Redis(run, "redis-server") as store:
+    with _node(run) as node, Redis(run) as store:
         script = output_of("redis-cli", "-p", store.port, "SCRIPT", "LOAD", (HERE / "keyed-increment.lua").read_text())
         call = ("EVALSHA", script.strip(), 0, "__rand_int__", "__rand_int____rand_int__")
         ours, theirs, bare = "HTTP with keys, beside Redis", f"{store.name}, a script", f"{store.name}, INCR"

@@ -26,16 +26,9 @@ if TYPE_CHECKING:
 KEYS = 1000
 HERE = pathlib.Path(__file__).parent
 ETCD_LOAD = HERE.parents[1] / ".build/bench/load"
-VALKEY = HERE.parents[1] / ".build/bench/valkey/bin/valkey-server"
 # The environment of a node in deploy/.
 DEPLOYED = {"LD_PRELOAD": "libmimalloc.so.2"}
 DEPOSIT = ("account", "deposit", '{"cents":1}')
-
-
-def order(milliseconds: int) -> tuple[str, str, str]:
-    """A command that sets a timer."""
-    return "order", "place", json.dumps(
-        {"items": [{"sku": "tea", "quantity": 1, "cents": 1}], "expiresAfterMilliseconds": milliseconds})
 
 
 def percentiles(values: Iterable[float]) -> tuple[float, float]:
@@ -79,8 +72,8 @@ class System(abc.ABC):
         """Returns when the system answers."""
 
     @abc.abstractmethod
-    def load(self, callers: int, seconds: float, reads: int = 0) -> Sample:
-        """Sends increments, or reads if `reads` is 100."""
+    def load(self, callers: int, seconds: float) -> Sample:
+        """Sends increments."""
 
     def __enter__(self) -> Self:
         self.folder = pathlib.Path(tempfile.mkdtemp(dir=self.run.folder))
@@ -131,23 +124,19 @@ class Etcd(System):
             "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
             "--initial-cluster", cluster, "--logger", "zap", "--log-level", "error", *options)
 
-    def load(self, callers: int, seconds: float, reads: int = 0) -> Sample:
+    def load(self, callers: int, seconds: float) -> Sample:
         return Sample.of(json.loads(output_of(
-            ETCD_LOAD, "-endpoints", self.endpoints, "-callers", callers, "-keys", KEYS, "-seconds", seconds,
-            "-reads", reads)))
+            ETCD_LOAD, "-endpoints", self.endpoints, "-callers", callers, "-keys", KEYS, "-seconds", seconds)))
 
 
 class Redis(System):
-    """Redis or Valkey."""
-
-    def __init__(self, run: "Run", program: str | pathlib.Path) -> None:
-        super().__init__(run, " ".join(captures(r"^(\w+) server v=(\S+)", output_of(program, "--version"))))
-        self.program = program
+    def __init__(self, run: "Run") -> None:
+        super().__init__(run, "Redis " + captures(r" v=(\S+)", output_of("redis-server", "--version"))[0])
 
     def start(self) -> None:
         (self.port,) = free_ports(1)
         self.spawn(
-            self.program, "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, "--save", "",
+            "redis-server", "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, "--save", "",
             "--appendonly", "yes", "--appendfsync", "always")
         wait_until(self.name, lambda: accepts(self.port))
 
@@ -160,7 +149,6 @@ class Redis(System):
         self,
         callers: int,
         seconds: float,
-        reads: int = 0,
         pipeline: int = 1,
         rate: float = 10_000,
         command: Sequence[object] | None = None,
@@ -170,7 +158,7 @@ class Redis(System):
         text = output_of(
             "redis-benchmark", "-h", "127.0.0.1", "-p", self.port, "-c", callers // pipeline, "-P", pipeline,
             "-n", requests, "-r", keys, "--precision", 3, "--csv",
-            *(command or ["GET" if reads else "INCR", "bench-__rand_int__"]))
+            *(command or ["INCR", "bench-__rand_int__"]))
         found = dict(zip(*[line.replace('"', "").split(",") for line in text.strip().splitlines()[-2:]], strict=False))
         return Sample(requests, float(found["rps"]), float(found["p50_latency_ms"]), float(found["p99_latency_ms"]))
 
@@ -199,20 +187,14 @@ class Postgres(System):
             self.bin / "postgres", "-D", "data", "-h", "127.0.0.1", "-p", port, "-k", "", "-c", "max_connections=300",
             "-c", "synchronous_commit=on", "-c", "fsync=on", *[f"--{each}" for each in self.SETTINGS], **options)
         wait_until(self.name, lambda: "ready to accept connections" in self.processes[0].check())
-        output_of(self.bin / "psql", self.address, "-c", f"""
-            CREATE TABLE counters (id int PRIMARY KEY, value bigint NOT NULL, revision bigint NOT NULL);
-            CREATE TABLE events (
-              position bigserial PRIMARY KEY, counter int NOT NULL, revision bigint NOT NULL, event text NOT NULL,
-              recorded_at timestamptz NOT NULL DEFAULT now());
-            INSERT INTO counters SELECT i, 0, 0 FROM generate_series(1, {KEYS}) AS i;""")
 
     def discard(self) -> None:
         # SIGKILL would leave its children and shared memory behind.
         self.stop(signal.SIGQUIT)
 
-    def load(self, callers: int, seconds: float, reads: int = 0, script: str = "increment", keys: int = KEYS) -> Sample:
+    def load(self, callers: int, seconds: float, script: str = "keyed-increment", keys: int = KEYS) -> Sample:
         output_of(
-            self.bin / "pgbench", "-n", "-M", "prepared", "-f", HERE / f"postgres/{'read' if reads else script}.sql",
+            self.bin / "pgbench", "-n", "-M", "prepared", "-f", HERE / f"postgres/{script}.sql",
             "-D", f"keys={keys}", "-c", callers, "-j", min(2, callers), "-T", seconds + self.WARM_UP_SECONDS, "-l",
             self.address, cwd=self.folder)
         # When each transaction ended, and its milliseconds.
@@ -283,7 +265,7 @@ class Holdfast(System):
         send: Sequence[str] = (),
         once: bool = False,
     ) -> Sample:
-        """`send`: kind, command and payload, in place of an increment. `once`: ends after one for each key."""
+        """`reads`: their percentage. `send`: kind, command and payload. `once`: ends after one for each key."""
         sample = Sample.of(json.loads(self.command(
             "bench", "--json", "--callers", callers, "--entities", keys, "--seconds", 3600 if once else seconds,
             "--reads", reads,
@@ -297,7 +279,7 @@ class Holdfast(System):
         return sample
 
     def post(
-        self, connections: int, seconds: int, has_keys: bool = False, batch: int = 0, pause: int = 0, keys: int = KEYS,
+        self, connections: int, seconds: int, has_keys: bool = False, pause: int = 0, keys: int = KEYS,
         nodes: tuple[int, ...] = (0,),
     ) -> Sample:
         """Increments over HTTP, with a thread for each of `nodes`. A connection waits `pause` ms after an answer."""
@@ -307,13 +289,13 @@ class Holdfast(System):
             "wrk", "--threads", len(nodes), "--connections", connections, "--duration", seconds, "--timeout", 30,
             *(["--header", f"Authorization: Bearer {self.token}"] if self.token else []), "--script",
             HERE / "increments.lua", f"{'https' if self.token else 'http'}://127.0.0.1:{self.ports[0][1]}", "--", keys,
-            batch, prefix, pause, env=os.environ | {"PORTS": " ".join(str(self.ports[node][1]) for node in nodes)},
+            prefix, pause, env=os.environ | {"PORTS": " ".join(str(self.ports[node][1]) for node in nodes)},
         ).splitlines()[-1]))
         if not sample.operations:
             raise RuntimeError(f"the node accepted no request of {connections:,} connections")
         self.acknowledged += sample.operations
         # wrk ends without waiting for the last answers.
-        self.unknown += (sample.errors + connections) * max(1, batch)
+        self.unknown += sample.errors + connections
         return sample
 
     def measure_http(self, name: str, seconds: int = 0, **work: Any) -> Sample:
@@ -329,15 +311,6 @@ class Holdfast(System):
 
     def touch(self, keys: int, send: Sequence[str] = (), callers: int = 256) -> Sample:
         return self.load(callers, 0, keys=keys, send=send, once=True)
-
-    def fill(self, events: int, keys: int = KEYS) -> int:
-        """Adds at least so many events, and returns their number."""
-        count, seconds = 0, 0.5
-        while count < events:
-            sample = self.load(1024, round(seconds, 1), keys=keys)
-            count += sample.operations
-            seconds = min(30, 0.5 + (events - count) / sample.rate)
-        return count
 
     def query(self, sql: str, node: int = 0) -> list[Any]:
         with read_only(self.folder / f"{node}/journal.db") as journal:

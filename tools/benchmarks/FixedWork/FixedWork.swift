@@ -3,25 +3,22 @@ import Foundation
 /// Work of a fixed size for tools/benchmarks/guard to count instructions of: three engines with real journals, no threads,
 /// no network.
 ///
-/// `FixedWork FOLDER COMMANDS READS TRANSFERS SALES`: so many increments, then so many linearizable reads, by 64
-/// callers over 1,000 counters; then so many transfers between 1,000 purses; then so many sales of 1,000 articles, if it was
-/// built with them. Only what `tally` runs is to be counted.
+/// `FixedWork FOLDER COMMANDS READS TRANSFERS`: so many increments, then so many linearizable reads, by 64
+/// callers over 1,000 counters; then so many transfers between 1,000 purses. Only what `tally` runs is to be counted.
 @main
 struct FixedWork {
     static func main() throws {
         let arguments = CommandLine.arguments
         if arguments.dropFirst() == ["states"] { return try LargeStates.run() }
-        guard arguments.count == 6, let commands = Int(arguments[2]), let reads = Int(arguments[3]),
-            let transfers = Int(arguments[4]), let sales = Int(arguments[5])
+        guard arguments.count == 5, let commands = Int(arguments[2]), let reads = Int(arguments[3]),
+            let transfers = Int(arguments[4])
         else {
-            fatalError("usage: FixedWork FOLDER COMMANDS READS TRANSFERS SALES, or FixedWork states")
+            fatalError("usage: FixedWork FOLDER COMMANDS READS TRANSFERS, or FixedWork states")
         }
         let folder = arguments[1]
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         let cluster = try LocalCluster(folder: folder, nodes: 3)
-        let works: [(LocalCallers.Work, Int)] = [
-            (.increments, commands), (.reads, reads), (.transfers, transfers), (.sales, sales),
-        ]
+        let works: [(LocalCallers.Work, Int)] = [(.increments, commands), (.reads, reads), (.transfers, transfers)]
         for (work, count) in works where count > 0 {
             var callers = try LocalCallers(cluster, callers: 64, entities: 1_000, work)
             // What is done once, on first use, is not to count.

@@ -24,14 +24,11 @@ struct LocalCallers {
         case reads
         /// From one purse to another, by a message.
         case transfers
-        /// Increments of an entity that macros have made.
-        case sales
 
         var kind: String {
             switch self {
             case .increments, .reads: Counter.kind
             case .transfers: Purse.kind
-            case .sales: "article"
             }
         }
     }
@@ -70,7 +67,7 @@ struct LocalCallers {
         let owner = owners[Int(kind.group(of: entity).rawValue) - 1]
         let request: Request =
             switch work {
-            case .increments, .sales: command("increment", increment, to: entity, acknowledgedBelow)
+            case .increments: command("increment", increment, to: entity, acknowledgedBelow)
             case .reads:
                 .query(
                     EntityQuery(

@@ -8,11 +8,7 @@ import HoldfastShards
 
 /// A node's engine on a real journal, without threads: every batch is written before the turn that made it ends.
 final class LocalNode {
-    #if MACROS
-        static let kinds: [any Entity.Type] = [Counter.self, Purse.self, Article.self]
-    #else
-        static let kinds: [any Entity.Type] = [Counter.self, Purse.self]
-    #endif
+    static let kinds: [any Entity.Type] = [Counter.self, Purse.self]
 
     let engine: Engine
     private let file: JournalFile

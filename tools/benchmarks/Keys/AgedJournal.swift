@@ -9,7 +9,7 @@ import HoldfastShards
 /// Gives a stopped cluster of one node the history of a client that has sent 100 increments a second, up to now.
 ///
 /// The journal's own code writes the rows and their index, several times faster than commands would. The counters
-/// `bench-0` and so on take turns. Each of `rare-0` to `rare-19` has 100 more events, spread over the whole history.
+/// `bench-0` and so on take turns.
 struct AgedJournal {
     private struct Shard {
         let group: GroupID
@@ -33,7 +33,6 @@ struct AgedJournal {
     private let payload = Array(#"{"by":1}"#.utf8)
     private let commandHash = Checksum.xxh64(Array("increment".utf8), seed: 0)
 
-    private static let (rareEntities, rareEvents) = (20, 100)
     private static let millisecondsPerEvent: Int64 = 10
     private static let client: UInt64 = 0x9E37_79B9_7F4A_7C15
     /// A prime, so that each round reaches all counters, in no order of their names.
@@ -43,8 +42,8 @@ struct AgedJournal {
     private static let rowsPerTransaction = 32_768
 
     init(_ folder: String, events: Int, entities: Int) throws {
-        guard events >= max(entities, Self.rareEvents), entities < Self.step else {
-            throw Failure(.malformed, "there must be at least \(Self.rareEvents) events, and one for each entity")
+        guard events >= entities, entities < Self.step else {
+            throw Failure(.malformed, "there must be at least one event for each entity")
         }
         var options = JournalOptions()
         (options.createsFile, options.indexRowsPerStep) = (false, Self.rowsPerTransaction / 2)
@@ -63,14 +62,8 @@ struct AgedJournal {
 
     mutating func write() throws {
         var batch = WriteBatch()
-        let rareInterval = events / Self.rareEvents
         for number in 0..<events {
             try increment(name(number), to: number / entities + 1, at: number)
-            if number % rareInterval == rareInterval / 2, number / rareInterval < Self.rareEvents {
-                for rare in 0..<Self.rareEntities {
-                    try increment("rare-\(rare)", to: number / rareInterval + 1, at: number)
-                }
-            }
             let isLast = number == events - 1
             guard (number + 1) % Self.commandsPerBatch == 0 || isLast else { continue }
             for place in shards.indices {
@@ -126,7 +119,6 @@ struct AgedJournal {
             state.entities.append(EntityRow(entity: Array(entity.utf8), stored: stored))
         }
         for first in 0..<entities { try add(name(first), revision: (events - 1 - first) / entities + 1) }
-        for rare in 0..<Self.rareEntities { try add("rare-\(rare)", revision: Self.rareEvents) }
         let point = SnapshotPoint(
             index: shard.last, term: shard.term, checksum: shard.checksum, configuration: shard.configuration)
         var batch = WriteBatch()

@@ -44,14 +44,6 @@ func (s *etcdSession) increment(key int) error {
 	return err
 }
 
-// Linearizable: etcd's default.
-func (s *etcdSession) read(key int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	_, err := s.client.Get(ctx, fmt.Sprintf("bench-%d", key))
-	return err
-}
-
 // One node of etcd in a timeline. A batch or an atomic request is a transaction of puts.
 type etcdNode struct {
 	address string

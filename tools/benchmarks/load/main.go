@@ -31,7 +31,6 @@ func main() {
 	connections := flag.Int("connections", 8, "connections that the callers share")
 	keys := flag.Int("keys", 1000, "counters")
 	seconds := flag.Float64("seconds", 5, "how long")
-	reads := flag.Int("reads", 0, "reads in a hundred requests")
 	isTimeline := flag.Bool("timeline", false, "follow the rates on standard input, with the options below")
 	balances := flag.Bool("balance", false, "avoid nodes that fail their health checks")
 	var work workload
@@ -52,7 +51,7 @@ func main() {
 	if err != nil {
 		fail(err)
 	}
-	output, _ := json.Marshal(run(sessions, *keys, *reads, time.Duration(*seconds*float64(time.Second))))
+	output, _ := json.Marshal(run(sessions, *keys, time.Duration(*seconds*float64(time.Second))))
 	fmt.Println(string(output))
 }
 
@@ -74,7 +73,7 @@ func dialNodes(addresses []string, work *workload) (nodes []node) {
 	return nodes
 }
 
-func run(sessions []*etcdSession, keys, reads int, duration time.Duration) result {
+func run(sessions []*etcdSession, keys int, duration time.Duration) result {
 	latencies := make([]*histogram, len(sessions))
 	errors := make([]int, len(sessions))
 	var group sync.WaitGroup
@@ -88,13 +87,7 @@ func run(sessions []*etcdSession, keys, reads int, duration time.Duration) resul
 			generator := rand.New(rand.NewSource(int64(i) + start.UnixNano()))
 			began := time.Now()
 			for began.Before(end) {
-				var err error
-				key := generator.Intn(keys)
-				if generator.Intn(100) < reads {
-					err = sessions[i].read(key)
-				} else {
-					err = sessions[i].increment(key)
-				}
+				err := sessions[i].increment(generator.Intn(keys))
 				now := time.Now()
 				if err != nil {
 					errors[i]++

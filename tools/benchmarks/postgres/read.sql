@@ -1,2 +1,0 @@
-\set id random(1, :keys)
-SELECT value FROM counters WHERE id = :id;
