@@ -5,15 +5,25 @@ internal import HoldfastJSON
 package enum HTTPReference {
     /// In Markdown.
     package static var paragraphs: [String] {
-        let entities = HTTPOperation.all.filter(\.concernsEntities)
+        let entities = HTTPExample.ordering(HTTPOperation.all.filter(\.concernsEntities))
         let others = HTTPOperation.all.filter { !$0.concernsEntities }
-        return [
-            [
-                "# HTTP API", introduction, "## Entities",
-                "The examples below run in order against a new node, so each one sees the changes of those before it.",
-            ],
-            HTTPExample.ordering(entities).flatMap(section), ["## Operating a cluster"], others.flatMap(section),
-        ].flatMap { $0 }
+        // A route with a body can follow one with parameters that has the same response.
+        let twins = Set(zip(entities, entities.dropFirst()).filter { $0.hasSameResponse(as: $1) }.map(\.1.id))
+        let parameters = repeated(entities.flatMap { $0.parameters.map(line) })
+        let statuses = repeated(entities.filter { !twins.contains($0.id) }.flatMap(\.statusRows)).sorted()
+        var parts = [
+            "# HTTP API", introduction, "## Shared parameters and headers",
+            "Each route below names the ones that it takes.", parameters.joined(separator: "\n"),
+            "## Shared statuses", sharedStatuses, table("Status", statuses), "## Entities",
+            "The examples below run in order against a new node, so each one sees the changes of those before it.",
+        ]
+        for operation in entities {
+            parts += request(operation, without: parameters) + examples(operation)
+            parts +=
+                twins.contains(operation.id)
+                ? ["The response is the same as for the previous route."] : response(operation, without: statuses)
+        }
+        return parts + operating(others)
     }
 
     private static let introduction = """
@@ -23,9 +33,7 @@ package enum HTTPReference {
         \(link("generate a client", to: "docs/start/go-and-java.md")) from it.
 
         **Errors.** A failed request returns `{"error": {"code": …, "message": …, "requestID": …}}`. The [error \
-        reference](errors.md) explains each code. Besides the statuses that are listed below, a route can return \
-        400 for an invalid request, 401 or 403 if access is denied, 404 for an unknown name, and 503 if nothing \
-        happened and you should retry.
+        reference](errors.md) explains each code.
 
         **Retries.** Send every command with an `Idempotency-Key`, and \
         \(link("retry", to: "docs/concepts/answers.md")) with the same key and body. The retry's JSON may differ \
@@ -35,35 +43,70 @@ package enum HTTPReference {
 
         **Numbers.** Read balances, revisions and times in milliseconds as 64-bit integers.
 
-        **Tokens.** If the node requires tokens, send `Authorization: Bearer TOKEN`. The role `operate` includes \
-        `write`, which includes `read`. A token can also be restricted to certain kinds, tags, ID prefixes or \
-        commands. Routes that concern the whole cluster reject such a token.
+        **Tokens.** If the node requires tokens, send `Authorization: Bearer TOKEN`. Each route names the role \
+        that it needs. The role `operate` includes `write`, which includes `read`. A token can also be restricted \
+        to certain kinds, tags, ID prefixes or commands.
         """
 
-    private static func section(_ operation: HTTPOperation) -> [String] {
+    private static let sharedStatuses = """
+        A route can return 400 for an invalid request, 401 or 403 if access is denied, 404 for an unknown name, and \
+        503 if nothing happened and you should retry. Several routes also share the statuses in this table, and \
+        `/openapi.json` says which ones do.
+        """
+
+    /// The lines that occur more than once, in the order of their first occurrence.
+    private static func repeated(_ lines: [String]) -> [String] {
+        lines.indices.filter { lines.firstIndex(of: lines[$0]) == $0 && lines.lastIndex(of: lines[$0]) != $0 }
+            .map { lines[$0] }
+    }
+
+    private static func request(_ operation: HTTPOperation, without shared: [String]) -> [String] {
         let summary = operation.summary.replacing("“{command}”", with: "a command")
             .replacing("“{query}”", with: "the result of a query").replacing("{kind}", with: "entity")
-        var parts = ["### `\(operation.method.rawValue) \(operation.path)`", "\(summary). \(operation.requiredToken)"]
-        let inputs = operation.parameters.map(line) + bodyLines(operation)
-        if !inputs.isEmpty { parts.append(inputs.joined(separator: "\n")) }
-        guard operation.concernsEntities else { return parts }
-        for example in HTTPExample.all where example.operation == operation.id {
+        let names = operation.parameters.filter { shared.contains(line($0)) }.map { "`\($0.name)`" }
+        var inputs = inputLines(operation).filter { !shared.contains($0) }
+        if !names.isEmpty {
+            inputs.append("- [Shared](#shared-parameters-and-headers): \(names.joined(separator: ", ")).")
+        }
+        return [
+            "### \(operation.title)", "\(summary). Role: \(operation.requiredRole).", inputs.joined(separator: "\n"),
+        ].filter { !$0.isEmpty }
+    }
+
+    private static func examples(_ operation: HTTPOperation) -> [String] {
+        HTTPExample.all.filter { $0.operation == operation.id }.flatMap { example -> [String] in
             let head = ["\(operation.method.rawValue) \(example.target) HTTP/1.1"] + example.headers
             let body = example.body.map { ["Content-Type: application/json", "", $0] } ?? []
             let status = "HTTP/1.1 \(example.status.code) \(example.status.reasonPhrase)"
-            parts += [example.caption, block(head + body), block([status, "", example.response])]
+            return [example.caption, block(head + body), block([status, "", example.response])]
         }
-        if let fields = FieldMeanings.ofResponses[operation.id] {
-            parts.append(table("Response field", fields.map { ("`\($0.key)`", $0.value) }))
-        }
-        let statuses = operation.responses.byStatus.sorted { $0.key < $1.key }
-            .filter { Responses.common.byStatus[$0.key] == nil }.map { ("\($0.key)", $0.value.description) }
-        return parts + [table("Status", statuses)]
     }
 
-    private static func table(_ heading: String, _ rows: [(String, String)]) -> String {
-        let lines = rows.map { name, meaning in "| \(name) | \(meaning)\(meaning.hasSuffix(".") ? "" : ".") |" }
-        return (["| \(heading) | Meaning |", "| --- | --- |"] + lines).joined(separator: "\n")
+    private static func response(_ operation: HTTPOperation, without shared: [String]) -> [String] {
+        [
+            table("Response field", operation.fieldRows),
+            table("Status", operation.statusRows.filter { !shared.contains($0) }),
+        ].filter { !$0.isEmpty }
+    }
+
+    private static func operating(_ operations: [HTTPOperation]) -> [String] {
+        let open = operations.filter { $0.role != nil && $0.scope != .cluster }.map(\.title)
+        let items = operations.flatMap { operation -> [String] in
+            ["- \(operation.title) (\(operation.requiredRole)): \(operation.summary)."]
+                + inputLines(operation).map { "    " + $0 }
+        }
+        return [
+            "## Operating a cluster",
+            """
+            The role that a route needs is in parentheses. Of the routes that need a token, only these accept a \
+            restricted one: \(open.joined(separator: ", ")).
+            """,
+            items.joined(separator: "\n"),
+        ]
+    }
+
+    private static func table(_ heading: String, _ rows: [String]) -> String {
+        rows.isEmpty ? "" : (["| \(heading) | Meaning |", "| --- | --- |"] + rows).joined(separator: "\n")
     }
 
     /// - Parameter path: from the repository's root, so that `tools/checks/docs` finds the page.
@@ -81,14 +124,18 @@ package enum HTTPReference {
         }
     }
 
+    private static func inputLines(_ operation: HTTPOperation) -> [String] {
+        operation.parameters.map(line) + bodyLines(operation)
+    }
+
     private static func bodyLines(_ operation: HTTPOperation) -> [String] {
         guard let schema = operation.body?.schema else { return [] }
         let required = schema["required"]?.array ?? []
         return (schema["properties"]?.object?.members ?? []).map { field in
             let type = field.value["type"]?.string ?? field.value["type"]?.array?.first?.string ?? "JSON"
-            let presence = required.contains(.string(field.key)) ? "required" : "optional"
+            let presence = required.contains(.string(field.key)) ? "" : ", optional"
             let meaning = FieldMeanings.ofBodies[operation.id]?[field.key] ?? ""
-            return "- Body field `\(field.key)` (\(type), \(presence)): \(meaning)"
+            return "- Body field `\(field.key)` (\(type)\(presence)): \(meaning)"
         }
     }
 }
@@ -97,19 +144,30 @@ extension HTTPOperation {
     /// Whether applications use it to read or change entities, which the path or the body names.
     var concernsEntities: Bool { path.contains("{kind}") || (scope != .cluster && body != nil) }
 
-    fileprivate var requiredToken: String {
-        guard let role else { return "This route needs no token." }
+    fileprivate var title: String { "`\(method.rawValue) \(path)`" }
+
+    fileprivate var requiredRole: String {
+        guard let role else { return "no token" }
         return switch scope {
         case .entities where body != nil && role == .read && !path.contains("{kind}"):
-            "The access token needs the role `write` for commands, and `read` for queries."
-        case .entities, .command: "The access token needs the role `\(role.rawValue)`."
-        case .erasure:
-            "The access token needs the role `\(role.rawValue)`, and must not be restricted to certain commands."
-        case .cluster:
-            """
-            The access token needs the role `\(role.rawValue)`, and must not be restricted to certain entities or \
-            commands.
-            """
+            "`write` for commands, and `read` for queries"
+        case .erasure: "`\(role.rawValue)`, with a token that is not restricted to certain commands"
+        case .entities, .command, .cluster: "`\(role.rawValue)`"
         }
+    }
+
+    fileprivate var fieldRows: [String] {
+        FieldMeanings.ofResponses[id]?.map { "| `\($0.key)` | \($0.value) |" } ?? []
+    }
+
+    /// Without the errors that every route can return.
+    fileprivate var statusRows: [String] {
+        responses.byStatus.filter { Responses.common.byStatus[$0.key] == nil }.sorted { $0.key < $1.key }.map {
+            "| \($0.key) | \($0.value.description)\($0.value.description.hasSuffix(".") ? "" : ".") |"
+        }
+    }
+
+    fileprivate func hasSameResponse(as other: HTTPOperation) -> Bool {
+        fieldRows == other.fieldRows && statusRows == other.statusRows
     }
 }

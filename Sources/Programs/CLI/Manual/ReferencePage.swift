@@ -43,6 +43,10 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static func code(_ text: String) -> String { "`\(text)`" }
 
+    private static func link(_ text: String, toHeading heading: String) -> String {
+        "[\(text)](#\(heading.lowercased().replacing(" ", with: "-")))"
+    }
+
     // MARK: Pages
 
     private static var ofSettings: [String] {
@@ -76,45 +80,55 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static func ofCommands(_ root: CommandHelp) -> [String] {
         let settings = Set(Setting.all.map(\.option))
-        var shared: [String: CommandHelp.Argument] = [:]
+        var common: [String: CommandHelp.Argument] = [:]
+        // For each line about an argument, the first command that has it.
+        var described: [String: String] = [:]
         func paragraphs(_ command: CommandHelp, _ path: String, level: String) -> [String] {
             let own = command.visibleArguments.filter { argument in
                 guard let name = argument.preferredName?.name else { return true }
-                if Self.shared.contains(name) { shared[name] = argument }
-                return !Self.shared.contains(name) && !(path.hasPrefix("node") && settings.contains(name))
+                if commonOptions.contains(name) { common[name] = argument }
+                return !commonOptions.contains(name) && !(path.hasPrefix("node") && settings.contains(name))
             }
+            let needed = own.filter { $0.preferredName == nil || !$0.isOptional }
+                .map { $0.isOptional ? "[\($0.usage)]" : $0.usage }
+            let usage = needed.isEmpty ? "" : " Usage: " + code(([path] + needed).joined(separator: " "))
+            let new = own.filter { described[$0.line] == nil }
+            let repeated = own.compactMap { argument -> (command: String, option: String)? in
+                guard let first = described[argument.line], let name = argument.preferredName?.name else { return nil }
+                return (first, code("--" + name))
+            }
+            let references = Dictionary(grouping: repeated, by: \.command).sorted { $0.key < $1.key }.map {
+                let options = $0.value.map(\.option).joined(separator: ", ")
+                return "- \(options): See \(link(code($0.key), toHeading: $0.key))."
+            }
+            for argument in new { described[argument.line] = path }
+            // Examples and tables are laid out for a terminal. The rest of the discussion is left to --help.
+            let examples = (command.discussion ?? "").components(separatedBy: "\n\n")
+                .filter { $0.contains("\n") || $0.hasPrefix(" ") }.map { "```text\n\($0)\n```" }
+            let parts = [
+                "\(level) \(code(path))", (command.abstract ?? "") + usage,
+                (new.map(\.line) + references).joined(separator: "\n"),
+            ]
             let below = command.visibleSubcommands.flatMap { paragraphs($0, path + " " + $0.commandName, level: "###") }
-            var parts = ["\(level) \(code(path))", command.abstract ?? ""]
-            if below.isEmpty || !own.isEmpty {
-                let needed = own.filter { $0.preferredName == nil || !$0.isOptional }
-                let words = needed.map { $0.isOptional ? "[\($0.usage)]" : $0.usage }
-                parts.append("Usage: " + code(([path] + words + ["[options]"]).joined(separator: " ")))
-                parts.append(list(own.map { (code($0.usage), $0.explanation) }))
-            }
-            for paragraph in (command.discussion ?? "").components(separatedBy: "\n\n") {
-                // Examples and tables are laid out for a terminal.
-                let isLaidOut = paragraph.contains("\n") || paragraph.hasPrefix(" ")
-                parts.append(isLaidOut ? "```text\n\(paragraph)\n```" : paragraph)
-            }
-            return parts.filter { !$0.isEmpty } + below
+            return parts.filter { !$0.isEmpty } + examples + below
         }
         let commands = root.visibleSubcommands.flatMap { paragraphs($0, $0.commandName, level: "##") }
         return [
             "# Commands",
             """
-            This page describes every command of `\(root.commandName)` and its options. `\(root.commandName) \
-            COMMAND --help` prints the same information. `node` and `node repair` also take [each \
-            setting](settings.md) as an option. The [exit codes](errors.md#exit-codes) are the same for all \
-            commands. The [glossary](../concepts/glossary.md) defines terms such as kind, shard and journal.
+            This page lists every command of `\(root.commandName)`, and describes each option under the first \
+            command that takes it. **`\(root.commandName) COMMAND --help` also explains a command's output, \
+            effects and risks.** `node` and `node repair` take [each setting](settings.md) as an option. The [exit \
+            codes](errors.md#exit-codes) are the same for all commands.
             """,
             "## Common options",
             "Every command except `manual` takes `--json`. Commands that connect to a cluster take all of these options:",
-            list(Self.shared.compactMap { shared[$0] }.map { (code($0.usage), $0.explanation) }),
+            commonOptions.compactMap { common[$0]?.line }.joined(separator: "\n"),
         ] + commands
     }
 
     /// Options that are listed once for all commands.
-    private static let shared = ["connect", "timeout", "tls-ca", "tls-certificate", "tls-key", "json"]
+    private static let commonOptions = ["connect", "timeout", "tls-ca", "tls-certificate", "tls-key", "json"]
 
     private static var ofErrors: [String] {
         let introduction = """
@@ -156,23 +170,29 @@ enum ReferencePage: String, CaseIterable, ExpressibleByArgument {
 
     private static var ofAlerts: [String] {
         let introduction = """
-            This runbook explains each Prometheus alert in `deploy/monitoring`, and what to do when it fires. Most \
-            alerts correspond to a *problem*, which is a condition that the cluster detects itself. `holdfast \
-            cluster status` lists the current problems, each with a message that gives the details. The \
-            [glossary](../concepts/glossary.md) defines the other terms.
+            This runbook says what to do when a Prometheus alert from `deploy/monitoring` fires. Most alerts \
+            correspond to a *problem*, which is a condition that the cluster detects itself. Their descriptions \
+            begin with the problem's name. `holdfast cluster status` lists the current problems with their details.
             """
-        func paragraphs(_ alert: Alert) -> [String] {
-            let cause = alert.problem.map { "the problem \(code($0.rawValue))" } ?? "this condition"
-            let summary = alert.summary.prefix(1).uppercased() + String(alert.summary.dropFirst())
-            return [
-                "### \(alert.name)", "\(summary). The alert fires when \(cause) has lasted for \(alert.delay).",
-                alert.advice,
+        // For each advice, the first alert that gives it.
+        var advised: [String: String] = [:]
+        var parts = ["# Alerts", introduction]
+        for (severity, alerts) in Dictionary(grouping: Alert.all, by: \.severity).sorted(by: { $0.key < $1.key }) {
+            let usualDelay = alerts[0].delay
+            parts += [
+                "## \(severity.capitalized)",
+                "These alerts fire when their condition has lasted for \(usualDelay), unless another time is given.",
             ]
+            for alert in alerts {
+                let problem = alert.problem.map { code($0.rawValue) + ": " } ?? ""
+                let summary = alert.summary.prefix(1).uppercased() + String(alert.summary.dropFirst())
+                let delay = alert.delay == usualDelay ? "" : " The alert fires after \(alert.delay)."
+                let reference = advised[alert.advice].map { "Follow the advice for \(link($0, toHeading: $0))." }
+                parts += ["### \(alert.name)", "\(problem)\(summary).\(delay)", reference ?? alert.advice]
+                if reference == nil { advised[alert.advice] = alert.name }
+            }
         }
-        let alerts = Dictionary(grouping: Alert.all, by: \.severity).sorted { $0.key < $1.key }.flatMap {
-            ["## \($0.key.capitalized)"] + $0.value.flatMap(paragraphs)
-        }
-        return ["# Alerts", introduction] + alerts
+        return parts
     }
 }
 
@@ -183,15 +203,16 @@ extension CommandHelp.Argument {
         return (option + (kind == "flag" ? [] : ["<\(valueName ?? "")>"])).joined(separator: " ")
     }
 
-    fileprivate var explanation: String {
+    /// The argument's item in a list.
+    fileprivate var line: String {
         var sentences = [abstract, discussion].compactMap { $0?.replacing("\n", with: " ") }
         if kind != "flag" {
             if let allValues, !allValues.isEmpty {
                 sentences.append("Values: `\(allValues.joined(separator: "`, `"))`.")
             }
-            if let defaultValue, !defaultValue.isEmpty { sentences.append("The default is `\(defaultValue)`.") }
+            if let defaultValue, !defaultValue.isEmpty { sentences.append("Default: `\(defaultValue)`.") }
         }
-        return sentences.filter { !$0.isEmpty }.joined(separator: " ")
+        return "- `\(usage)`: " + sentences.filter { !$0.isEmpty }.joined(separator: " ")
     }
 }
 
