@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The customers of the drill in docs/operate/archive-drill.md: its load, and the model that judges what is restored.
+"""The customers of the drill in drill.sh: its load, and the model that judges what is restored.
 
 customers pay                       sends deposits and transfers until SIGTERM, and writes them to payments.json
 customers check-cluster --to TIME   the cluster has what was answered by TIME, and its balances are the model's

@@ -1,31 +1,6 @@
-# Disaster recovery drill
+# shellcheck shell=bash
+# The disaster recovery drill: destroys a cluster that trims its history, and restores it from S3.
 
-Until you have restored from your [archive](archive.md), you do not know whether your permissions are right, or how long
-a restore takes. In this disaster recovery drill, you destroy a test cluster and restore it from [S3](s3.md). Practise
-it with your own application and bucket before you need it.
-
-## With your own application
-
-Use a test cluster and an empty prefix in your bucket.
-
-1. Start the nodes with `--archive s3://BUCKET/PREFIX`, and run your usual workload.
-2. Kill and restart each node in turn. If that node was the archiver, another one takes over.
-3. Block access to S3 for a minute. Commands still succeed, and `cluster status` reports `archive-behind`. Then restore
-   access.
-4. Stop the workload, and write down a total, such as the result of `holdfast counter sum`. Run `holdfast archive wait`.
-5. Kill all nodes, and delete their data directories.
-6. Run `holdfast journal restore --from s3://BUCKET/PREFIX --data DIRECTORY`, and note how long it takes. If you have
-   your own entity kinds, use your application's binary instead of `holdfast`.
-7. Start a node on the restored data directory, and check that the total is the same.
-
-## The tested script
-
-Holdfast's own tests run the drill below, on a cluster that trims its history. To run it yourself, start
-`tools/system/archive-drill/run` as root. That script provides an S3 server, the example application
-[`bank`](../../Tests/Support/Bank/After), the workload [`customers`](../../tools/system/archive-drill/customers.py), and
-shell functions such as `within` and `store_away`.
-
-```sh
 archive=s3://backups/bank
 export HOLDFAST_CONNECT=127.0.0.1:7401,127.0.0.1:7402,127.0.0.1:7403
 start() {
@@ -45,7 +20,7 @@ load=$!
 within 60 has_trimmed data/1
 
 # Kill each node in turn. Then make S3 unavailable, and kill another.
-for n in 1 2 3; do crash $n; sleep 2; start_member $n; holdfast cluster wait 3; done
+for n in 1 2 3; do crash "$n"; sleep 2; start_member "$n"; holdfast cluster wait 3; done
 
 store_away
 sleep 60 &
@@ -87,4 +62,3 @@ crash 1
 holdfast archive fetch --from "$archive" --to history.db
 sqlite3 -box history.db "SELECT type, count(*), min(revision) FROM events WHERE kind = 'account' GROUP BY type"
 sqlite3 -json history.db "SELECT * FROM events WHERE kind = 'account'" | customers check-events --to "$safe"
-```
