@@ -24,7 +24,7 @@ jobs:
         with: {init-shell: none}
       - run: .ci/run
 
-  # Has never been run: see docs/reference/systems.md.
+  # Has never been run: see docs/reference/limits.md.
   macos:
     runs-on: macos-15
     env:
