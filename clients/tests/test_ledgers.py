@@ -18,9 +18,49 @@ from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
 ATOMIC_SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
-MOVE, SERVICE = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
+ATOMIC_PAGE = (Path(__file__).parents[1] / "atomic-commands.md").read_text()
+[MOVE] = re.findall(r"```python\n(.*?)```", ATOMIC_PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
+# The guide's service for ledgers without tags. It also adds each cost to a counter.
+SERVICE = '''
+import asyncio
+import os
+from datetime import UTC, datetime
+from typing import Annotated
+
+from fastapi import FastAPI, HTTPException, Query
+from holdfast import AsyncClient, LedgerEstimate, Refused
+
+app = FastAPI()
+client = AsyncClient(os.environ["HOLDFAST_URLS"])
+
+
+async def ask_model(prompt: str) -> tuple[str, int]:
+    """Stands in for the real work. Returns the answer and its cost."""
+    await asyncio.sleep(0.1)
+    if not prompt:
+        raise HTTPException(502, "the model has failed")
+    return prompt.upper(), len(prompt)
+
+
+@app.post("/chat/{org}/{user}")
+async def chat(org: str, user: str, call: Annotated[str, Query(pattern="^[!-~]{1,128}$")], prompt: str) -> str:
+    """For your own backend, which gives each call a new id. Do not let customers choose it."""
+    today = datetime.now(UTC).date()
+    estimates: dict[str, LedgerEstimate] = {
+        f"credit:{org}": {"by": -100, "min": 0},
+        f"quota:{org}:{today:%Y-%m}": {"by": 100, "max": 5000},
+        f"quota:{org}:{user}:{today:%Y-%m}": {"by": 100, "max": 500},
+    }
+    try:
+        async with client.reserve(estimates, key=call, release_in=10) as hold:
+            answer, cost = await ask_model(prompt)
+            hold.cost = cost
+            hold.also.append({"kind": "counter", "id": f"usage:{org}:{today}", "by": cost})
+    except Refused as refused:
+        raise HTTPException(402, f"{refused.details.get('id')}: {refused}") from refused
+    return answer
+'''
 
 
 def estimates(name: str) -> dict[str, LedgerEstimate]:
