@@ -18,7 +18,5 @@ struct RunElsewhere {
             file: "Tests/EndToEnd/CrashTestRunTests.swift", words: #""crash-test", "--seconds""#),
         // Builds a release.
         "tools/release": Self(file: ".github/workflows/release.yml", words: "tools/release"),
-        // Needs the machine for itself, and is run to measure new figures.
-        "tools/measure same-job atomic-calls sums": Self(file: "tools/measure", words: "same-job"),
     ]
 }
