@@ -87,13 +87,13 @@ import Testing
     }
 
     /// `tools/system/tutorial` builds with those of the tutorial.
-    @Test func `the manifests name products that exist, and the README names all`() throws {
+    @Test func `the manifests name products that exist, and the overview names all`() throws {
         let products = try Self.text("Package.swift").matches(of: /\.library\(name: "(\w+)"/).map(\.1)
         let manifests = try (["README.md"] + Self.files(".md", in: "docs", "Sources")).flatMap(Self.blocks)
             .filter(Self.isManifest)
         let named = Set(manifests.joined().matches(of: /"(Holdfast\w*)"/).map(\.1))
         #expect(!named.isEmpty && named.isSubset(of: products))
-        let readme = try Self.text("README.md")
-        #expect(products.filter { !readme.contains("`\($0)`") } == [])
+        let overview = try Self.text("Sources/API/Holdfast/Holdfast.docc/Holdfast.md")
+        #expect(products.filter { !overview.contains("`\($0)`") } == [])
     }
 }
