@@ -25,6 +25,23 @@ plugins:
         |\\b(?:[Hh]ow|[Ww]hat|[Ww]hich|[Ww]hy|[Cc]an|[Ss]hould|[Dd]o|[Dd]oes|[Ww]ill|[Ii]s|[Aa]re\
         |[Hh]oldfast|[Aa]n?|[Tt]he|[Ii]|[Mm]y|to|of)\\b\
         |(?<=[a-z]{3})(?<!s)s\\b|(?<=\\w{4})(?:ing|ed|es|e)\\b"
+  - redirects:
+      # Pages and sections that have moved.
+      redirect_maps:
+        docs/operate/archive-drill.md: docs/operate/archive.md#practise-a-restore
+        docs/operate/cluster-log.md: docs/operate/monitor.md#the-audit-log
+        docs/reference/systems.md: docs/reference/limits.md#tested-systems
+        README.md#add-it-to-your-package: docs/start/two-node-cluster.md#create-a-package
+        docs/concepts/answers.md#a-shard-that-cannot-commit: docs/concepts/answers.md#bursts-and-overload
+        docs/concepts/faq.md#choosing-holdfast: docs/start/when-not-to-use.md
+        docs/guides/timers-and-messages.md#bounds: docs/guides/timers-and-messages.md#when-something-is-stuck
+        docs/operate/deploy.md#behind-a-load-balancer: docs/operate/proxies.md
+        docs/operate/deploy.md#proxies-and-connections: docs/operate/proxies.md
+        docs/operate/monitor.md#test-the-prometheus-alerts: docs/operate/monitor.md#alerts
+        docs/operate/size-a-cluster.md#production-checklist: docs/operate/deploy.md#production-checklist
+        docs/reference/compatibility.md#while-some-nodes-run-05: docs/operate/upgrade.md#from-05-without-downtime
+        docs/reference/compatibility.md#while-some-nodes-run-07: docs/operate/upgrade.md#from-07-without-downtime
+        docs/reference/known-limits.md#archives: docs/operate/archive.md
 
 markdown_extensions:
   - pymdownx.highlight
@@ -85,17 +102,16 @@ nav:
           - docs/operate/deploy.md
           - docs/operate/containers.md
           - docs/operate/secure.md
+          - docs/operate/proxies.md
           - docs/operate/size-a-cluster.md
           - docs/operate/placement.md
       - Monitor:
           - docs/operate/monitor.md
           - docs/reference/alerts.md
-          - docs/operate/cluster-log.md
       - Back up:
           - docs/operate/back-up-and-restore.md
           - docs/operate/archive.md
           - docs/operate/s3.md
-          - docs/operate/archive-drill.md
       - Change and repair:
           - docs/operate/upgrade.md
           - docs/operate/replace-a-node.md
@@ -116,7 +132,6 @@ nav:
           - docs/reference/limits.md
           - docs/reference/known-limits.md
           - docs/reference/known-issues.md
-          - docs/reference/systems.md
           - docs/internals/performance.md
           - SECURITY.md
       - Releases:
