@@ -18,10 +18,10 @@ from shell import UNTIL_IT_ENDS, Shell
 
 PAGE = (Path(__file__).parents[1] / "ledgers.md").read_text()
 ATOMIC_SERVICE, ALERT = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-ATOMIC_PAGE = (Path(__file__).parents[1] / "atomic-commands.md").read_text()
-[MOVE] = re.findall(r"```python\n(.*?)```", ATOMIC_PAGE, re.DOTALL)
+OLDER_PAGE = (Path(__file__).parents[1] / "older-clusters.md").read_text()
+[MOVE] = re.findall(r"```python\n(.*?)```", OLDER_PAGE, re.DOTALL)
 [TYPESCRIPT] = re.findall(r"```ts\n(.*?)```", PAGE, re.DOTALL)
-# The guide's service for ledgers without tags. It also adds each cost to a counter.
+# A service for ledgers without tags. It also adds each cost to a counter.
 SERVICE = '''
 import asyncio
 import os
