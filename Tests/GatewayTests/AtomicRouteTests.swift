@@ -83,6 +83,52 @@ import Testing
         }
     }
 
+    /// Reserves or settles 37 on the ledger `a:@t`, as one attempt of the same call.
+    private func pay(_ command: String, attempt: Int, _ fields: [String], isAtomic: Bool = true, at address: String)
+        async throws -> HTTPAnswer
+    {
+        let payload = #"{"hold":"attempt~call~\#(attempt)","by":-37}"#
+        guard isAtomic else {
+            let path = "/v1/entities/ledger/a:@t/\(command)"
+            return try await HTTPAnswer.to("POST", path, fields, body: payload, at: address)
+        }
+        let part = item("a:@t", #""command":"\#(command)","payload":\#(payload)"#)
+        return try await post([part], kind: "ledger", fields, at: address)
+    }
+
+    @Test(arguments: [nil, "holdfast-proxy-", "random-"], [true, false])
+    func `a settlement is stored under its Settlement-Key`(keyPrefix: String?, isAtomic: Bool) async throws {
+        try await run { (address) async throws in
+            let call = ["Settlement-Key: call"]
+            func settle(attempt: Int, request: Int) async throws -> HTTPAnswer {
+                let key = keyPrefix.map { ["Idempotency-Key: \($0)\(request)"] } ?? []
+                return try await pay("settle", attempt: attempt, call + key, isAtomic: isAtomic, at: address)
+            }
+            _ = try await pay("reserve", attempt: 1, call, at: address)
+            #expect(try await settle(attempt: 1, request: 1).status == 200)
+            let repeated = try await settle(attempt: 1, request: 2)
+            #expect(repeated.status == 200 && repeated.fields["idempotent-replayed"] == "true")
+
+            let retry = try await pay("reserve", attempt: 2, call, at: address)
+            #expect(retry.json["payment"]?["outcome"]?.string == "paid")
+            #expect(try await settle(attempt: 2, request: 3).status == 409)
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a settlement that release 0.8 has stored under its Idempotency-Key counts once`(isAtomic: Bool) async throws {
+        try await run { (address) async throws in
+            let (own, both) = (["Idempotency-Key: own"], ["Idempotency-Key: own", "Settlement-Key: call"])
+            _ = try await pay("reserve", attempt: 1, [], at: address)
+            #expect(try await pay("settle", attempt: 1, own, isAtomic: isAtomic, at: address).status == 200)
+            let repeated = try await pay("settle", attempt: 1, both, isAtomic: isAtomic, at: address)
+            #expect(repeated.status == 200 && repeated.fields["idempotent-replayed"] == "true")
+
+            _ = try await pay("reserve", attempt: 2, [], at: address)
+            #expect(try await pay("settle", attempt: 2, both, isAtomic: isAtomic, at: address).status == 409)
+        }
+    }
+
     @Test(arguments: ["counter", "ledger"])
     func `the only limit of an add is reported if the amount moves away from it`(kind: String) async throws {
         let cases: [(String, JSONValue?)] = [

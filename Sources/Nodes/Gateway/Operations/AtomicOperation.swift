@@ -55,7 +55,7 @@ private let atomicResponses = Responses.write(
 private struct AtomicOperation: Sendable {
     let http: APIRequest
     let kind: KindNames.Names
-    let key: RequestID?
+    var key: RequestID?
     let request: AtomicRequest
     /// For each command, the fields of its payload that have no effect.
     let ignored: [[String]]
@@ -130,7 +130,18 @@ private struct AtomicOperation: Sendable {
     }
 
     private func send(waiting seconds: UInt64?) -> AnswerStep {
-        http.open.inTurn(size: request.parts.count, call(waiting: seconds))
+        http.open.inTurn(size: request.parts.count, callUnderFinalKey(waiting: seconds))
+    }
+
+    private func callUnderFinalKey(waiting seconds: UInt64?) -> AnswerStep {
+        guard let paymentCheck, !paymentCheck.isReservation, paymentCheck.key.id != key else {
+            return call(waiting: seconds)
+        }
+        return .task {
+            var settlement = self
+            settlement.key = await paymentCheck.key.resolved(beside: key, on: request.parts.map(\.entity), asking: http)
+            return try await http.open.take(settlement.call(waiting: seconds))
+        }
     }
 
     private func call(waiting seconds: UInt64?) -> AnswerStep {

@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HoldfastEntities
 internal import HoldfastJSON
+internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
@@ -101,6 +102,16 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
         command.traceparent = request.fields.traceparent
         if let limits = request.caller?.limits {
             command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
+        }
+        if target.name == "settle", let text = request.fields[.settlementKey], request.kind.code == Ledger.self {
+            let settlementKey = try SettlementKey(text)
+            return .task { [command] in
+                var settlement = command
+                settlement.request = await settlementKey.resolved(beside: key, on: [target.id], asking: request)
+                var revision = condition?.onlyRevision
+                if revision == nil { revision = try await condition?.revision(for: request) }
+                return try await request.open.take(send(settlement, of: request, revision: revision, wait: wait))
+            }
         }
         guard let condition else { return try send(command, of: request, revision: nil, wait: wait) }
         if let revision = condition.onlyRevision {

@@ -25,20 +25,10 @@ struct Payment: Encodable, Sendable {
     ).named("ReservationPayment")
 }
 
-extension Parameter {
-    static let settlementKey = Parameter(
-        "Settlement-Key", in: .header,
-        """
-        For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. The field \
-        `payment` of a reservation's response, or of an error, then says whether another attempt has paid for the call.
-        """,
-        Parameter.idempotencyKey.schema, isDeclared: false)
-}
-
 /// Decides from the replies that are stored under a settlement's key whether an attempt of a call is a retry.
 struct PaymentCheck: Sendable {
     let isReservation: Bool
-    private let key: RequestID
+    let key: SettlementKey
     private let reservations: [(id: String, command: Ledger.Reserve?)]
 
     /// Nil if the request does not ask for the check.
@@ -46,16 +36,14 @@ struct PaymentCheck: Sendable {
         guard let text = fields[.settlementKey] else { return nil }
         let commands = Set(request.parts.map(\.message.name))
         isReservation = commands == ["reserve"]
-        guard text.isVisibleASCII, Limits.requestKeyBytes.contains(text.utf8.count),
-            request.kind == Ledger.kind, isReservation || commands == ["settle"]
-        else {
+        key = try SettlementKey(text)
+        guard request.kind == Ledger.kind, isReservation || commands == ["settle"] else {
             throw GatewayError.malformed(
-                "a Settlement-Key has 1 to \(Limits.requestKeyBytes.upperBound) visible ASCII characters, and is only "
-                    + "for requests whose commands all reserve or all settle on ledgers; nothing happened")
+                "a Settlement-Key is only for requests whose commands all reserve or all settle on ledgers; "
+                    + "nothing happened")
         }
         // An application may have its own kind of that name.
         guard kind.code == Ledger.self else { return nil }
-        key = try RequestID(key: text)
         struct Attempt: Decodable {
             var hold: String
             var by: Int64
@@ -73,7 +61,8 @@ struct PaymentCheck: Sendable {
     func payment(asking http: APIRequest) async -> Payment? {
         var refused: Payment?
         var isUnknown = false
-        for (reservation, response) in zip(reservations, await lookUp(http)) {
+        let responses = await http.lookUp(key.id, on: reservations.map { Array($0.id.utf8) })
+        for (reservation, response) in zip(reservations, responses) {
             switch response {
             case .answered: continue
             case .refused: refused = refused ?? Payment(outcome: .refused, id: reservation.id)
@@ -87,17 +76,5 @@ struct PaymentCheck: Sendable {
             }
         }
         return isUnknown ? nil : refused ?? Payment(outcome: .unpaid)
-    }
-
-    private func lookUp(_ http: APIRequest) async -> [Response] {
-        await withTaskGroup(of: (Int, Response).self) { group in
-            for (position, reservation) in reservations.enumerated() {
-                let lookup = EntityCommand(
-                    kind: Ledger.kind, entity: Array(reservation.id.utf8), name: StableName.keyLookup, payload: [],
-                    request: key, caller: http.caller?.name)
-                group.addTask { (position, await http.backend.perform(.command(lookup), timeout: http.timeout)) }
-            }
-            return await group.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }.map(\.1)
-        }
     }
 }
