@@ -1,6 +1,7 @@
 import Foundation
 import HoldfastJSON
 import HoldfastNode
+import HoldfastProtocol
 import InMemoryLogging
 import Logging
 import TestSupport
@@ -230,6 +231,39 @@ import Testing
             let state = try await HTTPAnswer.to(
                 "GET", "/v1/entities/counter/a", ["Authorization: Bearer \(reader)"], at: address)
             #expect(state.json["revision"]?.integer == 0, "\(state)")
+        }
+    }
+
+    @Test(arguments: [nil, #"{"tokens": ["#])
+    func `a token file that cannot be used is a problem of the cluster until it is corrected`(text: String?)
+        async throws
+    {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: file) }
+        @Sendable func put(_ text: String?) throws {
+            guard let text else { return try FileManager.default.removeItem(atPath: file) }
+            try Data(text.utf8).write(to: URL(fileURLWithPath: file))
+        }
+        let valid = #"{"tokens": []}"#
+        try put(valid)
+        try await GatewayStage.runNodeAlone { node in
+            @Sendable func message() async throws -> String? {
+                try await node.status().problems?.first { $0.name == "tokens-unusable" }?.message
+            }
+            try await GatewayStage.serve(node) {
+                $0.tokensFile = file
+            } _: { gateway, _ in
+                for next in [text, valid, text] {
+                    try put(next)
+                    // The second reload finds the file unchanged, which must not end the problem.
+                    for _ in 1...2 { gateway.reloadTokens() }
+                    let expected = next == valid ? nil : true
+                    try await wait("the status follows the file", every: .milliseconds(50)) {
+                        try await message()?.contains(file) == expected
+                    }
+                }
+            }
+            try await wait("the problem ends with the gateway", every: .milliseconds(50)) { try await message() == nil }
         }
     }
 

@@ -74,6 +74,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case keysHigh = "keys-high"
     case walHeld = "wal-held"
     case maintenanceBehind = "maintenance-behind"
+    case tokensUnusable = "tokens-unusable"
     case certificateUnusable = "certificate-unusable"
     case certificateExpiring = "certificate-expiring"
     case clocksApart = "clocks-apart"
@@ -302,6 +303,14 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 The problem's message names the cause. If disk space is low, free or add some. If a long-running \
                 read is blocking the write-ahead log, stop the process that is reading `journal.db`. If the disk \
                 is too slow, add nodes, or send fewer commands and erasures.
+                """
+            )
+        case .tokensUnusable:
+            (
+                "a node cannot use its file of tokens, and still accepts its previous tokens, including revoked ones",
+                """
+                The problem's message names the file and the reason. Correct the file, which the node then reloads \
+                without a restart. Do not restart the node before that, because it would not start.
                 """
             )
         case .certificateUnusable:

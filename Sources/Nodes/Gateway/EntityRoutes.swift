@@ -43,10 +43,14 @@ public final class EntityRoutes: Sendable {
             application: try ApplicationRoutes(configuration.routes), security: node.security,
             isLoopbackOnly: false)
         loop = GatewayLoop(MultiThreadedEventLoopGroup.singleton.next(), responder)
+        responder.access?.reportErrors(to: node)
         ticking = Task { [responder] in await responder.tick() }
     }
 
-    deinit { ticking.cancel() }
+    deinit {
+        ticking.cancel()
+        responder.access?.reportErrors(to: nil)
+    }
 
     /// Answers a request, invalid ones too.
     ///

@@ -56,6 +56,8 @@ public final class Gateway: Service {
     /// - Throws: `NodeError.listen` if the address cannot be used.
     public func run() async throws {
         defer { listening.continuation.finish() }
+        responder.access?.reportErrors(to: responder.backend as? Node)
+        defer { responder.access?.reportErrors(to: nil) }
         let threads = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
         let listeners: [any Channel]
         do {

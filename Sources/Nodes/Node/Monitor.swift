@@ -24,6 +24,8 @@ final class Monitor: Sendable {
 
     /// The writers of read models keep it up to date.
     let models = Mutex<[Model: Progress]>([:])
+    /// By path, why a gateway of this process cannot reload its file of tokens.
+    let tokenErrors = Mutex<[String: String]>([:])
     /// As last measured.
     let lags = Mutex<[ReaderLag]>([])
     /// See `Node.obstacles()`. It stays set, so that load or a repair never makes all nodes unready at once.
@@ -37,7 +39,7 @@ final class Monitor: Sendable {
         var isNameChecked = node.configuredName.isEmpty
         while (try? await Task.sleep(for: .seconds(1))) != nil {
             if !isNameChecked { isNameChecked = await checkName(of: node) }
-            let found = machineProblems(node) + readerProblems(on: node.id)
+            let found = machineProblems(node) + tokenProblems(on: node.id) + readerProblems(on: node.id)
             let problems = try? await node.onLoop { core in
                 let files = Problem(.openFiles, nodes: [node.id], "node \(node.id) has reached its limit of open files")
                 // HTTP's listener and the application use the same descriptors.
@@ -85,6 +87,12 @@ final class Monitor: Sendable {
         let terms = node.security?.terms(certificate: "certificate", intermediate: "intermediate CA", ca: "CA") ?? []
         return Self.problems(of: node.journal.health, certificates: terms, on: node.id, at: MonotonicClock().wall)
             + (node.security.map { Self.problems(of: $0, on: node.id) } ?? [])
+    }
+
+    private func tokenProblems(on node: NodeID) -> [Problem] {
+        tokenErrors.withLock { $0 }.values.sorted().map { error in
+            Problem(.tokensUnusable, nodes: [node], "node \(node) keeps its previous tokens: \(error)")
+        }
     }
 
     private static func problems(of security: TransportSecurity, on node: NodeID) -> [Problem] {

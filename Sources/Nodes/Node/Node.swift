@@ -417,6 +417,9 @@ extension Node {
         }
     }
 
+    /// Reports why a file of tokens cannot be reloaded as a problem of the cluster. Nil ends that problem.
+    package func report(tokensFile path: String, error: String?) { monitor.tokenErrors.withLock { $0[path] = error } }
+
     /// Whether the node's loop makes progress. Needs no other thread, so it works while the loop is stuck.
     public var isAlive: Bool { !watchdog.isStill }
 

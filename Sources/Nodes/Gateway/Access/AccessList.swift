@@ -10,10 +10,12 @@ final class AccessList: Sendable {
     private struct State {
         /// By digest. The time of a look-up may tell something about a digest, but no token can be found from that.
         var callers: [SHA256.Digest: AccessCaller]
-        /// The file's contents when last read, valid or not.
+        /// The contents from which `callers` came.
         var bytes: [UInt8]
-        /// Why the file was invalid the last time.
-        var lastError: String?
+        /// Why the file could not be used when it was last read.
+        var error: String?
+        /// Reports `error` to the cluster.
+        weak var node: Node?
     }
 
     private let file: String
@@ -30,27 +32,42 @@ final class AccessList: Sendable {
         state = Mutex(State(callers: try Self.callers(bytes, file), bytes: bytes))
     }
 
-    /// Reads the file again. If it is invalid, logs that once and keeps the previous tokens.
+    /// Reads the file again. If it cannot be used, the previous tokens stay, and the node reports a problem.
     func reload() {
         // A pipe can only be read once.
         guard !isStream else { return }
         do throws(NodeError) {
             let bytes = try Self.read(file)
-            let isNew = state.withLock { state in
-                defer {
+            if state.withLock({ $0.bytes != bytes }) {
+                let callers = try Self.callers(bytes, file)
+                state.withLock { state in
+                    state.callers = callers
                     state.bytes = bytes
-                    state.lastError = nil
                 }
-                return state.bytes != bytes
+                logger.info("the tokens have been reloaded", metadata: ["tokens": "\(callers.count)"])
             }
-            guard isNew else { return }
-            let callers = try Self.callers(bytes, file)
-            state.withLock { $0.callers = callers }
-            logger.info("the tokens have been reloaded", metadata: ["tokens": "\(callers.count)"])
+            _ = replaceError(with: nil)
         } catch {
-            if state.withLock({ exchange(&$0.lastError, with: error.description) }) != error.description {
+            if replaceError(with: error.description) != error.description {
                 logger.error("the new tokens cannot be used; the old ones stay", metadata: ["error": "\(error)"])
             }
+        }
+    }
+
+    /// Nil withdraws the report, for when no more requests are admitted.
+    func reportErrors(to node: Node?) {
+        state.withLock { state in
+            state.node?.report(tokensFile: file, error: nil)
+            state.node = node
+            node?.report(tokensFile: file, error: state.error)
+        }
+    }
+
+    /// - Returns: the previous error.
+    private func replaceError(with error: String?) -> String? {
+        state.withLock { state in
+            state.node?.report(tokensFile: file, error: error)
+            return exchange(&state.error, with: error)
         }
     }
 

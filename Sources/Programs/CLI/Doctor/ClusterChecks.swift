@@ -90,6 +90,7 @@ extension Finding {
             case .recoveryUnfinished, .noMajority, .noOwner, .replicaBehind, .sharedHost: .shards
             case .diskFull, .diskStalled, .diskLow, .walHeld, .maintenanceBehind: .disks
             case .openFiles: .openFiles
+            case .tokensUnusable: .configuration
             case .certificateExpiring, .certificateUnusable: .certificates
             case .clocksApart, .shardTimeAhead: .clocks
             case .versionsDiffer, .formsDiffer: .versions
