@@ -58,6 +58,11 @@ NATIVE_UNTIL_KILL = until_after("kill").replace(ADD, "holdfast counter increment
 # The server's only response may arrive during the first fault, so this waits for a second one.
 AFTER_SERVER = f"--faults killall,kill --test 'until [ -e sent ]; do sleep 0.1; done; {until_after('kill node')}'"
 UNTIL_NEXT = 'n=$(holdfast counter get a); while [ "$(holdfast counter get a)" = "$n" ]; do sleep 0.1; done'
+KEEPS_ITS_CONNECTION = """python3 -c '
+import holdfast, os, time
+counter = holdfast.Client(os.environ["HOLDFAST_URLS"]).counter("a")
+while counter.add({"by": 1}): time.sleep(0.1)'"""
+CONNECTS_EACH_TIME = f"while :; do {ADD} -m 600; sleep 0.1; done"
 # With a timeout, it gives up during the first fault, and repeats the call under a new key.
 SHORT_TEST = """
 import os, sys
@@ -250,6 +255,18 @@ def test_a_server_is_killed_although_it_resets_its_limits_as_su_does(shell: Shel
     report = shell.run(f"{ONE_NODE} --faults workload {options} 2>progress.log")
     assert report["workload"]["check"]["passed"], report
     assert eventually(lambda: not shell.leftovers())
+
+
+@pytest.mark.parametrize("server", [KEEPS_ITS_CONNECTION, CONNECTS_EACH_TIME], ids=["one connection", "many"])
+def test_a_kill_does_not_count_if_a_daemon_keeps_the_server_running(shell: Shell, server: str) -> None:
+    # The test's command is the daemon here, and the command of --serve only hands it the addresses.
+    (shell.folder / "server.sh").write_text(f"export HOLDFAST_URLS=$(cat urls)\n{server}")
+    attach = "echo $HOLDFAST_URLS >new; mv new urls; sleep 600"
+    daemon = "until [ -e urls ]; do sleep 0.1; done; sh server.sh & "
+    test = daemon + "until grep -q workload progress.log; do sleep 0.1; done; " + UNTIL_NEXT
+    report = shell.run(f"{ONE_NODE} --faults workload --serve '{attach}' --test '{test}' 2>progress.log")
+    assert report["failed"] == ["coverage"] and not report["faults"], report
+    assert "survived" in report["missed"]["reason"], report
 
 
 def test_the_relay_really_cuts_a_node_off(shell: Shell) -> None:

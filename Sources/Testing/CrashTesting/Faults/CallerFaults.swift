@@ -39,7 +39,7 @@ extension Nemesis {
         coverage.hasServer = workload.settings.server != nil
         report.missed = coverage.missed(
             of: settings.faults.filter { $0 != .reads || hasReads || areRequired },
-            struck: Set(outcomes.keys).subtracting(coverage.fruitless),
+            struck: Set(outcomes.keys).subtracting(coverage.fruitless).filter { skipNote($0) == nil },
             areRequired: areRequired, skipNote: skipNote)
         if settings.faults.contains(.reads), hasRepeatedReads {
             report.readsSpared = fleet.proxy?.changeFaults { $0.rareReadCount } ?? 0
@@ -165,23 +165,38 @@ extension Nemesis {
         }
         record.hasHappened = try await killAndStart(workload, step)
         // While it waits for one. Each stall needs its own kill, as a caller that waits meets only the first.
-        for afterCommit in [true, false] {
+        for afterCommit in [true, false] where !hasWorkloadSurvived {
             try await letCallersFinish(workload)
             if await workload.isOver { return record.isWhole = false }
             _ = try await inject(.stalling(afterCommit: afterCommit), for: .seconds(1))
             record.isWhole = try await killAndStart(workload, step)
         }
+        if hasWorkloadSurvived { record.hasHappened = false }
     }
 
-    /// - Returns: false if it was too late for that.
+    /// The end of the user's command does not prove the end of the workload, which a daemon such as Docker may run.
+    /// So its connections must close, and it must send nothing until it is restarted.
+    /// - Returns: false if it was too late for a kill, or the workload has survived.
     private func killAndStart(_ workload: ShellWorkload, _ step: PlannedFault) async throws -> Bool {
-        let isKilled = await workload.kill()
-        fleet.proxy?.changeFaults { $0.heal() }
-        guard isKilled else { return false }
+        let proxy = fleet.proxy
+        guard await workload.kill() else {
+            proxy?.changeFaults { $0.heal() }
+            return false
+        }
+        // Before the end of a stall, which closes the stalled connections.
+        let hasClosed = await waitUntil(within: Self.patience) { proxy?.isWorkloadConnected != true }
+        let signsOfLife = proxy?.workloadSignsOfLife
+        proxy?.changeFaults { $0.heal() }
         try await Task.sleep(for: .milliseconds(step.down))
-        serverCallsAtRestart = fleet.proxy?.serverCallCount ?? 0
+        hasWorkloadSurvived = !hasClosed || proxy?.workloadSignsOfLife != signsOfLife
+        if let note = skipNote(.workload) {
+            test.progress(note)
+            // A test lists the note among its missed faults.
+            if !settings.isTest { report.notes.append(note) }
+        }
+        serverCallsAtRestart = proxy?.serverCallCount ?? 0
         try await workload.start()
-        return true
+        return !hasWorkloadSurvived
     }
 
     /// Cuts a node off from the others, while callers still reach it.

@@ -17,6 +17,8 @@ final class Nemesis {
     var coverage = Coverage()
     /// How many HTTP requests the server had sent before its last restart.
     var serverCallsAtRestart = 0
+    /// Whether the server, or the command of `--run`, was still connected after a kill.
+    var hasWorkloadSurvived = false
     private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }
@@ -65,6 +67,9 @@ final class Nemesis {
             "netns: skipped, as this user cannot make network namespaces here, or `ip` is not installed"
         case .flip, .old, .gone:
             settings.nodes < 3 ? "\(fault): skipped, as it takes three nodes to survive the loss of one's files" : nil
+        case .workload where hasWorkloadSurvived:
+            "workload: skipped, as the \(settings.isTest ? "server" : "workload") has survived the kill of its "
+                + "command. If a daemon such as Docker runs it, run the crash test in the same container"
         case .lag, .away: settings.nodes < 3 ? "\(fault): skipped, as it takes three nodes to serve without one" : nil
         default: nil
         }

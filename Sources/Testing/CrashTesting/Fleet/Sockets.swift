@@ -70,6 +70,12 @@ enum Sockets {
         }
     }
 
+    /// Whether the other side is still connected. False while unread bytes could hide that it has closed.
+    static func isOpen(_ file: Int32) -> Bool {
+        var byte: UInt8 = 0
+        return recv(file, &byte, 1, Int32(MSG_PEEK)) < 0 && errno == EAGAIN
+    }
+
     /// Whether the last read or write has only come too early.
     static var wouldBlock: Bool { errno == EAGAIN || errno == EINTR || errno == ENOTCONN || errno == EINPROGRESS }
 

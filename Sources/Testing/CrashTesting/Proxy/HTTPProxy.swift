@@ -53,6 +53,9 @@ final class HTTPProxy: Sendable {
         var record = Record()
         var interrupted = InterruptedCommands()
         var faults: AnswerFaults
+        /// The sockets of the workload, which is the server if the run has one.
+        var workloadSockets: Set<Int32> = []
+        var workloadSignsOfLife = 0
     }
 
     /// The names of each kind's queries.
@@ -99,7 +102,24 @@ final class HTTPProxy: Sendable {
 
     func end() { hasEnded.store(true, ordering: .relaxed) }
 
+    // MARK: Whether a killed workload is dead
+
+    /// Whether the workload has a connection open, which a dead process cannot.
+    var isWorkloadConnected: Bool { state.withLock { $0.workloadSockets.contains(where: Sockets.isOpen) } }
+
+    /// How often the workload was still connected when its bytes were read. Bytes alone may come from a dead process.
+    var workloadSignsOfLife: Int { state.withLock { $0.workloadSignsOfLife } }
+
     // MARK: For connections
+
+    func noteBytes(from caller: Int32) {
+        state.withLock { state in
+            if state.workloadSockets.contains(caller), Sockets.isOpen(caller) { state.workloadSignsOfLife += 1 }
+        }
+    }
+
+    /// Call it before the socket is closed, as its number is then reused.
+    func forget(_ caller: Int32) { state.withLock { _ = $0.workloadSockets.remove(caller) } }
 
     func faults(for request: ProxiedRequest) -> [Int: AnswerFault] {
         state.withLock { state in
@@ -186,6 +206,7 @@ final class HTTPProxy: Sendable {
             }
             if let node = connect(target) {
                 if party == .nativeServer { state.withLock { $0.record.hasNativeServer = true } }
+                if (party != .test) == hasServer { state.withLock { _ = $0.workloadSockets.insert(caller) } }
                 Thread.detachNewThread {
                     ProxyConnection(self, caller: caller, node: node, isOfServer: party != .test)
                         .run(isHTTP: party != .nativeServer)

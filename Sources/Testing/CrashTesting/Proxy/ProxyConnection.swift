@@ -35,6 +35,7 @@ final class ProxyConnection {
             if error == .unreadable { passAllUnread() }
         }
         record(.lost)
+        proxy.forget(caller)
         close(caller)
         close(node)
     }
@@ -120,7 +121,10 @@ final class ProxyConnection {
         var files = [caller, node].map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
         while !proxy.isOver {
             guard poll(&files, 2, Self.tickMilliseconds) > 0 else { continue }
-            if files[0].revents != 0 { return Sockets.receive(caller) }
+            if files[0].revents != 0 {
+                defer { proxy.noteBytes(from: caller) }
+                return Sockets.receive(caller)
+            }
             guard let bytes = Sockets.receive(node), writeAll(bytes, to: caller) else { break }
         }
         return nil
