@@ -39,7 +39,7 @@ import Testing
         proxy.note(.init(results: request.results(in: commit, under: faults), faults: faults), of: request, since: .now)
         let report = UnansweredReport(proxy.record.unanswered, folders: [])
         #expect(report.commands.map(\.outcome) == [.committed, .committed])
-        #expect(report.lines.count { $0.hasSuffix("add in an atomic request, key k") } == 2)
+        #expect(report.lines.count { $0.hasSuffix("` in an atomic request, key k") } == 2)
         #expect(proxy.record.receipts.count == 2 && proxy.injected == [.unknownAfterCommit: 1])
 
         let retry = atomic(["b", "a"])

@@ -11,9 +11,9 @@ import Testing
 
     private func error(_ code: String) -> String { #"{"error":{"code":"\#(code)","message":"<why>"}}"# }
 
-    private func post(_ path: String, _ body: String = "", key: String = "k", gets status: Int, _ response: String) {
-        let message = HTTPMessage(
-            startLine: "POST \(path) HTTP/1.1", fields: [("idempotency-key", key)], body: Array(body.utf8))
+    private func post(_ path: String, _ body: String = "", key: String? = "k", gets status: Int, _ response: String) {
+        var message = HTTPMessage(startLine: "POST \(path) HTTP/1.1", body: Array(body.utf8))
+        if let key { message.fields = [("idempotency-key", key)] }
         let request = ProxiedRequest(message, queries: [:])
         let answer = HTTPMessage(startLine: "HTTP/1.1 \(status)", body: Array(response.utf8))
         let results = request.results(in: answer, under: [:])
@@ -57,7 +57,7 @@ import Testing
         post(add, gets: 412, error("revision-differs"))
         #expect(cause.hasPrefix("Unknown"))
         post(add, key: "lost", gets: 504, "")
-        #expect(cause.hasPrefix("1 command on counter `rate` may have been committed"))
+        #expect(cause.hasPrefix("1 `add` command on counter `rate` may have been committed"))
         post(add, gets: 400, error("malformed"))
         #expect(cause.contains("1 × 400 malformed"))
     }
@@ -66,10 +66,54 @@ import Testing
         for number in 0..<10 { post("/v1/entities/counter/c\(number)/add", gets: 504, "") }
         post(add, gets: 503, error("unavailable"))
         let cause = try #require(report().likelyCause)
-        let turnedAway = "1 command on counter `rate` was turned away"
-        #expect(cause.observation.contains("9 commands on other entities") && cause.observation.contains(turnedAway))
+        let turnedAway = "1 `add` command on counter `rate` was turned away"
+        #expect(
+            cause.observation.contains("10 `add` commands on counter `…`") && cause.observation.contains(turnedAway))
         #expect(cause.advice.contains("Derive the key") && cause.advice.contains("report the failure"))
         #expect(report().workload?.unanswered?.examples.last?.summary.hasPrefix(turnedAway) == true)
+    }
+
+    @Test func `every command and family of IDs is reported, however late it comes`() throws {
+        func send(_ command: String, customer: Int) {
+            let items = ["credit", "quota", "usage"].map { #"{"id":"\#($0):@c\#(customer)","command":"\#(command)"}"# }
+            post("/v1/atomic", #"{"kind":"ledger","commands":[\#(items.joined(separator: ","))]}"#, gets: 504, "")
+        }
+        for customer in 0..<9 { send("reserve", customer: customer) }
+        send("settle", customer: 9)
+        let report = report()
+        #expect(report.workload?.unanswered?.examples.count == 6)
+        #expect(report.lines.contains { $0.contains("9 `reserve` commands on ledger `credit:…`") })
+        #expect(report.lines.contains { $0.contains("reserve on `credit:@c0` in an atomic request") })
+        for text in [report.likelyCause?.observation ?? "", ReportPage(report).html] {
+            #expect(text.contains("1 `settle` command on ledger `credit:@c9`"))
+        }
+    }
+
+    @Test(arguments: [nil, "8c0f6f0e-3c0b-4b53-9a43-0d6a1c2f7e55", "8c0f6f0e3c0b4b539a430d6a1c2f7e55"])
+    func `a rate limit without the call's key is listed, but not blamed`(key: String?) throws {
+        let limit = #"{"by":1,"max":5,"expiresIn":60}"#
+        let item = #"{"kind":"counter","id":"rate","command":"add","payload":\#(limit)}"#
+        post(add, limit, key: key, gets: 504, "")
+        post("/v1/batch", #"{"requests":[\#(item)]}"#, key: nil, gets: 504, "")
+        let alone = try #require(report().likelyCause)
+        #expect(alone.observation.hasPrefix("Unknown") && !alone.advice.contains("Derive the key"))
+
+        post("/v1/entities/counter/usage/add", #"{"by":1}"#, key: key, gets: 504, "")
+        post("/v1/entities/counter/quota/add", limit, key: "call-1", gets: 504, "")
+        let cause = try #require(report().likelyCause).observation
+        #expect(cause.contains("`usage`") && cause.contains("`quota`") && !cause.contains("`rate`"))
+        #expect(report().workload?.unanswered?.examples.last?.summary.contains("`rate`") == true)
+    }
+
+    @Test func `a settlement is followed under its Settlement-Key`() {
+        let body = #"{"kind":"ledger","commands":[{"id":"a","command":"settle"}]}"#
+        for path in ["/v1/atomic", "/v1/entities/ledger/a/settle"] {
+            let message = HTTPMessage(
+                startLine: "POST \(path) HTTP/1.1",
+                fields: [("idempotency-key", "random"), ("settlement-key", "call")],
+                body: Array(body.utf8))
+            #expect(ProxiedRequest(message, queries: [:]).commands[0]?.key == "call")
+        }
     }
 
     @Test func `the page leads with the cause, and has tables in place of terminal output`() {

@@ -240,10 +240,10 @@ import Testing
         let start = "on counter `likes`"
         #expect(
             Set(UnansweredReport(unanswered, folders: []).lines) == [
-                "2 commands \(start) were committed without a response, and never repeated under their key",
-                "  12:00:00.123Z add, key a", "  12:00:00.123Z add, key b",
-                "1 command \(start) was committed without a response, and no retry succeeded",
-                "  12:00:00.123Z add, key c, 2 attempts",
+                "2 `add` commands \(start) were committed without a response, and never repeated under their key",
+                "  12:00:00.123Z add on `likes`, key a", "  12:00:00.123Z add on `likes`, key b",
+                "1 `add` command \(start) was committed without a response, and no retry succeeded",
+                "  12:00:00.123Z add on `likes`, key c, 2 attempts",
             ])
         for number in 0..<UnansweredCommands.entriesMax { fail("\(number)", .unknown) }
         #expect(!unanswered.isComplete && unanswered.entries.count == UnansweredCommands.entriesMax)

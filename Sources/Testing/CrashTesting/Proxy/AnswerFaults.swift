@@ -86,17 +86,14 @@ struct AnswerFaults: Sendable {
             guard let first = request.commands.min(by: { $0.key < $1.key }) else { return nil }
             command = first.value
             command.key = nil
+            command.countsAttempts = false
             isBatch = request.commands.count > 1
         }
 
-        /// Stands for the entities whose ids begin with the same word, such as `order:17` and `order:18`; or with none.
-        /// An id that is only a word has no relatives.
+        /// Stands for all entities of its family.
         var family: Subject {
             var family = self
-            let word = command.id.prefix(while: \.isLetter)
-            guard word != command.id else { return self }
-            let separator = command.id.dropFirst(word.count).first.flatMap { $0.isNumber ? nil : $0 }
-            family.command.id = (separator.map { word + [$0] } ?? "") + "…"
+            family.command.id = ProxiedCommand.family(of: command.id)
             return family
         }
 

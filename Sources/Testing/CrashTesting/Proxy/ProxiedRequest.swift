@@ -9,6 +9,30 @@ struct ProxiedCommand: Hashable, Sendable {
     var key: String?
     /// Whether it is a part of an atomic request, whose key it has.
     var isAtomic = false
+    /// Whether it counts an attempt against a rate limit, and so is meant to count again when a call is retried.
+    var countsAttempts = false
+
+    /// Names the IDs that begin with the same word, such as `order:17` and `order:18`, or with no word. An ID that is
+    /// only a word has no relatives.
+    static func family(of id: String) -> String {
+        let word = id.prefix(while: \.isLetter)
+        guard word != id else { return id }
+        let separator = id.dropFirst(word.count).first.flatMap { $0.isNumber ? nil : $0 }
+        return (separator.map { word + [$0] } ?? "") + "…"
+    }
+}
+
+extension ProxiedCommand {
+    /// A rate limit is a counter with a maximum and an expiry, whose command has no key of the call: it has none at
+    /// all, or a random one as the clients generate it.
+    fileprivate init(kind: String, id: String, name: String, key: String?, payload: JSONValue?, isAtomic: Bool = false)
+    {
+        let isLimit = kind == "counter" && payload?["max"]?.integer != nil && payload?["expiresIn"]?.integer != nil
+        let isKeyRandom = key.map { $0.filter { $0 != "-" } }.map { $0.count == 32 && $0.allSatisfy(\.isHexDigit) }
+        self.init(
+            kind: kind, id: id, name: name, key: key, isAtomic: isAtomic,
+            countsAttempts: isLimit && isKeyRandom != false)
+    }
 }
 
 /// The commands in an HTTP request, and how faults change the request and its answer.
@@ -49,17 +73,19 @@ struct ProxiedRequest {
                 commands[position] = try? JSON.read(text) { item in
                     try ProxiedCommand(
                         kind: item.member("kind").string(), id: item.member("id").string(),
-                        name: item.member("command").string(), key: item.optionalMember("key")?.string())
+                        name: item.member("command").string(), key: item.optionalMember("key")?.string(),
+                        payload: (try? JSONValue.parse(text))?["payload"])
                 }
             }
         } else if message.method == "POST", path == ["v1", "atomic"] {
             parseAtomic(queries: queries)
         } else if path.starts(with: ["v1", "entities"]), path.count >= 4 {
-            let key = message["idempotency-key"]
             if message.method == "DELETE" {
-                commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: "erase", key: key)
+                commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: "erase", key: key(of: "erase"))
             } else if message.method == "POST", path.count == 5, queries[path[2]]?.contains(path[4]) != true {
-                commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: path[4], key: key)
+                commands[0] = ProxiedCommand(
+                    kind: path[2], id: path[3], name: path[4], key: key(of: path[4]),
+                    payload: try? JSONValue.parse(message.body))
             } else if ["GET", "POST"].contains(message.method), !message.target.contains("consistency=local") {
                 read = message.path
             }
@@ -71,18 +97,23 @@ struct ProxiedRequest {
         guard let body = try? JSONValue.parse(message.body), let kind = body["kind"]?.string,
             let items = body["commands"]?.array
         else { return }
-        let key = message["idempotency-key"]
         let parts = items.compactMap { item -> ProxiedCommand? in
             guard let id = item["id"]?.string, let name = item["command"]?.string ?? item["query"]?.string else {
                 return nil
             }
-            return ProxiedCommand(kind: kind, id: id, name: name, key: key, isAtomic: true)
+            return ProxiedCommand(
+                kind: kind, id: id, name: name, key: key(of: name), payload: item["payload"], isAtomic: true)
         }.sorted { $0.id < $1.id }
         guard parts.count == items.count, !parts.isEmpty else { return }
         for (position, command) in parts.filter({ queries[kind]?.contains($0.name) != true }).enumerated() {
             commands[position] = command
         }
         if commands.isEmpty { read = Substring(([kind] + parts.map(\.id)).joined(separator: "\n")) }
+    }
+
+    /// The key under which a node stores a command that is not in a batch.
+    private func key(of command: String) -> String? {
+        (command == "settle" ? message["settlement-key"] : nil) ?? message["idempotency-key"]
     }
 
     var isRead: Bool { read != nil }

@@ -15,6 +15,7 @@ struct UnansweredCommands: Sendable {
         var outcome: Outcome
         var attempts = 1
         var isAtomic: Bool
+        var countsAttempts: Bool
     }
 
     /// Of commands with keys, and of those without.
@@ -42,7 +43,7 @@ struct UnansweredCommands: Sendable {
         guard (command.key == nil ? unkeyed.count : keyed.count) < Self.entriesMax else { return isComplete = false }
         let entry = Entry(
             kind: command.kind, id: command.id, command: command.name, key: command.key, sentAt: sentAt,
-            outcome: outcome, isAtomic: command.isAtomic)
+            outcome: outcome, isAtomic: command.isAtomic, countsAttempts: command.countsAttempts)
         if command.key == nil { unkeyed.append(entry) } else { keyed[command] = entry }
     }
 }

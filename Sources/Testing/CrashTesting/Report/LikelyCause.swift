@@ -36,14 +36,19 @@ struct LikelyCause: Encodable, Sendable {
         } else if failure.part == "coverage" {
             observation = "The run has tested too little: \(failure.reason)."
             advice = "No bug was found in your service."
-        } else if let stories = workload.unanswered?.stories, !stories.isEmpty {
+        } else if let stories = workload.unanswered?.suspects, !stories.isEmpty {
             // Only the service knows which of these it has mishandled, so all are named.
             var given: Set<String> = []
             observation = stories.map(\.text).joined(separator: " ")
             advice = stories.map { Self.advice(about: $0.first) }.filter { given.insert($0).inserted }.joined(
                 separator: " ")
         } else {
-            observation = "Unknown. The crash test saw no HTTP command that was left without a final response."
+            let hasRateLimits = workload.unanswered?.commands.isEmpty == false
+            observation =
+                hasRateLimits
+                ? "Unknown. Only commands on expiring counters with a maximum were left without a final response. "
+                    + "Those need the call's key only if they must count each call once, which a rate limit need not."
+                : "Unknown. The crash test saw no HTTP command that was left without a final response."
             advice =
                 "Compare the time of the failure with the faults. Look for stale or failed reads, missing timeouts, "
                 + "and commands that were never sent after a restart."

@@ -13,7 +13,6 @@ struct UnansweredReport: Encodable, Sendable {
     private(set) var query: String?
 
     private static let fileName = "unanswered.jsonl"
-    private static let groupsShown = 8
     private static let commandsShown = 3
 
     /// - Parameter folders: the nodes' data.
@@ -29,31 +28,26 @@ struct UnansweredReport: Encodable, Sendable {
         try Data(bytes).write(to: URL(fileURLWithPath: "\(folder)/\(Self.fileName)"))
     }
 
-    /// The first groups and one of each further story, each with its first commands.
+    /// Every group, with its first commands.
     var examples: [(summary: String, commands: [String])] {
-        var told: Set<String> = []
-        let shown = groups.enumerated().filter {
-            told.insert(Self.story(of: $1[0], isPlural: true)).inserted || $0 < Self.groupsShown
-        }
-        return shown.map { _, group in
+        groups.map { group in
             let commands = group.prefix(Self.commandsShown).map { entry in
-                let name = entry.command + (entry.isAtomic ? " in an atomic request" : "")
+                let name = "\(entry.command) on `\(entry.id)`" + (entry.isAtomic ? " in an atomic request" : "")
                 let key = entry.key.map { ", key \($0)" } ?? ""
                 let attempts = entry.attempts > 1 ? ", \(entry.attempts) attempts" : ""
                 return "\(RunClock.timeOfDay(in: entry.sentAt)) \(name)\(key)\(attempts)"
             }
-            return (Self.summary(of: group), commands)
+            return (Self.summary(of: [group]), commands)
         }
     }
 
-    /// For each story: its first command, and a text that counts its commands on all entities.
-    var stories: [(first: Entry, text: String)] {
-        var byStory = Dictionary(grouping: commands) { Self.story(of: $0, isPlural: true) }
-        return groups.compactMap { group in
-            guard let all = byStory.removeValue(forKey: Self.story(of: group[0], isPlural: true)) else { return nil }
-            let others = all.count - group.count
-            let rest = others > 0 ? " The same happened to \(counted(others, "command")) on other entities." : ""
-            return (group[0], "\(Self.summary(of: group)).\(rest)")
+    /// For each story: its first command, and a sentence that names all its groups. Rate limits are left out.
+    var suspects: [(first: Entry, text: String)] {
+        let suspected = groups.filter { !$0[0].countsAttempts }
+        var byStory = Dictionary(grouping: suspected) { Self.story(of: $0[0], isPlural: true) }
+        return suspected.compactMap { group in
+            byStory.removeValue(forKey: Self.story(of: group[0], isPlural: true))
+                .map { (group[0], Self.summary(of: $0) + ".") }
         }
     }
 
@@ -74,16 +68,29 @@ struct UnansweredReport: Encodable, Sendable {
         return lines.map { Printable.text($0) }
     }
 
-    private static func summary(of group: [Entry]) -> String {
-        let story = story(of: group[0], isPlural: group.count > 1)
-        return "\(counted(group.count, "command")) on \(group[0].kind) `\(group[0].id)` \(story)"
+    /// - Parameter groups: with the same story.
+    private static func summary(of groups: [[Entry]]) -> String {
+        let subjects = groups.map { group in
+            let first = group[0]
+            let ids = group.allSatisfy { $0.id == first.id } ? first.id : ProxiedCommand.family(of: first.id)
+            return "\(counted(group.count, "`\(first.command)` command")) on \(first.kind) `\(ids)`"
+        }
+        let story = story(of: groups[0][0], isPlural: groups.joined().count > 1)
+        return "\(subjects.joined(separator: ", ")) \(story)"
     }
 
-    /// Commands of one entity with the same story; the committed ones first.
+    /// The commands with the same name and story on one family of IDs. Committed ones come first, and rate limits last.
     private var groups: [[Entry]] {
-        let groups = Dictionary(grouping: commands) { [$0.kind, $0.id, Self.story(of: $0, isPlural: true)] }
-            .values.sorted { ($0[0].sentAt, $0[0].id) < ($1[0].sentAt, $1[0].id) }
-        return UnansweredCommands.Outcome.allCases.flatMap { outcome in groups.filter { $0[0].outcome == outcome } }
+        let byAge = Dictionary(grouping: commands) { entry in
+            [
+                entry.kind, ProxiedCommand.family(of: entry.id), entry.command, Self.story(of: entry, isPlural: true),
+                "\(entry.countsAttempts)",
+            ]
+        }.values.sorted { ($0[0].sentAt, $0[0].id, $0[0].command) < ($1[0].sentAt, $1[0].id, $1[0].command) }
+        let groups = UnansweredCommands.Outcome.allCases.flatMap { outcome in
+            byAge.filter { $0[0].outcome == outcome }
+        }
+        return groups.filter { !$0[0].countsAttempts } + groups.filter { $0[0].countsAttempts }
     }
 
     private static func story(of entry: Entry, isPlural: Bool) -> String {
