@@ -52,7 +52,7 @@ class Relay(Handler):
 
 first_put = threading.Lock()
 tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-tls.load_cert_chain("proxy.pem")
+tls.load_cert_chain("certificates/node1.pem", "certificates/node1.key")
 for address in running:
     Server(Relay, address, PORT, tls).serve_in_background()
 signal.pause()

@@ -1,6 +1,6 @@
 """Sends commands, batches and reads to HOST:PORT until there is a file `stop`, without keys and without retries.
 
-Fails unless every request succeeds, and every command takes effect once. Needs ca.pem and admin.token.
+Fails unless every request succeeds, and every command takes effect once. Needs proxy-ca/ca.pem and admin.token.
 """
 
 import http.client
@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-TLS = ssl.create_default_context(cafile="ca.pem")
+TLS = ssl.create_default_context(cafile="proxy-ca/ca.pem")
 FIELDS = {"Authorization": f"Bearer {Path('admin.token').read_text().strip()}", "Content-Type": "application/json"}
 
 

@@ -14,6 +14,8 @@ check_proxied() {
 # Reads the content of the block `http`.
 start_nginx() {
     cat >nginx.conf <<END
+# As root, nginx looks up its default user's group, which not every system has.
+$([ "$(id -u)" != 0 ] || echo 'user root root;')
 daemon off;
 master_process off;
 pid $PWD/nginx.pid;
@@ -29,7 +31,7 @@ http {
 $(cat)
 }
 END
-    nginx -p "$PWD" -c "$PWD/nginx.conf" 2>nginx.log &
+    nginx -e stderr -p "$PWD" -c "$PWD/nginx.conf" 2>nginx.log &
 }
 
 case_behind_nginx() {
@@ -83,15 +85,15 @@ start_member() {
     members[$1]=$!
 }
 
-# Starts the cluster of docs/operate/deploy.md on loopback, and makes its proxy's files.
+# Starts the cluster of docs/operate/deploy.md on loopback, and makes the files of docs/operate/proxies.md.
 start_balanced_cluster() {
     local n
     port=$(free_port) http=$(free_port) front=$(free_port)
     holdfast certificates ca
     holdfast certificates client operator
     holdfast token create admin --role operate >admin.token
-    for n in 1 2 3 9; do holdfast certificates node node$n --host 127.0.0.$n --host holdfast; done
-    cat certificates/node9.{pem,key} >proxy.pem
+    for n in 1 2 3; do holdfast certificates node node$n --host 127.0.0.$n --host holdfast; done
+    documented sh | sh -e
     cp certificates/ca.pem .
     export HOLDFAST_TLS_CA=ca.pem HOLDFAST_TLS_CERTIFICATE=certificates/operator.pem HOLDFAST_TLS_KEY=certificates/operator.key
     export HOLDFAST_CONNECT=127.0.0.1:$port,127.0.0.2:$port,127.0.0.3:$port
@@ -101,14 +103,14 @@ start_balanced_cluster() {
 
 # documented LANGUAGE: the page's block, with this test's addresses and folder.
 documented() {
-    (cd "$root" && sed -n "/^\`\`\`$1/,/^\`\`\`\$/{/^\`\`\`/!p}" docs/operate/deploy.md) |
+    (cd "$root" && sed -n "/^\`\`\`$1/,/^\`\`\`\$/{/^\`\`\`/!p}" docs/operate/proxies.md) |
         sed "s/10\.0\.0\./127.0.0./; s/:7480/:$http/; s/:443/:$front/; s,/etc/holdfast,$PWD,"
 }
 
 # Restarts each node twice while callers send through the proxy. They send no keys, and never try again.
 check_rolling_restart() {
     local n
-    until curl --silent --fail --cacert ca.pem "https://127.0.0.9:$front/readyz" >/dev/null; do
+    until curl --silent --fail --cacert proxy-ca/ca.pem "https://127.0.0.9:$front/readyz" >/dev/null; do
         kill -0 "$1"
         sleep 0.1
     done
@@ -202,7 +204,7 @@ start_failing_cluster() {
 
 # status_of PATH [OPTION…]: sends a request through the proxy, and leaves its body in the file `response`.
 status_of() {
-    curl --silent --max-time 120 --cacert ca.pem --output response --write-out '%{http_code}' \
+    curl --silent --max-time 120 --cacert proxy-ca/ca.pem --output response --write-out '%{http_code}' \
         -H "Authorization: Bearer $(cat admin.token)" "https://127.0.0.9:$front$1" "${@:2}"
 }
 
@@ -245,4 +247,65 @@ case_two_failing_nodes_behind_nginx() {
     start_failing_cluster
     start_nginx <<<"$(documented_for_relay nginx)"
     check_lost_majority $!
+}
+
+# issue NAME ISSUER EXTENSIONS: a certificate and its key.
+issue() {
+    openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout "$1.key" -subj "/CN=$1" -out "$1.csr"
+    openssl x509 -req -in "$1.csr" -CA "$2.pem" -CAkey "$2.key" -days 365 -extfile <(printf '%b' "$3") -out "$1.pem"
+}
+
+# start_node_below_intermediate NAME: one node whose certificate has that host name. The proxy's ca.pem has both CAs.
+start_node_below_intermediate() {
+    http=$(free_port) front=$(free_port)
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout root.key -subj /CN=root -out root.pem
+    issue intermediate root 'basicConstraints=critical,CA:TRUE\nkeyUsage=critical,keyCertSign\n'
+    issue node intermediate "subjectAltName=IP:127.0.0.1,DNS:$1\nextendedKeyUsage=serverAuth,clientAuth\n"
+    cat intermediate.pem root.pem >ca.pem
+    documented sh | sh -e
+    holdfast token create admin --role operate >admin.token
+    start_node data --shards 1 --http "127.0.0.1:$http" --http-tokens tokens.json \
+        --tls-ca intermediate.pem --tls-certificate node.pem --tls-key node.key
+}
+
+documented_for_one_node() { documented "$1" | grep -v '127\.0\.0\.[23]:'; }
+
+# batch_status PROXY: waits until the proxy with that process ID listens, and sends a batch through it.
+batch_status() {
+    until (exec 3<>"/dev/tcp/127.0.0.9/$front") 2>/dev/null; do
+        kill -0 "$1" || return
+        sleep 0.1
+    done
+    status_of /v1/batch --json '{"requests": [{"kind": "counter", "id": "a", "command": "increment", "payload": {}}]}'
+}
+
+case_intermediate_ca_behind_haproxy() {
+    command -v haproxy >/dev/null || skip "there is no haproxy"
+    start_node_below_intermediate holdfast
+    documented_for_one_node haproxy >haproxy.cfg
+    haproxy -db -f haproxy.cfg &
+    [ "$(batch_status $!)" = 200 ]
+}
+
+# Which name haproxy verifies by default depends on its version: none, or the one that the caller has used.
+case_haproxy_verifies_the_name_of_the_nodes() {
+    command -v haproxy >/dev/null || skip "there is no haproxy"
+    start_node_below_intermediate other
+    documented_for_one_node haproxy >haproxy.cfg
+    haproxy -db -f haproxy.cfg &
+    [ "$(batch_status $!)" = 503 ]
+}
+
+case_nginx_keeps_no_connection_after_a_batch() {
+    command -v nginx >/dev/null || skip "there is no nginx"
+    command -v ss >/dev/null || skip "there is no ss"
+    start_node_below_intermediate holdfast
+    # The defaults of nginx 1.29.7 and later, spelled out for an older one.
+    start_nginx <<END
+    proxy_set_header Connection "";
+    $(documented_for_one_node nginx | sed '/^upstream holdfast_others/,/^}/s/^}/keepalive 32; }/')
+END
+    [ "$(batch_status $!)" = 200 ]
+    # An idle connection would last for nginx's keepalive_timeout of 60 seconds.
+    timeout 20 sh -c "while ss -Htn state established dport = :$http | grep -q .; do sleep 0.1; done"
 }
