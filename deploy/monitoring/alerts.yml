@@ -149,6 +149,13 @@ groups:
         annotations:
           summary: 'background maintenance of a node''s journal has been falling behind for a minute'
           runbook: 'The problem''s message names the cause. If disk space is low, free or add some. If a long-running read is blocking the write-ahead log, stop the process that is reading `journal.db`. If the disk is too slow, add nodes, or send fewer commands and erasures.'
+      - alert: HoldfastTokensUnusable
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="tokens-unusable"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a node cannot use its file of tokens, and still accepts its previous tokens, including revoked ones'
+          runbook: 'The problem''s message names the file and the reason. Correct the file, which the node then reloads without a restart. Do not restart the node before that, because it would not start.'
       - alert: HoldfastCertificateUnusable
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="certificate-unusable"})'
         for: 2m
@@ -297,7 +304,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Do not stop any other node until this one is stable.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 35 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 35)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 36 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|tokens-unusable|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 36)'
         for: 30m
         labels: {severity: warning}
         annotations:
