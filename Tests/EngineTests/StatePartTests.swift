@@ -125,9 +125,9 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
 @Suite(.queued) struct StateMigrationTests {
     @Test func `states of other code are loaded page by page, and a lost load is repeated`() {
         var migration = StateMigration()
-        migration.resume { _ in true }
+        migration.begin(codeID: 2, peers: [])
         var pages = [migration.nextPage(), migration.nextPage()]
-        _ = migration.listed(page([(1, 1, 0), (2, 2, 0)], isLast: false), codeID: 2)
+        _ = migration.listed(page([(1, 1, 0), (2, 2, 0)], isLast: false))
         var entities = [migration.nextEntity(), migration.nextEntity()]
         migration.beginLoad(of: [1])
         pages.append(migration.nextPage())
@@ -137,15 +137,31 @@ private func page(_ states: [(id: UInt8, version: UInt32, digest: UInt64)], isLa
         #expect(pages == [[], nil, nil, [2]])
         #expect(entities == [[1], nil, [1]])
         #expect(!migration.awaitsCheckpoint)
-        _ = migration.listed(page([]), codeID: 2)
+        _ = migration.listed(page([]))
         #expect(migration.awaitsCheckpoint)
     }
 
     @Test func `a page that could not be read is asked for again`() {
         var migration = StateMigration()
-        migration.resume { _ in true }
-        let (first, isAccepted, second) = (migration.nextPage(), migration.listed(nil, codeID: 2), migration.nextPage())
-        #expect(first == [] && !isAccepted && second == [])
+        migration.begin(codeID: 2, peers: [])
+        let (first, isAccepted, second) = (migration.nextPage(), migration.listed(nil), migration.nextPage())
+        #expect(first == [] && !isAccepted && second == [] && migration.delays == 1)
+    }
+
+    @Test func `a state that nobody has sent is requested again as soon as another replica is in reach`() {
+        var migration = StateMigration()
+        migration.begin(codeID: nil, peers: [NodeID(2), NodeID(3)])
+        migration.wantCopy(of: [1])
+        let first = migration.nextRequest { $0 == NodeID(3) }
+        migration.received(nil)
+        migration.wantCopy(of: [1])
+        let second = migration.nextRequest { _ in true }
+        let remaining = migration.finish(now: .zero)
+        #expect(first?.peer == NodeID(3) && second == nil && remaining == 1)
+        let isDue = [[NodeID(3)], [NodeID(2), NodeID(3)]].map { peers in
+            migration.isRepetitionDue(now: .zero, interval: .seconds(1)) { peers }
+        }
+        #expect(isDue == [false, true])
     }
 }
 

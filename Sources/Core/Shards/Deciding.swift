@@ -236,8 +236,7 @@ extension ShardMachine {
     static func quarantined(_ entity: [UInt8], _ reason: String) -> Failure {
         Failure(
             .quarantined,
-            "this version of the program cannot read the stored data of \(String(decoding: entity, as: UTF8.self)): "
-                + "\(reason). Its events are kept, and a version that can read them will serve it again")
+            "this node cannot read the stored data of \(String(decoding: entity, as: UTF8.self)): \(reason)")
     }
 
     /// Call it once the last decision's record is in the log.

@@ -82,6 +82,8 @@ public struct ShardMachine: Sendable {
     package var scrubCount: Int { scrubs.count }
     /// The checkpoint from which this machine began.
     let restoredIndex: LogIndex
+    /// False only if this machine has written all of the journal's states, and has had the kind's code for that.
+    package let mayHavePlaceholders: Bool
     var proposals = Proposals()
     /// The last record that was applied; kept for its buffers.
     var lastRecord: EntryRecord?
@@ -115,6 +117,7 @@ public struct ShardMachine: Sendable {
         appliedChecksum = restored.checksum
         writtenCheckpoint = restored.index
         restoredIndex = restored.index
+        mayHavePlaceholders = restored.index > .zero || runtime.isAbsent
         entities = EntityTable(settings: settings, isComplete: restored.index == .zero)
         sessions = SessionTable(
             settings: settings, restored: restored.sessions.filter { $0.opened != SessionRequest.channelEpoch },
@@ -202,13 +205,10 @@ public struct ShardMachine: Sendable {
     @inline(__always)
     func content(of position: Int) -> EntityRow.Content? {
         if entities.slots[position].isErased { return .nothing }
-        // This program cannot build the state. Another one will rebuild it from events.
+        // This program cannot build the state, so it writes a placeholder.
         if runtime.isAbsent {
             return .stored(
-                StoredState(
-                    revision: entities.slots[position].revision, state: StoredState.lost,
-                    version: clock.age == nil ? nil : runtime.version)
-            )
+                StoredState(revision: entities.slots[position].revision, state: StoredState.lost, version: 0))
         }
         return entities.slots[position].checkpointContent
     }

@@ -53,7 +53,7 @@ public struct StaleStates: Sendable {
     }
 
     package func isOfOtherCode(_ state: UnsafeRawBufferPointer, version: UInt32?) -> Bool {
-        (state.count == StoredState.lost.count && state.elementsEqual(StoredState.lost))
+        StoredState.isPlaceholder(state, version: version)
             || (!codeIDs.isEmpty && version.map(codeIDs.contains) == false)
     }
 }

@@ -34,10 +34,12 @@ extension Engine {
         }
     }
 
-    /// States that the serving code cannot read are no loss while their events are kept. Where events are trimmed, only
-    /// the serving code writes states.
+    /// Placeholders, and states that the serving code cannot read, are no loss while their events are kept. Where
+    /// events are trimmed, or have been under other settings, only the serving code writes states.
     private func mayWriteStates(of replica: Replica) -> Bool {
-        !needsMigration && (settings.retainedEntries(of: replica.kind) == nil || mayServe(replica))
+        let keepsAllEvents =
+            settings.retainedEntries(of: replica.kind) == nil && replica.raft.firstAvailable <= LogIndex(1)
+        return !needsMigration && (keepsAllEvents || mayServe(replica))
     }
 
     /// A final checkpoint only shortens the next start, so it must not use up the reserve of a full disk.

@@ -233,7 +233,7 @@ extension Engine {
     }
 
     /// The other members that run the same code.
-    private func comparable(_ replica: ShardReplica) -> [NodeID] {
+    func comparable(_ replica: ShardReplica) -> [NodeID] {
         replica.raft.configuration.voters.filter {
             $0 != node && isFit($0) && version(of: replica.kind, on: $0) == replica.shard.runtime.version
                 && !hasOtherForm(replica, on: $0)

@@ -19,6 +19,10 @@ public struct StateDigests: Hashable, Sendable {
         public var digest: UInt64
         /// The order counts. Nil from nodes of release 0.3, and for kinds that write equal states in different orders.
         package var ordered: UInt64?
+
+        /// True for a placeholder, and for any other quarantined `null`, which a digest cannot tell apart.
+        package var mayBePlaceholder: Bool { version == 0 && digest == Self.ofNull }
+        private static let ofNull = StateDigest(of: Array("null".utf8)).unordered
     }
 
     public init(index: LogIndex, states: [Digest] = [], isLast: Bool = false) {

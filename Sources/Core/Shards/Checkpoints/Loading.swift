@@ -92,7 +92,7 @@ public struct StoredState: Hashable, Sendable {
         wasQuarantined = stored.isQuarantined
     }
 
-    /// Replaces a state that could not be encoded.
+    /// Replaces a state that could not be encoded or computed; see `isPlaceholder`.
     static let lost = Array("null".utf8)
 }
 
@@ -176,7 +176,7 @@ extension ShardMachine {
             if rebuilding.remove(request.entity) != nil { rebuildsWanted.remove(request.entity) }
             return false
         }
-        guard case .unreadable = slot.base, !isFatal else { return false }
+        guard case .unreadable(let stored, _) = slot.base, !isFatal || stored.isPlaceholder else { return false }
         rebuilding.insert(request.entity)
         return true
     }
@@ -201,14 +201,14 @@ extension ShardMachine {
     }
 
     /// Stores it in the next checkpoint, so that it is not rebuilt at each load.
-    private mutating func keepMigrated(_ position: Int) {
+    mutating func keepMigrated(_ position: Int) {
         entities.markChanged(position)
         dirtyEntries += 1
         dirtyBytes += entities.slots[position].size().bytes
         hasMigratedStates = true
     }
 
-    /// Has the next checkpoint rewrite a state that other code has stored.
+    /// Has the next checkpoint rewrite a placeholder, or a state that other code has stored.
     ///
     /// - Returns: what to load for that; nil if nothing.
     public mutating func migrate(_ entity: [UInt8]) -> LoadRequest? {
@@ -216,9 +216,10 @@ extension ShardMachine {
         switch entities.slots[position].base {
         case .notLoaded where isAwaitingCheckpoint(position): return nil
         case .notLoaded: return load(of: entity)
-        case .value where entities.slots[position].isChanged: hasMigratedStates = true
-        case .value: keepMigrated(position)
-        case .unreadable: break
+        // The events were not found. Otherwise the slot has them all, even if this code cannot apply them.
+        case .unreadable(let stored, _) where stored.version != codeID: break
+        case _ where entities.slots[position].isChanged: hasMigratedStates = true
+        case .value, .unreadable: keepMigrated(position)
         }
         return nil
     }
@@ -240,10 +241,7 @@ extension ShardMachine {
             try slot.append(run)
         }
         if events.count == awaited { checkpoint?.fill(offset, with: slot.checkpointContent) }
-        entities.slots[position].base = slot.base
-        entities.slots[position].unapplied = slot.unapplied
-        entities.slots[position].unappliedReason = slot.unappliedReason
-        entities.slots[position].isUnversioned = slot.isUnversioned
+        entities.slots[position].takeState(of: slot)
         entities.settle(position)
     }
 
@@ -289,6 +287,11 @@ extension ShardMachine {
         return slot
     }
 
+    /// A caller sees it only if the rebuild has found the events trimmed.
+    private static var placeholderReason: String {
+        "it is a placeholder from a time when a node ran without the kind, and its events are trimmed"
+    }
+
     private static var fatal: String { "the program's code crashes the process that reads it" }
 
     /// Reads what was loaded and drops it: for a forked copy, which may crash.
@@ -303,6 +306,7 @@ extension ShardMachine {
     ///
     /// - Parameter isTrimmed: its events were requested and are trimmed.
     private func base(from stored: StoredState, isTrimmed: Bool) -> EntitySlot.Base {
+        if stored.isPlaceholder { return .unreadable(stored, reason: Self.placeholderReason) }
         if stored.isQuarantined, stored.state == StoredState.lost {
             return .unreadable(stored, reason: "its state was never encoded")
         }

@@ -110,19 +110,22 @@ extension EntityRow {
         }
     }
 
+    /// A state without a version counts as version 1. For `null` that is written out, or it would be a placeholder.
+    private func version(of state: [UInt8]) -> UInt32? { version ?? (state == StoredState.lost ? 1 : nil) }
+
     private func stored(_ value: any EntityValue, revision: UInt64, unapplied runs: [EventRun]?) -> StoredState {
         let unapplied = runs.map { EventRun.text($0) }
         do throws(Unreadable) {
             let state = try value.encoded()
-            return StoredState(revision: revision, state: state, version: version, unapplied: unapplied)
+            return StoredState(revision: revision, state: state, version: version(of: state), unapplied: unapplied)
         } catch {
             if let (state, events) = value.substitute() {
                 return StoredState(
-                    revision: revision - UInt64(events.eventCount), state: state, version: version,
+                    revision: revision - UInt64(events.eventCount), state: state, version: version(of: state),
                     unapplied: EventRun.text(events + (runs ?? [])))
             }
             return StoredState(
-                revision: revision, state: StoredState.lost, version: version,
+                revision: revision, state: StoredState.lost, version: version(of: StoredState.lost),
                 unapplied: unapplied ?? RecordedOutcome.noEvents)
         }
     }

@@ -112,7 +112,7 @@ struct EntitySlot: Sendable {
     enum Availability {
         case ready(any EntityValue, revision: UInt64)
         case notLoaded
-        /// - Parameter reason: what could not be read, at which revision, and why.
+        /// - Parameter reason: what could not be read, at which revision, why, and what can end the quarantine.
         case quarantined(reason: String)
     }
 
@@ -123,11 +123,17 @@ struct EntitySlot: Sendable {
         switch base {
         case .notLoaded: return .notLoaded
         case .unreadable(let state, let reason):
-            return .quarantined(reason: "its state at revision \(state.revision): \(reason)")
+            let outlook =
+                state.isPlaceholder
+                ? "It is served again once another replica has sent its state. If none has it, look for it in an "
+                    + "older backup, and erase the entity here"
+                : "A version of the program that can read it will serve it again"
+            return .quarantined(reason: "its state at revision \(state.revision): \(reason). \(outlook)")
         case .value(let value, let revision):
             guard unapplied.isEmpty else {
+                let cause = "an event behind revision \(revision)" + (unappliedReason.map { ": \($0)" } ?? "")
                 return .quarantined(
-                    reason: "an event behind revision \(revision)" + (unappliedReason.map { ": \($0)" } ?? ""))
+                    reason: "\(cause). That event is kept, and a version that can read it will serve the entity again")
             }
             return .ready(value, revision: revision)
         }
@@ -138,6 +144,14 @@ struct EntitySlot: Sendable {
 
     /// Whether it can leave memory: the journal's newest checkpoint has all of it, and nothing uses it.
     var isEvictable: Bool { !isChanged && checkpointPosition < 0 && !hasProposals && !isPinned }
+
+    /// Takes over what another slot of the same entity and revision has computed.
+    mutating func takeState(of other: EntitySlot) {
+        base = other.base
+        unapplied = other.unapplied
+        unappliedReason = other.unappliedReason
+        isUnversioned = other.isUnversioned
+    }
 
     /// From now on keeps events without running the entity's code.
     mutating func halt(version: UInt32, reason: String) {

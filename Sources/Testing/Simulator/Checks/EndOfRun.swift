@@ -131,8 +131,18 @@ extension Simulation {
     private var hasRecovered: Bool {
         isSettled && callers.allSatisfy { $0.operation == nil && $0.required.isEmpty } && straggler == nil
             && areReadersDone && isWrongStateCompared && recovery.named == nil && misplacement == nil
-            && operatorTasks.open.isEmpty && unfinishedWork == nil && openRoutes.isEmpty
+            && operatorTasks.open.isEmpty && unfinishedWork == nil && openRoutes.isEmpty && placeholder == nil
             && hosts.allSatisfy { !$0.isRunning || $0.writing.isEmpty }
+    }
+
+    /// A placeholder from a time without the kind's code, which every node has again by now.
+    private var placeholder: String? {
+        guard scenario.has(.unknownKind) else { return nil }
+        for host in hosts where host.isRunning && !watch.isRemoved(host.node) {
+            let groups = host.disk.groups.filter { $0.value.tables.states.values.contains(where: \.isPlaceholder) }
+            if let group = groups.keys.min() { return "node \(host.name) has a placeholder in group \(group)," }
+        }
+        return nil
     }
 
     /// A replica that has not applied everything that is committed.
@@ -178,7 +188,7 @@ extension Simulation {
         }
         if !isWrongStateCompared { return "the replicas of group \(wrongState!.group) have not been compared," }
         if let (host, shard) = openRoutes.first { return "node \(host.name) does not respond for \(shard.name)," }
-        return straggler ?? unfinishedWork ?? misplacement ?? "nothing is wrong,"
+        return straggler ?? unfinishedWork ?? misplacement ?? placeholder ?? "nothing is wrong,"
     }
 
     /// Logs the state of every replica, and the coordinator's view.
