@@ -1,6 +1,6 @@
 -- The journal's views. Change them here, and in docs/reference/journal-format.md: a journal that is opened for writing gets these
 -- definitions if its own differ. The views in the numbered migrations are those of older files, and stay as they are.
--- A released view keeps its columns, as scripts rely on them. New facts go into new views. Those named
+-- A released view keeps its columns in their order, as scripts rely on them, so a new column goes at the end. Those named
 -- `internal_…` are only steps of other views, and may change.
 -- A computed column needs a CAST: without a type, SQLite does not convert a text that a number is compared with.
 -- DuckDB knows only the types of tables' columns. In `(SELECT number UNION ALL SELECT id FROM file)`, the first row is the
@@ -151,6 +151,14 @@ message_steps AS (
   UNION ALL
   SELECT a.shard, n.value, a.log_index, 0, a.name = 'retry'
   FROM actions AS a CROSS JOIN json_each(a.work) AS n),
+-- What a node stores instead of a state while it does not run the kind. A real state of `null` has a version.
+-- This reads all states, so it is separate from `facts`, which every column needs.
+placeholder_rows AS MATERIALIZED (
+  SELECT count(*) AS total FROM (
+    SELECT e.replica, e.entity FROM replicas AS r CROSS JOIN entities AS e ON e.replica = r.replica
+    WHERE e.state = 'null' AND coalesce(e.version, 0) = 0
+    UNION
+    SELECT replica, entity FROM staged_states WHERE state = 'null' AND coalesce(version, 0) = 0)),
 facts AS MATERIALIZED (
   SELECT
     (SELECT count(*) FROM (SELECT sum(is_sent) AS sent, is_open, max(log_index) FROM message_steps GROUP BY shard, id)
@@ -167,13 +175,15 @@ facts AS MATERIALIZED (
     nullif(max(coalesce(newest, 0), (SELECT coalesce(max(checkpoint_time), 0) FROM replicas)), 0) AS newest
   FROM since_checkpoints)
 SELECT
-  (SELECT CAST(unconfirmed = 0 AND erasures = 0 AND missing IS 0 AND messages = 0 AS INTEGER) UNION ALL SELECT id FROM file) AS complete,
+  (SELECT CAST(unconfirmed = 0 AND erasures = 0 AND missing IS 0 AND messages = 0 AND total = 0 AS INTEGER) FROM placeholder_rows
+   UNION ALL SELECT id FROM file) AS complete,
   (SELECT CAST(unconfirmed AS INTEGER) UNION ALL SELECT id FROM file) AS unconfirmed_events,
   (SELECT CAST(erasures AS INTEGER) UNION ALL SELECT id FROM file) AS erasures_under_way,
   (SELECT CAST(missing AS INTEGER) UNION ALL SELECT id FROM file) AS shards_missing,
   CAST(strftime('%Y-%m-%dT%H:%M:%S', newest / 1000, 'unixepoch') || printf('.%03dZ', newest % 1000) AS TEXT) AS newest_entry_at,
   (SELECT CAST(trimmed AS INTEGER) UNION ALL SELECT id FROM file) AS shards_trimmed,
-  (SELECT CAST(messages AS INTEGER) UNION ALL SELECT id FROM file) AS messages_under_way
+  (SELECT CAST(messages AS INTEGER) UNION ALL SELECT id FROM file) AS messages_under_way,
+  (SELECT CAST(total AS INTEGER) FROM placeholder_rows UNION ALL SELECT id FROM file) AS placeholders
 FROM facts;
 
 -- The rows of `events`, found through the index for `WHERE entity = …`. Rows after the last complete run are scanned.

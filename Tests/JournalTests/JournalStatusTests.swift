@@ -52,9 +52,9 @@ import Testing
     @Test mutating func `events that are not known to be committed count, and a new leader's entry does not`() throws {
         let entries = [log.entry(1, .empty, [])] + log.increments(2)
         try file.write(batch { $0.append(group1, [entries[0]]) })
-        #expect(try folder.rows("SELECT * FROM journal_status") == ["1|0|0|0|NULL|0|0"])
+        #expect(try folder.rows("SELECT * FROM journal_status") == ["1|0|0|0|NULL|0|0|0"])
         try file.write(batch { $0.append(group1, Array(entries[1...])) })
-        #expect(try folder.rows("SELECT * FROM journal_status") == ["0|2|0|0|2023-11-14T22:13:20.123Z|0|0"])
+        #expect(try folder.rows("SELECT * FROM journal_status") == ["0|2|0|0|2023-11-14T22:13:20.123Z|0|0|0"])
         try file.write(batch { $0.commit(group1, LogIndex(3)) })
         try file.close()
         #expect(try status() == "1|0|0|0")

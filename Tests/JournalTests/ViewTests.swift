@@ -281,7 +281,7 @@ import Testing
                 "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
             "open_work": "shard,kind,item", "unconfirmed_events": events,
             "journal_status":
-                "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed,messages_under_way",
+                "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed,messages_under_way,placeholders",
             "ledger_balances": "entity,balance,held,available,revision",
             "ledger_holds": "entity,hold,estimate,expires_at",
             "messages": "shard,id,kind,entity,to_kind,to_entity,command,payload,sent_at,parked",
@@ -297,7 +297,7 @@ import Testing
         let numbers = """
             position index term revision balance held available estimate as_of_index entries_behind group_id vote id \
             first_index last_index commit_index checkpoint_index every_milliseconds complete unconfirmed_events \
-            erasures_under_way shards_missing shards_trimmed messages_under_way
+            erasures_under_way shards_missing shards_trimmed messages_under_way placeholders
             """.split(separator: " ").map(String.init)
         for view in try folder.rows(releasedViews) {
             // Such a table declares the affinities of the view's columns.

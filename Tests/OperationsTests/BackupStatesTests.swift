@@ -3,6 +3,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastNode
 import HoldfastPrimitives
+import HoldfastShards
 import TestSupport
 import Testing
 
@@ -143,5 +144,55 @@ import Testing
         let restored = try await start("two", DoubleTally.self)
         #expect(try await restored.entities(DoubleTally.self, shards: 1)["t"].state().state.marks == 2)
         await restored.stop()
+    }
+
+    /// Leaves the journal of a node whose tally “t” has two marks, and a placeholder for its state.
+    private func writePlaceholder(isTrimmed: Bool) async throws {
+        let node = try await start("one", Tally.self)
+        for _ in 0..<2 { try await node.entities(Tally.self, shards: 1)["t"].send(Tally.Mark()) }
+        await node.stop()
+        let reader = try JournalReader(directory: "\(folder)/one")
+        let group = try #require(try reader.shards().first { $0.shard == "tally/0" }).group
+        var checkpoint = try #require(try reader.residentCheckpoint(of: group))
+        reader.close()
+        let placeholder = StoredState(revision: 2, state: Array("null".utf8), version: 0)
+        checkpoint.state.entities = [EntityRow(entity: Array("t".utf8), stored: placeholder)]
+        var batch = WriteBatch()
+        batch.checkpoint(group, at: checkpoint.point, checkpoint.state)
+        if isTrimmed { batch.trim(group, before: checkpoint.point.index) }
+        let file = try JournalFile.openRecovered(directory: "\(folder)/one")
+        try file.write(batch)
+        try file.close()
+    }
+
+    @Test func `a backup has the log instead of a checkpoint with placeholders`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await writePlaceholder(isTrimmed: false)
+        try await backUp(try await start("one"))
+        #expect(try rows("SELECT state FROM entity_states WHERE kind = 'tally'") == [])
+        #expect(try rows("SELECT count(*) FROM events WHERE kind = 'tally'") == ["2"])
+    }
+
+    @Test func `a state that is lost fails backups until its entity is erased`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await writePlaceholder(isTrimmed: true)
+        let node = try await start("one", Tally.self)
+        let cluster = try await Cluster.connect(to: [node.address])
+        let failure = await #expect(throws: OperationFailure.self) {
+            try await Backups.take(of: cluster, to: "\(folder)/refused", timeout: hangLimit)
+        }
+        #expect(failure?.message.contains("placeholder") == true)
+        await cluster.close()
+        _ = try await node.entities(Tally.self, shards: 1)["t"].erase()
+        await node.stop()
+        try await backUp(try await start("one", Tally.self))
+    }
+
+    @Test func `a file with a lost state fails verification, and is restored with a note`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await writePlaceholder(isTrimmed: true)
+        #expect(throws: OperationFailure.self) { try Backups.verify("\(folder)/one/journal.db") }
+        let report = try Backups.restore("\(folder)/one/journal.db", to: "\(folder)/two", options: RestoreOptions())
+        #expect(report.notes?.contains { $0.contains("placeholder") } == true)
     }
 }

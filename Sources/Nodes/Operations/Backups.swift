@@ -115,14 +115,17 @@ public enum Backups {
     /// - Parameters:
     ///   - path: the folder of a cluster's backup, or the file of a node's.
     ///   - kinds: their states are rebuilt from their events and compared, too.
-    /// - Throws: `.journal` for damage, with the first problem found.
+    /// - Throws: `.journal` for damage, with the first problem found. That includes placeholders in a trimmed shard.
     public static func verify(
         _ path: String, kinds: [any Entity.Type] = [], progress: @escaping OperationProgress = { _, _ in }
     ) throws(OperationFailure) {
         do {
             let source = try BackupSource(path)
             defer { source.reader.close() }
-            _ = try source.verify(replaying: KindRuntime.withForms(kinds), progress: progress)
+            let found = try source.verify(replaying: KindRuntime.withForms(kinds), progress: progress)
+            if let lost = found.placeholders.first(where: \.isTrimmed) {
+                throw OperationFailure.corrupt("\(source.path) is damaged: \(lost.text).")
+            }
         } catch {
             throw .describing(error)
         }
@@ -201,6 +204,7 @@ public enum Backups {
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) }, erasures: erasures,
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
+        for lost in verified.placeholders where lost.isTrimmed { restoration.note(lost.text + ".") }
         if !options.isPartial { try restoration.requireAllShards() }
         try restoration.addTags(to: options.taggedKinds)
         if options.isDryRun { return restoration.summary }

@@ -184,7 +184,7 @@ package struct TrimmingPause {
 ///
 /// A replica has only its newest checkpoint, which must not be after the cut. So `copyCheckpoints` comes before the
 /// cut, and `copyLogs` after it. A trimmed log cannot do without its checkpoint. Any other shard has one so that the
-/// SQL views need not replay its history, and is copied without it if no replica sends one.
+/// SQL views need not replay its history, and is copied without it if no replica sends one without placeholders.
 struct ClusterCopy {
     /// The name that a cluster's backup has in place of a node's.
     static let nodeName = "backup"

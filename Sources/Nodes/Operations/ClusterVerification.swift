@@ -147,11 +147,17 @@ package struct ClusterVerification: Sendable {
         guard nodes.count > 1 else { return }
         let questions = try await cluster.questions(about: id.kind, timeout: limit)
         var after: [UInt8] = []
+        var withPlaceholders: Set<NodeID> = []
         // With many writes, a replica may have taken its next checkpoint before it is asked.
         for _ in 0..<Self.attemptsMax {
             let index = try await questions.checkpointReplicas(of: id.number)
             guard index > .zero else { return }
             while let pages = try await states(of: shard.group, on: nodes, at: index, after: after) {
+                for (node, page) in zip(nodes, pages) where page.states.contains(where: \.mayBePlaceholder) {
+                    guard withPlaceholders.insert(node).inserted else { continue }
+                    report.unchecked.append(
+                        "\(shard.shard) on node \(node): it has placeholders instead of some states")
+                }
                 let found = StateDigests.compare(pages)
                 report.states += found.count
                 report.differing += found.differing.map { "\(id.kind)/\(String(decoding: $0, as: UTF8.self))" }

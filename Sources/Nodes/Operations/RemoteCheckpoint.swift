@@ -31,7 +31,17 @@ package struct RemoteCheckpoint {
         self.partBytes = partBytes
     }
 
+    /// - Throws: also `.quarantined` if the checkpoint has a placeholder, which no backup or archive may contain.
     package mutating func next() async throws(Failure) -> (part: WholeCheckpoint, isLast: Bool) {
+        let (part, isLast) = try await nextPart()
+        guard let row = part.state.entities.first(where: { $0.stored().isPlaceholder }) else { return (part, isLast) }
+        throw Failure(
+            .quarantined,
+            "its checkpoint has a placeholder instead of the state of “\(String(decoding: row.entity, as: UTF8.self))” "
+                + "(run the kind on that node, or erase the entity if no replica has its state)")
+    }
+
+    private mutating func nextPart() async throws(Failure) -> (part: WholeCheckpoint, isLast: Bool) {
         while true {
             if unread.isEmpty, page?.isLast != true {
                 let next = try await nextPage()

@@ -120,7 +120,7 @@ package struct Restoration {
         }
     }
 
-    private mutating func note(_ sentence: String) { summary.notes = (summary.notes ?? []) + [sentence] }
+    mutating func note(_ sentence: String) { summary.notes = (summary.notes ?? []) + [sentence] }
 
     /// Ends the shards at the moment, or later where it would split a message.
     private mutating func chooseEnds(of shards: [ShardStatus], until: WallTime?) throws {

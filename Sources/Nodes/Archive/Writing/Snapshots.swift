@@ -103,13 +103,14 @@ extension Archiver {
         }
         do {
             for shard in logs.status.shards {
-                let (node, first) =
-                    if let node = complete[shard.group] { (node, LogIndex(1)) } else {
-                        try await logs.longestReplica(of: shard)
-                    }
-                var run = Run(shard.group, name: shard.shard, after: LogPlace())
                 // The entries come from the same node, and later: only there are those blank that it has erased.
-                if first > LogIndex(1) { run = try await start(of: shard, on: node, logs, in: &copy.name, to: archive) }
+                let node: NodeID
+                var run = Run(shard.group, name: shard.shard, after: LogPlace())
+                if let known = complete[shard.group] {
+                    node = known
+                } else {
+                    node = try await begin(&run, of: shard, &logs, in: &copy.name, to: archive)
+                }
                 if run.checkpoint != nil, shard.group != .directory { copy.hasCheckpoints = true }
                 let last = max(run.checkpoint?.point.index ?? .zero, head.ends[shard.group]?.index ?? .zero)
                 repeat {
@@ -131,6 +132,27 @@ extension Archiver {
             throw error
         }
         return copy
+    }
+
+    /// Chooses the replica with the most history, and replaces the run by its checkpoint if its log is trimmed.
+    ///
+    /// A replica with placeholders is passed over. If parts of its checkpoint are stored already, the snapshot fails.
+    private func begin(
+        _ run: inout Run, of shard: ClusterStatus.ShardState, _ logs: inout ClusterLogs,
+        in snapshot: inout SnapshotName,
+        to archive: Archive
+    ) async throws -> NodeID {
+        var reason = "no replica of \(shard.shard) responds"
+        let parts = snapshot.parts
+        for (node, first) in await logs.replicas.longestReplicas(of: shard) where snapshot.parts == parts {
+            do {
+                if first > LogIndex(1) { run = try await start(of: shard, on: node, logs, in: &snapshot, to: archive) }
+                return node
+            } catch let failure as Failure where failure.code == .quarantined {
+                reason = "node \(node) cannot send \(shard.shard): \(failure.message)"
+            }
+        }
+        throw Failure(.unavailable, reason)
     }
 
     /// A run with a node's checkpoint, which begins before the first entry that the node has kept. Of a large checkpoint

@@ -57,10 +57,10 @@ struct CheckCommand: AsyncParsableCommand {
         let report = CheckReport(
             sound: !isHarmful && damage.isEmpty, kinds: found.reviews.map(KindFindings.init), absent: absent,
             unchecked: unchecked, unreadableWork: work.unreadable, unreadableCommands: sent,
-            unhandledEffects: work.unhandledEffects.sorted(), problems: damage)
+            unhandledEffects: work.unhandledEffects.sorted(), placeholders: found.placeholderCount, problems: damage)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
         let findings = found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + current.map(\.line)
-        output.show(report, lines: findings + notes + damage)
+        output.show(report, lines: findings + notes + found.placeholderLines + damage)
         for finding in sent where !finding.byCurrentLeader && !output.json { StandardError.line(finding.warning) }
         for kind in unchecked where !output.json {
             StandardError.line(
@@ -153,6 +153,7 @@ private struct CheckReport: Encodable {
     var unreadableWork: [WorkReview.Finding]
     var unreadableCommands: [SentFinding]
     var unhandledEffects: [String]
+    var placeholders: Int64
     var problems: [String]
 }
 

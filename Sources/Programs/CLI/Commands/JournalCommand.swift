@@ -344,9 +344,10 @@ struct JournalVerify: AsyncParsableCommand {
     private func verify(backup path: String) throws {
         let source = try BackupSource(path)
         defer { source.reader.close() }
-        let found = try output.withProgress("verifying") {
+        var found = try output.withProgress("verifying") {
             try source.inspect(replaying: Verification.kinds, progress: $0.show)
         }
+        found.noteLostStates()
         let verdict = source.manifest == nil ? "sound" : "sound, and matches its manifest"
         try report(found, ofFile: source.path, ifSound: verdict)
     }
@@ -357,7 +358,7 @@ struct JournalVerify: AsyncParsableCommand {
     }
 
     private func report(_ found: Verification, ofFile path: String, ifSound verdict: String) throws {
-        var lines = found.problems
+        var lines = found.placeholderLines + found.problems
         if found.hasMoreProblems { lines.append("… and more") }
         if found.isSound { lines.append("\(verdict): \(found.text)") }
         try output.show(found, ofFile: path, lines: lines)
@@ -380,6 +381,7 @@ struct VerificationReport: Encodable {
     var entities: Int64 = 0
     /// How many of them were rebuilt from their events.
     var replayed: Int64 = 0
+    var placeholders: Int64 = 0
     var problems: [String]
     /// Nil for an archive, and for a damaged file.
     var journalStatus: JournalStatus?
@@ -396,6 +398,7 @@ struct VerificationReport: Encodable {
         shards = found.groups
         entities = found.entities
         replayed = found.replayed
+        placeholders = found.placeholderCount
         problems = found.problems
     }
 }
@@ -404,9 +407,11 @@ extension OutputOptions {
     /// Verifies a journal with this program's kinds, and shows the progress.
     func verify(_ reader: JournalReader, label: String = "verifying") throws -> Verification {
         let total = try reader.rowCountMax()
-        return try withProgress(label) { bar in
+        var found = try withProgress(label) { bar in
             try reader.verify(replaying: reader.applicable(Verification.kinds)) { bar.show($0, of: total) }
         }
+        found.noteLostStates()
+        return found
     }
 
     /// Shows the result of verifying a file. A sound one may still lack something, so this adds its status.
@@ -444,6 +449,7 @@ extension JournalStatus {
             reasons.append("\(shardsMissing.map { counted($0, "shard") } ?? "the directory") missing or behind")
         }
         if messagesUnderWay > 0 { reasons.append("\(counted(messagesUnderWay, "message")) under way between entities") }
+        if placeholders > 0 { reasons.append("\(counted(placeholders, "placeholder")) instead of states") }
         if let loss { reasons.append("the file is damaged: \(loss)") }
         return "incomplete: " + reasons.joined(separator: ", ")
     }
@@ -452,6 +458,11 @@ extension JournalStatus {
 extension Verification {
     /// The kinds whose states this program can rebuild.
     static var kinds: [KindRuntime] { KindRuntime.withForms(Program.current.allKinds + SystemKinds.all) }
+
+    var placeholderCount: Int64 { placeholders.reduce(0) { $0 + $1.count } }
+
+    /// The placeholders that can be rebuilt. The others are among the problems.
+    var placeholderLines: [String] { placeholders.filter { !$0.isTrimmed }.map { Printable.text($0.text) } }
 
     var text: String {
         "\(counted(entries, "entry", "entries")) of \(counted(groups, "group")), \(counted(entities, "entity state"))"

@@ -4,14 +4,14 @@ import HoldfastPrimitives
 import HoldfastRaft
 import HoldfastShards
 
-/// Finishes the erasures in a backup or a restored journal.
+/// Removes erased entities from a backup or a restored journal, and placeholders from a backup.
 ///
 /// A node removes an erased entity with its next checkpoint. A copy gets none, so the entity is taken out of the checkpoint
 /// and the entries that the copy has. A node that replays them meets blank entries and then the erasure, as a new replica does.
 extension JournalFile {
     /// For a copy of a node's whole file, in which trimmed rows and free space may have erased data too.
     /// - Parameter folder: is created for the work, and removed.
-    static func finishErasures(inCopy path: String, using folder: String) throws(JournalError) {
+    static func clean(copy path: String, using folder: String) throws(JournalError) {
         let files = LocalFileSystem()
         let moved = folder + "/" + fileName
         try files.makeFolder(folder)
@@ -25,6 +25,7 @@ extension JournalFile {
         defer { try? file.close() }
         _ = try file.recover()
         try file.listAllRows()
+        try file.dropCheckpointsWithPlaceholders()
         try file.finishErasures()
         try file.close()
         try JournalReader.makeSingleFile(moved)
@@ -34,6 +35,27 @@ extension JournalFile {
         // Apple's SQLite treats the renaming of an open database as an error.
         connection.close()
         try files.rename(moved, to: path)
+    }
+
+    /// A complete log needs no checkpoint: the views and a restore replay it instead.
+    private func dropCheckpointsWithPlaceholders() throws(JournalError) {
+        // The erasures that a checkpoint has begun are finished first.
+        try reclaimAll()
+        for group in replicas.values where group.first == LogIndex(1) {
+            guard let replica = group.replica else { continue }
+            let placeholder =
+                "SELECT 1 FROM entities WHERE replica = \(replica) AND state = 'null' AND coalesce(version, 0) = 0"
+            guard try connection.integer(placeholder + " LIMIT 1") != nil else { continue }
+            try transaction { () throws(JournalError) in
+                for table in ["entities", "sessions", "request_keys", "key_answers", "key_hashes", "work", "erasures"] {
+                    try connection.execute("DELETE FROM \(table) WHERE replica = \(replica)")
+                }
+                try CheckpointRow(initial: group.descriptor.configuration).write(
+                    replica, with: statements.replaceCheckpoint)
+                group.base = .zero
+                outdatedBounds.insert(group.group)
+            }
+        }
     }
 
     /// Removes all that the committed entries erase. No node may be using the file.

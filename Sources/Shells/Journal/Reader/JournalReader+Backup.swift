@@ -6,11 +6,12 @@ import HoldfastShards
 
 extension JournalReader {
     /// Copies the journal as of one moment into a new file with SQLite's backup API, finishes the erasures that were
-    /// under way, and verifies the copy.
+    /// under way, and verifies the copy. A shard whose checkpoint has placeholders is copied with its log alone.
     ///
     /// The node may write meanwhile. The copy gets its final name only when it is complete, verified and flushed; after
     /// a failure it is removed.
-    /// - Throws: `.cannotWrite` if the file exists; `.corrupt` if the journal has lost acknowledged changes.
+    /// - Throws: `.cannotWrite` if the file exists; `.corrupt` if the journal has lost acknowledged changes, or has
+    ///   placeholders in a trimmed shard.
     /// - SeeAlso: https://www.sqlite.org/backup.html
     /// - Parameters:
     ///   - draft: the file's name until it is complete; generated if nil.
@@ -35,12 +36,14 @@ extension JournalReader {
         try copy(to: draft, progress)
         try Self.makeSingleFile(draft)
         copied()
-        if try JournalStatus(ofFile: draft).erasuresUnderWay > 0 {
-            try JournalFile.finishErasures(inCopy: draft, using: draft + Self.workFolderSuffix)
+        let status = try JournalStatus(ofFile: draft)
+        if status.erasuresUnderWay > 0 || status.placeholders > 0 {
+            try JournalFile.clean(copy: draft, using: draft + Self.workFolderSuffix)
         }
         let copy = try JournalReader(path: draft, index: nil)
-        let verification = try copy.verify(progress: verifying)
+        var verification = try copy.verify(progress: verifying)
         copy.close()
+        verification.noteLostStates()
         guard verification.isSound else {
             throw .corrupt(path, "the backup was not kept: \(verification.problems[0])")
         }
@@ -53,7 +56,7 @@ extension JournalReader {
         return verification
     }
 
-    /// A backup finishes erasures in a folder that has the draft's name with this suffix.
+    /// A backup cleans its copy in a folder that has the draft's name with this suffix.
     package static let workFolderSuffix = "-work"
 
     /// The schema version that a program must know to use this file, whose cluster has this format floor. Migrations

@@ -13,11 +13,13 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
     package let shardsTrimmed: Int64
     /// An amount that one of them carries may be in neither entity's balance.
     package let messagesUnderWay: Int64
+    /// Rows that stand in for states, so that the views have no balance for their entities.
+    package let placeholders: Int64
     /// How the node's lock file shows that acknowledged changes are gone, which no view can know; nil if it does not.
     package let loss: String?
 
     /// Uses this program's views, as temporary ones, so it also reads the files of earlier releases.
-    /// - Complexity: reads the rows after the oldest checkpoint; in those files, all rows.
+    /// - Complexity: reads all states, and the rows after the oldest checkpoint; in those files, all rows.
     package init(ofFile path: String) throws(JournalError) {
         // In a backup without checkpoints, the view sorts the messages of the whole history, which may not fit in memory.
         do throws(JournalError) {
@@ -50,6 +52,7 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
         newestEntryAt = row.isNull(4) ? nil : row.text(4)
         shardsTrimmed = row.integer(5)
         messagesUnderWay = row.integer(6)
+        placeholders = row.integer(7)
     }
 
     /// What the view reads and an older file may lack.
@@ -57,6 +60,8 @@ package struct JournalStatus: Encodable, Hashable, Sendable {
         ("view_bounds", "replica", "TABLE " + ViewBounds.table),
         ("work", "replica", "TABLE work (replica, item)"),
         ("scrubs", "replica", "TABLE scrubs (replica)"),
+        ("staged_states", "replica", "TABLE staged_states (replica, entity, state, version)"),
+        ("entities", "version", "VIEW entities AS SELECT *, NULL AS version FROM main.entities"),
         ("journal", "actions", "VIEW journal AS SELECT *, NULL AS actions FROM main.journal"),
     ]
 }

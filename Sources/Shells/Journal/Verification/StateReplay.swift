@@ -227,19 +227,21 @@ final class StateReplay {
 
     private func compare(_ row: EntityRow, with replayed: ReplayedEntity?, in shard: ShardReplay) {
         var stored = row.stored()
+        // Of a placeholder, only the revision can be checked. `Verifier` reports it.
+        let kind = stored.isPlaceholder ? nil : shard.kind
         let isOwn =
-            shard.kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind.runtime) } ?? kind.runtime.isSteady
+            kind.map { kind in stored.version.map { shard.forms.isOwn($0, kind.runtime) } ?? kind.runtime.isSteady
             } ?? false
         stored.version = stored.version.map(shard.forms.version)
         let revision = stored.revision &+ UInt64(stored.unappliedCount)
-        if let kind = shard.kind { kind.review.entities += 1 }
-        if let kind = shard.kind, (stored.version ?? 1) < kind.runtime.version {
+        if let kind { kind.review.entities += 1 }
+        if let kind, (stored.version ?? 1) < kind.runtime.version {
             for field in kind.runtime.unreadInState(stored.state, stored.version ?? 1) {
                 kind.review.note(.init(field: field, entity: text(row.entity), revision: stored.revision))
             }
         }
         func countIfStranded() {
-            guard let kind = shard.kind, shard.first > LogIndex(1), !isOwn else { return }
+            guard let kind, shard.first > LogIndex(1), !isOwn else { return }
             if kind.runtime.upgraded(stored) == nil { kind.review.stranded += 1 }
         }
         guard let replayed else {
@@ -259,7 +261,7 @@ final class StateReplay {
             }
             return
         }
-        guard let kind = shard.kind, !stored.isQuarantined else { return }
+        guard let kind, !stored.isQuarantined else { return }
         guard let state = replayed.state else { return countIfStranded() }
         let isSame = state.isSame(as: stored.state, of: kind.runtime)
         if isSame { found.replayed += 1 }

@@ -93,6 +93,8 @@ public struct Verification: Hashable, Sendable {
     package var damage: [String] = []
     /// For each shard, a committed entry up to which its log has no erasure. A restore need not search there.
     package var withoutErasures: [GroupID: LogIndex] = [:]
+    /// For each shard that has any.
+    package var placeholders: [ShardPlaceholders] = []
 
     public static let problemsMax = 100
     public var isSound: Bool { problems.isEmpty }
@@ -443,11 +445,21 @@ final class Verifier {
             if let chain = chains[replica] { replay?.note(chain.forms, of: replica) }
             let part = chains[replica]?.firstPart ?? .all
             let states = try reader.stateTable(of: replica)
+            var placeholders: ShardPlaceholders?
             found.entities += try count(StateRows.entityColumns(reader.connection), states, replica) {
                 row throws(JournalError) in
                 let entity = try StateRows.entity(row, replica, path: reader.path)
+                if entity.stored().isPlaceholder, let chain = chains[replica] {
+                    placeholders =
+                        placeholders
+                        ?? ShardPlaceholders(
+                            shard: chain.name, example: String(decoding: entity.entity, as: UTF8.self),
+                            isTrimmed: chain.first > LogIndex(1))
+                    placeholders?.count += 1
+                }
                 if let replay, part.has(row.borrowed(0)) { replay.compare(entity, of: replica) }
             }
+            if let placeholders { found.placeholders.append(placeholders) }
             replay?.endRows(of: replica)
             do throws(JournalError) { try reader.checkResidentRows(of: replica) } catch { found.note(error) }
             found.sessions += try count(StateRows.sessionColumns, "sessions", replica) { row throws(JournalError) in
