@@ -21,6 +21,7 @@ from .processes import Interruption, Result, Service, execute, in_background
 from .verdict import Judge
 
 NODES_MAX = 7
+KINDS = ("account", "order", "counter", "ledger")
 # Exit codes.
 USAGE, REFUSED, UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 64, 65, 69, 74, 75, 76
 # An impatient operator starts these twice. The model needs no receipt of the second one.
@@ -54,6 +55,7 @@ class Node(Service):
         # Whether the cluster is to know it by its name.
         self.is_named = True
         self.program = program
+        self.kinds: Sequence[str] = KINDS
 
     @property
     def address(self) -> str:
@@ -134,7 +136,7 @@ class Cluster:
         words += ["--http", f"127.0.0.1:{node.gateway.port}", *self.settings.options()]
         words += self.settings.retention_options(is_current_release=node.is_current_release)
         words += ["--zone", node.zone] if node.zone else []
-        words += ["--kinds", "account,order,counter,ledger"] if node.is_current_release else []
+        words += ["--kinds", ",".join(node.kinds)] if node.is_current_release else []
         words += ["--tagged-kinds", "counter"] if self.has_tags else []
         if self.archive and self.archive.is_by_nodes and node.is_current_release:
             words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]

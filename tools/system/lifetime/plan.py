@@ -173,6 +173,8 @@ class Plan:
         settings = dataclasses.replace(settings, shards=shards, is_impatient=dice.random() < 0.5)
         if seed % 5 == 3:
             steps.append(Step("change_a_message", traffic=[], trouble=None, seed=seed))
+        if seed % 5 == 1:
+            steps.append(Step("lose_and_regain_a_kind", traffic=[], trouble=None, seed=seed))
         if dice.random() < 0.4:
             steps.append(step("run_on_a_small_disk"))
         settings = replace(settings, begins_with_tags=seed % 5 != 0 and not settings.begins_with_earlier_release)

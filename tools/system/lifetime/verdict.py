@@ -37,6 +37,7 @@ CLAIMS = {
     "current-values": "In each journal, the views counters and ledgers have the balances that the cluster serves.",
     "views-of-nodes": "A majority's views have each answer, also after a kill, and journal_status says what they lack.",
     "views-of-copies": "The views of a backup, a restore and a fetch have their moment's balances, and no erased id.",
+    "placeholders": "A node that has a kind's code again replaces its placeholders, although nobody asks for them.",
     "consumers": "A consumer gets every event.",
     "receipts": "An effect runs at least once and always under one id, and not while its handler is paused.",
     "read-models": "A read model has what the events make.",

@@ -34,6 +34,7 @@ OPERATIONS: dict[Operation, int] = {
     files.run_on_a_small_disk: 0,
     programs.roll_out: 5,
     programs.change_a_message: 0,
+    programs.lose_and_regain_a_kind: 0,
     programs.upgrade_holdfast: 0,
     entities.wait: 8,
     entities.erase: 4,

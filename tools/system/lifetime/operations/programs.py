@@ -5,9 +5,11 @@ import time
 from pathlib import Path
 
 from .. import archive, atomic, claims
-from ..cluster import Node
+from ..cluster import KINDS, Node, query
 from ..life import Life
 from ..model import Entity
+from .copies import take_backup
+from .members import grow_to
 
 
 def restart(life: Life, node: Node, program: str) -> None:
@@ -56,6 +58,41 @@ def change_a_message(life: Life) -> None:
         life.customers.send(other, "transfer", {"cents": 3 * cents, "to": one.id})
     for node in nodes:
         restart(life, node, program)
+
+
+def lose_and_regain_a_kind(life: Life) -> None:
+    """One node runs without ledgers for a while. The audit checks the views of all nodes, and of both backups."""
+    grow_to(life, 3)
+    node = life.dice.choice(life.cluster.nodes)
+
+    def placeholders() -> int:
+        return int(query(node.journal, "SELECT placeholders FROM journal_status")[0][0])
+
+    node.kinds = [kind for kind in KINDS if kind != "ledger"]
+    restart(life, node, node.program)
+    _erase_beside_a_new_ledger(life)
+    # With retention the node writes no checkpoint, and with a spare node its replicas move away.
+    if life.settings.retain is None and len(life.cluster.nodes) == 3:
+        life.judge.eventually("test-works", lambda: None if placeholders() else f"{node.name} stores no placeholder")
+    claims.settle(life)
+    take_backup(life)
+    node.kinds = KINDS
+    restart(life, node, node.program)
+    life.judge.eventually("placeholders", lambda: f"{node.name} still has some" if placeholders() else None)
+    claims.settle(life)
+    take_backup(life)
+
+
+def _erase_beside_a_new_ledger(life: Life) -> None:
+    """An erasure makes every replica of its shard write a checkpoint, which includes the other ledger."""
+    shards: set[str] = set()
+    while True:
+        ledger = Entity("ledger", f"newcomer{life.customers.number()}-")
+        if receipt := life.customers.send(ledger, "add", {"by": 100}).receipt:
+            if receipt.shard in shards:
+                life.customers.erase(ledger, insists=True)
+                return
+            shards.add(receipt.shard)
 
 
 def upgrade_holdfast(life: Life) -> None:
