@@ -1,3 +1,4 @@
+import HoldfastDirectory
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastPrimitives
@@ -103,6 +104,17 @@ import Testing
         #expect(answers.count == 400)
         #expect(answers.filter { $0.key % 2 == 1 }.allSatisfy { isCommitted($0.value) })
         #expect(answers.contains { isOverloaded($0.value) })
+    }
+
+    @Test func `past that limit, a committed change of the directory is not reported as overloaded`() throws {
+        var settings = EngineSettings()
+        settings.clientAnswerBytesMax = 1
+        let node = try LoneNode(settings: settings)
+        let change = DirectoryChange(.registerKind(name: "other", shards: 1, replication: nil), request: .zero)
+        let requests = [DirectoryRequest.change(change).request, .cluster(.shardMap)]
+        try node.turnThrowing { try $0.received(frame(requests), from: ClientID(1)) }
+        #expect(node.engine.router.kinds["other"] != nil)
+        #expect(try answers(node.clientFrames).mapValues { isOverloaded($0) } == [0: false, 1: true])
     }
 
     @Test func `the number of waiting requests is bounded`() throws {

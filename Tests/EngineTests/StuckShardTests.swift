@@ -17,13 +17,7 @@ import Testing
 
     private func cluster(shards: Int? = 1) throws -> ThreeEngines {
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: shards)
-        cluster.performs = { engine, outputs in
-            for load in outputs.loads {
-                engine.loaded(
-                    load.group, load.requests, load.requests.map { _ in LoadResult() }, isCheckpoint: load.isCheckpoint)
-            }
-            return !outputs.loads.isEmpty
-        }
+        cluster.loadsNewEntities()
         return cluster
     }
 

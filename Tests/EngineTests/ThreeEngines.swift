@@ -69,6 +69,17 @@ final class ThreeEngines {
         engines.append(engine)
     }
 
+    /// Answers every load as a journal without states and keys would.
+    func loadsNewEntities() {
+        performs = { engine, outputs in
+            for load in outputs.loads {
+                engine.loaded(
+                    load.group, load.requests, load.requests.map { _ in LoadResult() }, isCheckpoint: load.isCheckpoint)
+            }
+            return !outputs.loads.isEmpty
+        }
+    }
+
     /// Ends a node's process.
     func kill(_ node: UInt32) {
         dead.insert(NodeID(node))

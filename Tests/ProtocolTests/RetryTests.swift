@@ -46,6 +46,16 @@ import Testing
         #expect(program.failure(call)?.outcome == .unknown)
     }
 
+    @Test(arguments: [RequestFailure.Outcome.notCommitted, .unknown])
+    func `a lost majority ends a call at once`(outcome: RequestFailure.Outcome) throws {
+        var program = Program()
+        let call = program.begin(.increment())
+        let failure = RequestFailure(outcome, .noMajority, "lost")
+        program.table.answered(try #require(program.sent.last).correlation, .failed(failure), now: program.now)
+        program.wait(.zero)
+        #expect(program.failure(call) == failure)
+    }
+
     /// The first copy may have reached a node that already knew the kind.
     @Test func `a refusal that does not come from the shard leaves an earlier attempt's outcome unknown`() {
         for (code, outcome) in [

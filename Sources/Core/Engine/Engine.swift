@@ -400,6 +400,7 @@ extension Engine {
         if let replica = replica.asShard {
             watchCommits(of: replica)
             expireFence(of: replica)
+            replica.unappliedKeys.expire(applied: replica.applied)
         }
         expireRequests(of: replica)
         let isLeader = replica.raft.role == .leader

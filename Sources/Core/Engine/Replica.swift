@@ -108,6 +108,7 @@ final class ShardReplica: Replica {
         @exclusivity(unchecked)
     #endif
     var activation = VersionActivation()
+    var unappliedKeys = UnappliedKeys()
     var fence: BackupFence?
 
     /// The last record that this process has applied.

@@ -62,7 +62,10 @@ package struct ReplayFlag: Hashable, Sendable {
 public enum CommandError<Refusal: Error>: Error {
     /// The entity refused the command. Nothing happened.
     case refused(Refusal)
-    /// Nothing happened and, under this request id, nothing will. The failure states whether to retry.
+    /// This call had no effect, and never will. The failure states whether to retry.
+    ///
+    /// It does not settle an earlier call under the same request id that ended with `outcomeUnknown`, because the node
+    /// that refuses may not have that call's entry.
     case notCommitted(Failure)
     /// It may have happened, or may still happen. Send it again under the same request id to find out.
     case outcomeUnknown(Failure)

@@ -73,6 +73,9 @@ package struct BrokenRules: OptionSet, Hashable, Sendable {
     package static let trimDuringCatchUp = BrokenRules(47)
     package static let keepForwarded = BrokenRules(48)
     package static let trustAfterReroute = BrokenRules(49)
+    package static let refuseLoggedRetry = BrokenRules(55)
+    package static let refuseLoggedAtomicRetry = BrokenRules(56)
+    package static let ignoreLoggedKeys = BrokenRules(57)
 
     // Placement.
     package static let ignoreZones = BrokenRules(100)

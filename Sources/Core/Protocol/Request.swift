@@ -334,6 +334,13 @@ extension RequestFailure {
     /// still has may take effect.
     package var saysNothingHappened: Bool { outcome != .unknown && !isFinal }
 
+    /// The same refusal for a command of which an earlier attempt may have taken effect.
+    package var withEarlierAttempt: RequestFailure {
+        RequestFailure(
+            .unknown, failure.code, "an earlier attempt may have taken effect; of this one: \(failure.message)",
+            retryAfterMilliseconds: failure.retryAfterMilliseconds)
+    }
+
     /// The shard's decision about the request id, which holds for every copy. Other refusals concern one copy at one
     /// moment: another may reach a node that knows the kind by then, or a newer program that knows the command.
     private var isFinal: Bool {

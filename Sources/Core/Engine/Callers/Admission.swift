@@ -79,6 +79,7 @@ extension Engine {
     /// Refuses early, while nothing has happened, rather than queue without bound.
     func admit(_ pending: consuming OpenRequest) {
         pending.origin.bytes = pending.request.payloadBytes
+        pending.origin.mayChange = pending.request.mayChange
         guard
             admission.enter(
                 bytes: pending.origin.bytes, countMax: settings.pendingRequestsMax, bytesMax: settings.pendingBytesMax)
@@ -177,6 +178,8 @@ struct Origin: Hashable {
     var caller: Caller
     /// Of the request, and of an answer that is not sent yet; included in `Admission.bytes`.
     var bytes = 0
+    /// As `Request.mayChange`; false for the engine's own requests.
+    var mayChange = false
     /// Another node has a copy of the command that may still take effect, so the answer must not claim that nothing
     /// happened.
     var isDoubtful = false

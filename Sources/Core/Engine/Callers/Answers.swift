@@ -12,6 +12,10 @@ internal import HoldfastShards
 /// thesis §6.4).
 extension Engine {
     func respondOnceConfirmed(_ response: Response, after: LogIndex, for pending: OpenRequest, in replica: Replica) {
+        // An operator's change that needs no entry may be a repetition of one that is not committed yet.
+        if after > replica.applied, pending.origin.mayChange, !pending.request.isCommand {
+            return respondOnceCommitted(response, at: after, for: pending, in: replica)
+        }
         respondOnceConfirmed(.response(response), after: after, for: pending, in: replica)
     }
 
@@ -85,7 +89,14 @@ extension Engine {
 
     // MARK: Answering
 
-    func reject(_ pending: OpenRequest, _ failure: RequestFailure) { respond(to: pending.origin, .failed(failure)) }
+    func reject(_ pending: OpenRequest, _ failure: RequestFailure) {
+        reject(pending.request, from: pending.origin, failure)
+    }
+
+    func reject(_ request: Request, from origin: Origin, _ failure: RequestFailure) {
+        // `respond` has a more specific failure for a command that another node still has.
+        respond(to: origin, .failed(origin.isDoubtful ? failure : checkedAgainstLog(failure, of: request)))
+    }
 
     func respond(to origin: Origin, _ response: Response) {
         // No receiver accepts an answer longer than a frame.
@@ -109,7 +120,7 @@ extension Engine {
         case .migration(let group): return migrationListed(group, response)
         case .work(let group, let id, let isDelivery): return workAnswered(group, id, isDelivery: isDelivery, response)
         case .client(let client, let correlation):
-            clients.answer(client, correlation, response, settings)
+            clients.answer(client, correlation, response, mayChange: origin.mayChange, settings)
         case .peer(let peer, let id): post(.reply(id: id, response.spoken(in: peers[peer]?.version)), to: peer)
         case .local(let token):
             outputs.localResponses.append(EngineOutputs.LocalResponse(token: token, response: response))

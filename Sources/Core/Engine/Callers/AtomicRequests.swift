@@ -73,8 +73,8 @@ extension Engine {
             guard !disk.isImpaired else { return reject(pending, disk.failure) }
             propose(records, of: request, pending, replica)
         case .repeated(let replies):
-            if replies.contains(where: { $0.reply.index > replica.applied }), refuseIfStuck(pending, in: replica) {
-                return
+            if settings.broken.contains(.refuseLoggedAtomicRetry), let failure = refusalIfStuck(replica) {
+                return respond(to: pending.origin, .failed(failure))
             }
             respond(with: replies, isReplayed: true, to: request, pending, replica)
         case .refuse(let position, let outcome, let after):

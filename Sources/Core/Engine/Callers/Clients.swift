@@ -38,12 +38,13 @@ struct Clients {
 
     @inline(__always)
     mutating func answer(
-        _ client: ClientID, _ correlation: UInt64, _ response: Response, _ settings: EngineSettings
+        _ client: ClientID, _ correlation: UInt64, _ response: Response, mayChange: Bool, _ settings: EngineSettings
     ) {
         let position = position(of: client)
         let response = response.spoken(in: versions[client])
+        let bytesMax = response.changesNothing(ifRequestMayChange: mayChange) ? settings.clientAnswerBytesMax : .max
         waiting[position].answers.write(
-            correlation, response, frameBytesMax: settings.frameBytesMax, bytesMax: settings.clientAnswerBytesMax)
+            correlation, response, frameBytesMax: settings.frameBytesMax, bytesMax: bytesMax)
     }
 
     private mutating func position(of client: ClientID) -> Int {
@@ -74,11 +75,10 @@ struct ClientAnswers {
 
     /// - Parameters:
     ///   - frameBytesMax: a frame is closed at this size.
-    ///   - bytesMax: beyond it, queries are answered with `overloaded`. Committed commands are always answered, as they
-    ///     must not be asked again.
+    ///   - bytesMax: beyond it, the response is replaced by `overloaded`, which says that nothing happened.
     mutating func write(_ correlation: UInt64, _ response: Response, frameBytesMax: Int, bytesMax: Int) {
         writer.write(correlation)
-        if response.changesNothing, closedBytes + writer.count + response.payloadBytes > bytesMax {
+        if closedBytes + writer.count + response.payloadBytes > bytesMax {
             writer.write(Response.failed(.overloaded))
         } else {
             writer.write(response)
@@ -107,9 +107,10 @@ extension Response {
     }
 
     /// Whether the same request may be sent again safely.
-    fileprivate var changesNothing: Bool {
+    fileprivate func changesNothing(ifRequestMayChange mayChange: Bool) -> Bool {
         switch self {
-        case .answered, .document: true
+        case .answered: true
+        case .document: !mayChange
         case .committed, .refused, .failed: false
         }
     }

@@ -244,14 +244,12 @@ extension Engine {
     func forwardedReply(_ id: UInt64, _ response: Response, from peer: NodeID) {
         // Checked before it is removed: only the node that has the request may answer.
         guard forwarded[id]?.to == peer, let item = forwarded.take(id) else { return }
-        if case .failed(let failed) = response {
-            if [.unavailable, .noMajority].contains(failed.failure.code) {
-                router.missed(item.group, at: peer, now: now)
-            }
-        } else {
+        guard case .failed(let failed) = response else {
             crashGuard.survived(item.request)
+            return respond(to: item.origin, response)
         }
-        respond(to: item.origin, response)
+        if [.unavailable, .noMajority].contains(failed.failure.code) { router.missed(item.group, at: peer, now: now) }
+        reject(item.request, from: item.origin, failed)
     }
 
     func loseForwarded(to peer: NodeID) {

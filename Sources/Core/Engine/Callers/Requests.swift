@@ -112,7 +112,7 @@ extension Engine {
             request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
         crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
         span?.end(nil)
-        if submission.waitsForCommit, refuseIfStuck(pending, in: replica) { return }
+        if case .propose = submission, refuseIfStuck(pending, in: replica) { return }
         switch submission {
         case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
             reject(pending, disk.failure)
@@ -140,7 +140,11 @@ extension Engine {
         case .done(let stored):
             replica.tally.counts.repeated += 1
             respond(to: pending.origin, replica.committed(stored).replayed(pending.request.hasKey))
-        case .attach(let index): replica.callers.attach(pending, to: index, replica.raft.term)
+        case .attach(let index):
+            if settings.broken.contains(.refuseLoggedRetry), let failure = refusalIfStuck(replica) {
+                return respond(to: pending.origin, .failed(failure))
+            }
+            replica.callers.attach(pending, to: index, replica.raft.term)
         case .needs(let load): park(pending, load, replica)
         case .mustBeTried: test(pending, Execution(command), in: replica)
         case .reject(let failure):
@@ -228,13 +232,6 @@ extension Request {
 }
 
 extension Submission {
-    fileprivate var waitsForCommit: Bool {
-        switch self {
-        case .propose, .attach: true
-        case .answer, .done, .needs, .mustBeTried, .reject: false
-        }
-    }
-
     /// Whether the entity's code decided it.
     fileprivate var isDecision: Bool {
         switch self {

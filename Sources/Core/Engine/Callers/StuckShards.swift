@@ -17,13 +17,18 @@ extension Engine {
     /// Refuses a request that would have to wait for a stuck shard.
     /// - Returns: whether it did.
     func refuseIfStuck(_ pending: OpenRequest, in replica: Replica) -> Bool {
+        guard let failure = refusalIfStuck(replica), pending.origin.isCounted else { return false }
+        reject(pending, failure)
+        return true
+    }
+
+    func refusalIfStuck(_ replica: Replica) -> RequestFailure? {
         guard let blocked = replica.blocked, now - blocked.since >= settings.strandedAfter,
-            blocked.commit == replica.raft.commit, isBlocked(replica), pending.origin.isCounted
-        else { return false }
+            blocked.commit == replica.raft.commit, isBlocked(replica)
+        else { return nil }
         let failure: RequestFailure =
             replica.raft.role != .leader ? .noOwner : disk.isImpaired ? disk.failure : .notCommitting(replica.name)
-        reject(pending, failure.withLongPause)
-        return true
+        return failure.withLongPause
     }
 
     /// The same rule for a shard without a replica here: whether all of its nodes have been silent for that long.

@@ -81,20 +81,20 @@ struct Call: Sendable {
         switch failure.outcome {
         case .invalid:
             // This attempt was not executed, but an earlier one may have been, or still may be.
-            if mayHaveHappened, failure.saysNothingHappened { return .finish(.failed(Self.doubtful(failure))) }
+            if mayHaveHappened, failure.saysNothingHappened { return .finish(.failed(failure.withEarlierAttempt)) }
             guard failure.failure.code == .sessionExpired, let numbered, let sessionEpoch = failure.sessionEpoch else {
                 return .finish(.failed(failure))
             }
             lastTrouble = failure.failure.message
             return renewed(numbered, at: sessionEpoch, now: now, jitter: &jitter)
-        case .notCommitted:
-            // Nobody knows when the nodes will return, so the caller gets the reason at once.
-            if failure.failure.code == .noMajority || failure.failure.code == .versionUnreadable {
-                return .finish(ended(by: failure))
-            }
+        case .notCommitted: break
         case .unknown:
             noteUnknown()
             if failure.failure.code == .ownerLost { hasLostOwner = true }
+        }
+        // Nobody knows when the nodes will return, so the caller gets the reason at once.
+        if failure.failure.code == .noMajority || failure.failure.code == .versionUnreadable {
+            return .finish(ended(by: failure))
         }
         lastTrouble = failure.failure.message
         return again(suggested: failure.failure.retryAfterMilliseconds, now: now, jitter: &jitter)
@@ -102,13 +102,7 @@ struct Call: Sendable {
 
     /// The result if no attempt follows the one that failed.
     func ended(by failure: RequestFailure) -> Response {
-        .failed(mayHaveHappened && failure.saysNothingHappened ? Self.doubtful(failure) : failure)
-    }
-
-    private static func doubtful(_ failure: RequestFailure) -> RequestFailure {
-        RequestFailure(
-            .unknown, failure.failure.code,
-            "an earlier attempt may have taken effect; of this one: \(failure.failure.message)")
+        .failed(mayHaveHappened && failure.saysNothingHappened ? failure.withEarlierAttempt : failure)
     }
 
     /// The shard does not know the session.

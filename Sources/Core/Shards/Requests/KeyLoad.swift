@@ -7,6 +7,11 @@ extension ShardMachine {
         return load
     }
 
+    /// Whether an applied entry has this idempotency key, or only the journal could rule that out.
+    package mutating func mayHaveApplied(key: [UInt8], to entity: [UInt8]) -> Bool {
+        if case .absent = keys.lookup(KeyTable.Key(entity: entity, key: key)) { false } else { true }
+    }
+
     /// What must be loaded to know whether the key's entity was erased; nil if nothing.
     mutating func loadOfTombstone(of key: KeyTable.Key) -> LoadRequest? {
         guard !tombstones.isComplete else { return nil }
