@@ -161,6 +161,13 @@ struct Scenario {
         settings.checkpointPieceBytes = 256 << 10
     }
 
+    static func hasStuckShards(seed: UInt64) -> Bool { seed % 3 == 2 }
+
+    /// Lets a shard count as unable to commit before its leader steps down. Few faults last as long as the default.
+    mutating func refuseEarly() {
+        if load != .application { settings.strandedAfter = .milliseconds(200) }
+    }
+
     mutating func compareStatesOften() {
         settings.comparisonInterval = .milliseconds(400)
         settings.comparisonPatience = .milliseconds(1_500)

@@ -123,7 +123,7 @@ extension Simulation {
 
 extension Entry {
     /// Does not decode the record, as each call searches a whole log.
-    fileprivate func hasKey(_ request: RequestID?) -> Bool {
+    func hasKey(_ request: RequestID?) -> Bool {
         guard type == .record, case .key(let wanted)? = request else { return false }
         return payload.withUnsafeBytes { bytes in
             var record = BorrowedRecord()

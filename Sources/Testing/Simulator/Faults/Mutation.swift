@@ -31,9 +31,13 @@ public struct Mutation: Sendable {
     /// Only runs with long copies notice it.
     var needsLongCopies: Bool { broken == .trimDuringCatchUp }
 
+    /// Only runs in which shards soon count as unable to commit notice it.
+    var needsStuckShards: Bool { [.refuseLoggedRetry, .refuseLoggedAtomicRetry, .ignoreLoggedKeys].contains(broken) }
+
     /// Whether a seed has `faults`. Costs far less than its run.
     public func isSuited(by seed: UInt64) -> Bool {
         guard !needsLongCopies || Scenario.hasLongCopies(seed: seed) else { return false }
+        guard !needsStuckShards || Scenario.hasStuckShards(seed: seed) else { return false }
         let planned = Scenario(seed: seed, load: Scenario.Load(load)).faults
         return faults.allSatisfy { fault in
             guard let times = planned.first(where: { $0.fault == fault })?.times else { return false }
@@ -150,6 +154,11 @@ public struct Mutation: Sendable {
             "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation(
+            "refuse-logged-retry", .refuseLoggedRetry, 2,
+            "a retry waits for its entry, also in a shard that cannot commit"),
+        Mutation(
+            "ignore-logged-keys", .ignoreLoggedKeys, 44, "no node reports a command in its log as not committed"),
+        Mutation(
             "trim-during-catch-up", .trimDuringCatchUp, 13,
             "a leader keeps the log after a checkpoint that it sends until the follower has caught up"),
         Mutation("lose-vote", .losePersistedVote, 1, "the vote is on disk"),
@@ -253,6 +262,9 @@ public struct Mutation: Sendable {
             isAtomic: true),
         Mutation("key-on-first-only", .keyOnFirstOnly, 1, "every entity stores the request's key", isAtomic: true),
         Mutation("ignore-tag", .ignoreTag, 2, "an id's tag chooses its shard", isAtomic: true),
+        Mutation(
+            "refuse-logged-atomic-retry", .refuseLoggedAtomicRetry, 77,
+            "an atomic retry waits for its run, also in a shard that cannot commit", isAtomic: true),
     ]
 
     private static let journal: [Mutation] = [

@@ -290,6 +290,7 @@ extension Simulation {
         }
         let number = Int(token >> SimulatedClient.correlationBits)
         let correlation = token & (1 << SimulatedClient.correlationBits - 1)
+        checkAttempt(token, response, by: host)
         if case .failed(let failure) = response {
             if failure.failure.code == .sessionExpired { tally.note(hazard: .expiredIDs) }
             if failure.failure.code == .overloaded { tally.note(hazard: .floods) }
@@ -351,7 +352,10 @@ extension Simulation {
         clients[number].attempts[correlation] = SimulatedClient.Attempt(caller: caller, host: host.number)
         let token = UInt64(number) << SimulatedClient.correlationBits | correlation
         after(generator.span(in: Span(nanoseconds: 10_000)..<Span(nanoseconds: 400_000)), in: host) { run in
-            run.turn(host) { $0.request(request, token: token) }
+            run.turn(host) { engine in
+                run.noteArrival(of: request, token: token, at: engine)
+                engine.request(request, token: token)
+            }
         }
     }
 }

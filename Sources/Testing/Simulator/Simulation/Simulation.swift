@@ -63,6 +63,10 @@ public final class Simulation {
     var observations: [Observation] = []
     /// The atomic requests with commands that have ended.
     var atomicCalls: [AtomicCall] = []
+    /// The idempotency keys that have reached a node.
+    var sentKeys: Set<[UInt8]> = []
+    /// By the attempt's token, until its response.
+    var loggedRetries: [UInt64: LoggedRetry] = [:]
     var phase = Phase.chaos
     /// The coordinator's last report about the cluster.
     var isSettled = false
@@ -134,6 +138,7 @@ public final class Simulation {
         }
         // Mutations keep the settings with which their seeds were found.
         if mutation?.needsLongCopies ?? true, Scenario.hasLongCopies(seed: seed) { scenario.lengthenCopies() }
+        if mutation?.needsStuckShards ?? true, Scenario.hasStuckShards(seed: seed) { scenario.refuseEarly() }
         if mutation == nil, seed % 5 == 4 { scenario.trimOnly(runtime.name) }
         if readersWanted > 0, scenario.retainsUnread { scenario.settings.unreadEntriesMax = 1 << 40 }
         cluster = UniqueID(using: &scenario.generator)
