@@ -154,8 +154,8 @@ public struct Mutation: Sendable {
             "trust-after-reroute", .trustAfterReroute, 8_429,
             "no request is reported as not committed while another node has a copy", faults: [.pause, .fullDisks]),
         Mutation(
-            "refuse-logged-retry", .refuseLoggedRetry, 2,
-            "a retry waits for its entry, also in a shard that cannot commit"),
+            "refuse-logged-retry", .refuseLoggedRetry, 752,
+            "a retry waits for its entry, also in a shard that cannot commit", faults: [.cutNode, .lockedDisk]),
         Mutation(
             "ignore-logged-keys", .ignoreLoggedKeys, 44, "no node reports a command in its log as not committed"),
         Mutation(
