@@ -30,13 +30,6 @@ import Testing
         #expect(peer.connected(startCounter: 2, version: 3) && peer.kinds == nil)
     }
 
-    @Test func `a majority is lost after an unbroken time, and each change is reported once`() {
-        var watch = MajorityWatch()
-        let steps: [(Int64, Bool)] = [(0, true), (4, false), (5, true), (9, true), (10, true), (11, true), (12, false)]
-        let changes = steps.filter { watch.update(isMissing: $1, now: at($0), timeout: .milliseconds(5)) }
-        #expect(changes.map(\.0) == [10, 12] && !watch.isLost)
-    }
-
     private let noLeader = [ProblemType.noOwner.headline(nodes: [])]
 
     /// The obstacles of all running nodes, if these have been ready before.

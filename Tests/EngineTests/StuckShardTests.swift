@@ -15,8 +15,8 @@ import Testing
         case leader, follower, otherFollower
     }
 
-    private func cluster(shards: Int? = 1) throws -> ThreeEngines {
-        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: shards)
+    private func cluster(shards: Int? = 1, version: UInt32 = FormatVersion.newestOnWire) throws -> ThreeEngines {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: shards, version: version)
         cluster.loadsNewEntities()
         return cluster
     }
@@ -47,8 +47,8 @@ import Testing
             tokens.map { token in
                 guard let response = cluster.responses[token] else { return "waits" }
                 guard case .failed(let failed) = response else { return "served" }
-                let isLong = failed.outcome == .notCommitted && failed.failure.retryAfterMilliseconds == 1_000
-                return isLong ? failed.failure.code.rawValue : "retries soon"
+                return failed.outcome == .notCommitted && failed.cannotCommit
+                    ? failed.failure.code.rawValue : "retries soon"
             })
     }
 
@@ -79,6 +79,34 @@ import Testing
         cluster.stalled = []
         try cluster.pass(.seconds(2))
         #expect(try keepBusy(cluster, seconds: 1) == ["served"])
+    }
+
+    @Test func `a majority counts as lost after five unbroken seconds, and no longer once it is back`() throws {
+        let cluster = try cluster()
+        let nodes = try nodes(of: cluster)
+        cluster.kill(nodes[0].rawValue)
+        // Without votes the shard gets no leader, even while its two remaining nodes reach each other.
+        cluster.loses = { _, message in if case .raft(_, .voteRequest) = message { true } else { false } }
+        for seconds in [4, 4, 7] as [Int64] {
+            cluster.brokenLinks = [[nodes[1], nodes[2]]]
+            try cluster.pass(.seconds(seconds))
+            #expect(try outcomes(of: increment("a"), in: cluster) == [seconds > 5 ? "no-majority" : "waits"])
+            cluster.brokenLinks = []
+            try cluster.pass(.milliseconds(500))
+            #expect(try outcomes(of: increment("a"), in: cluster) == ["waits"])
+        }
+    }
+
+    @Test func `an older node gets the refusal without its field, and with the pause that it looks for`() throws {
+        let cluster = try cluster(version: FormatVersion.cannotCommit - 1)
+        let nodes = try nodes(of: cluster)
+        cluster.stalled = Set(nodes.dropFirst())
+        _ = try keepBusy(cluster, seconds: 6)
+        let token = cluster.ask(increment("a"), at: nodes[1])
+        try cluster.deliver()
+        var expected = RequestFailure.notCommitting("counter/0")
+        expected.failure.retryAfterMilliseconds = 1_000
+        #expect(cluster.responses[token] == .failed(expected))
     }
 
     @Test func `a leader that cannot commit still serves reads of unchanged entities`() throws {

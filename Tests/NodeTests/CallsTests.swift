@@ -14,10 +14,12 @@ import Testing
 @Suite(.queued) struct CallsTests {
     private final class Carrier: CallCarrier {
         var sent: [UInt64] = []
+        var onSend: (UInt64) -> Void = { _ in }
 
         func group(of request: Request) -> GroupID? { nil }
         func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
             sent.append(correlation)
+            onSend(correlation)
             return true
         }
         func attemptFailed(_ correlation: UInt64) {}
@@ -49,27 +51,46 @@ import Testing
         #expect(result == (waits ? nil : .failed(refusal)))
     }
 
-    @Test(arguments: [(true, 1_000, 8), (true, 500, 0), (false, 1_000, 0)])
-    func `only a few remote callers wait for a stuck shard`(isRemote: Bool, pause: Int64, refused: Int) async throws {
+    @Test(arguments: [true, false], [true, false])
+    func `no new remote caller waits for a shard that cannot commit`(isRemote: Bool, cannotCommit: Bool) async throws {
         let loop = MultiThreadedEventLoopGroup.singleton.next()
-        let refusal = RequestFailure(.notCommitted, .unavailable, "stuck", retryAfterMilliseconds: pause)
-        let counts = try await loop.submit { () -> [Int] in
+        let refusal = Self.refusal(cannotCommit: cannotCommit, pause: 1_000)
+        let result = try await loop.submit { () -> Response? in
             let carrier = Carrier()
             let calls = Calls(loop: loop, clock: MonotonicClock(), attemptTimeout: .seconds(5))
-            // The second round shows that calls which have ended leave their room to others.
-            return (0..<2).map { _ in
-                calls.carrier = carrier
-                defer { calls.close() }
-                var results: [Response] = []
-                for _ in 0..<Calls.stuckMax + 8 {
-                    let caller = isRemote ? Caller(waits: true) : nil
-                    calls.begin(.cluster(.status), timeout: hangLimit.span, remoteCaller: caller) { results.append($0) }
-                    calls.answered(carrier.sent.removeLast(), .failed(refusal))
-                }
-                return results.count { $0 == .failed(refusal) }
-            }
+            calls.carrier = carrier
+            defer { calls.close() }
+            var result: Response?
+            let caller = isRemote ? Caller(waits: true) : nil
+            calls.begin(.cluster(.status), timeout: hangLimit.span, remoteCaller: caller) { result = $0 }
+            calls.answered(carrier.sent[0], refusal)
+            return result
         }.get()
-        #expect(counts == [refused, refused])
+        #expect(result == (isRemote && cannotCommit ? refusal : nil))
+    }
+
+    @Test func `a remote caller that waited before its shard could not commit is still served`() async throws {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let result = try await loop.flatSubmit { () -> EventLoopFuture<Response> in
+            let promise = loop.makePromise(of: Response.self)
+            let carrier = Carrier()
+            let calls = Calls(loop: loop, clock: MonotonicClock(), attemptTimeout: hangLimit.span)
+            var responses = [false, true].map { Self.refusal(cannotCommit: $0, pause: 1) } + [.document([])]
+            carrier.onSend = { calls.answered($0, responses.removeFirst()) }
+            calls.carrier = carrier
+            calls.begin(.cluster(.status), timeout: hangLimit.span, remoteCaller: Caller(waits: true)) { response in
+                calls.close()
+                promise.succeed(response)
+            }
+            return promise.futureResult
+        }.get()
+        #expect(result == .document([]))
+    }
+
+    private static func refusal(cannotCommit: Bool, pause: Int64) -> Response {
+        var failure = RequestFailure(.notCommitted, .unavailable, "not now", retryAfterMilliseconds: pause)
+        failure.cannotCommit = cannotCommit
+        return .failed(failure)
     }
 
     @Test func `a caller that sends its next request at once never gets another caller's answer`() async throws {

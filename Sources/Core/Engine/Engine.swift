@@ -361,7 +361,7 @@ extension Engine {
         if gap > settings.pauseLimit {
             // The first gap is the time that recovery took, not a pause.
             if hasTicked { notice("the process was paused for \(gap.milliseconds) ms") }
-            resume()
+            resume(after: gap)
         }
         hasTicked = true
         let swept = groups.sweep()
@@ -396,9 +396,8 @@ extension Engine {
     }
 
     private func visit(_ replica: Replica) {
-        watchMajority(of: replica)
+        watchCommits(of: replica)
         if let replica = replica.asShard {
-            watchCommits(of: replica)
             expireFence(of: replica)
             replica.unappliedKeys.expire(applied: replica.applied)
         }
@@ -428,10 +427,10 @@ extension Engine {
 
     /// This process did not run for a while, or was busy with its recovery: what it knows of leaders, peers and its
     /// disk is out of date.
-    private func resume() {
+    private func resume(after pause: Span) {
         for replica in replicas {
             replica.raft.resumed(now: now)
-            replica.blocked = nil
+            replica.blocked = replica.blocked.map { ($0.cause, $0.since + pause) }
         }
         for peer in peers.all { peer.resumed(now: now) }
         disk.resumed(now: now)

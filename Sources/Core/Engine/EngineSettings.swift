@@ -71,9 +71,8 @@ public struct EngineSettings: Sendable {
     /// A request that the node has not begun after this long is refused. With a forward through another node, this is
     /// still less than the time after which a client retries.
     public var backlogPatience: Span = .milliseconds(500)
-    /// After this long without a leader and without a reachable majority, a shard is considered lost, and its requests
-    /// are refused at once until that changes. Longer than a restart of all nodes. The requests of a shard that cannot
-    /// commit for another reason are refused after the same time, but clients retry those.
+    /// A shard that has been unable to commit for this long refuses new requests at once, until that changes. Longer
+    /// than a restart of all nodes. Clients retry such a refusal, unless the shard has lost its majority.
     public var strandedAfter: Span = .seconds(5)
     /// Bytes of answers to one client in one turn. Beyond it, reads are answered with `overloaded`.
     public var clientAnswerBytesMax = 16 << 20

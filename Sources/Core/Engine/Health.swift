@@ -191,7 +191,7 @@ extension Engine {
     /// Every kind that this process runs, by name.
     public var runningKinds: [KindRuntime] { runtimes.values.sorted { $0.name < $1.name } }
 
-    package var hasLostMajority: Bool { replicas.contains(where: \.majority.isLost) }
+    package var hasLostMajority: Bool { replicas.contains { hasLostMajority($0) } }
 
     /// Why this node should get no requests now, as messages for operators; empty if it serves.
     public var obstacles: [String] { obstacles(hasCaughtUp: false) }
@@ -204,10 +204,10 @@ extension Engine {
         if !isReady { obstacles.append("the node has not joined its cluster yet") }
         // Unlike the list of problems, readiness follows at once.
         for type in diskProblems.compactMap(\.type) { obstacles.append(type.headline(nodes: [node])) }
-        let lost = Set(replicas.filter(\.majority.isLost).flatMap(lostVoters))
+        let lost = Set(replicas.filter { hasLostMajority($0) }.flatMap(lostVoters))
         if !lost.isEmpty { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
         let lacksLeader = replicas.contains {
-            awaitsLeader($0) && !$0.majority.isLost && !(hasCaughtUp && mayElectSoon($0))
+            awaitsLeader($0) && !hasLostMajority($0) && !(hasCaughtUp && mayElectSoon($0))
         }
         let lacksShard = hasCaughtUp ? isCutOffFromShard : unservedKinds.contains { router.kinds[$0] != nil }
         if lacksLeader || (isReady && lacksShard) { obstacles.append(ProblemType.noOwner.headline(nodes: [])) }
@@ -215,22 +215,6 @@ extension Engine {
             obstacles.append("the kind \(kind) of this program is not registered in the cluster yet")
         }
         return obstacles
-    }
-}
-
-/// Decides when a group counts as having lost its majority, so that its callers are refused instead of kept waiting.
-struct MajorityWatch {
-    /// Since when there has been neither a leader nor a reachable majority.
-    private var missingSince: Instant?
-    private(set) var isLost = false
-
-    /// - Returns: whether `isLost` has changed.
-    @discardableResult
-    mutating func update(isMissing: Bool, now: Instant, timeout: Span) -> Bool {
-        let wasLost = isLost
-        missingSince = isMissing ? missingSince ?? now : nil
-        isLost = missingSince.map { now - $0 >= timeout } ?? false
-        return isLost != wasLost
     }
 }
 
@@ -248,7 +232,7 @@ extension Engine {
     }
 
     private func mayElectSoon(_ replica: Replica) -> Bool {
-        reachesMajority(replica) && now - (replica.leaderlessSince ?? now) < settings.strandedAfter
+        reachesMajority(replica) && lastingBlockage(of: replica) == nil
     }
 
     /// Whether a shard of this program's kinds has no replica on this node or on any within reach.
@@ -259,14 +243,5 @@ extension Engine {
                 return !(router.replicas[group] ?? []).contains(where: isReachable)
             }
         }
-    }
-
-    func watchMajority(of replica: Replica) {
-        let isLeaderless = awaitsLeader(replica)
-        replica.leaderlessSince = isLeaderless ? replica.leaderlessSince ?? now : nil
-        let isMissing = isLeaderless && !reachesMajority(replica)
-        replica.majority.update(isMissing: isMissing, now: now, timeout: settings.strandedAfter)
-        guard replica.majority.isLost else { return }
-        for pending in replica.callers.takeQueue() { enqueue(pending, in: replica) }
     }
 }

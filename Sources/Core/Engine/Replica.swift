@@ -40,14 +40,8 @@ class Replica {
     #endif
     final var receiver = CheckpointReceiver()
     final var retention = Retention()
-    #if !DEBUG && !CHECKED_ACCESS
-        @exclusivity(unchecked)
-    #endif
-    final var majority = MajorityWatch()
-    /// Since when this voter has known no leader.
-    final var leaderlessSince: Instant?
-    /// Since when the shard has needed to commit, and has stayed at this commit index.
-    final var blocked: (since: Instant, commit: LogIndex)?
+    /// What has kept the group from committing, and since when.
+    final var blocked: (cause: Blockage, since: Instant)?
 
     // MARK: The engine's notes
 

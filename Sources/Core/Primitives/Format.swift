@@ -21,8 +21,8 @@ public enum FormatVersion {
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
     public static let newest: UInt32 = seventh
-    /// A wire version that only adds requests may be newer than the newest floor.
-    package static let newestOnWire: UInt32 = 7
+    /// A wire version that only adds messages may be newer than the newest floor.
+    package static let newestOnWire: UInt32 = 8
 
     /// The highest floor that a node with this wire version supports.
     package static func floor(ofWireVersion version: UInt16) -> UInt32 {
@@ -109,6 +109,9 @@ extension FormatVersion {
     package static var atomicRequests: UInt32 { seventh }
     /// A response with an entity's state names the version of the code that made it.
     package static var stateVersions: UInt32 { seventh }
+
+    /// A failure says whether its shard cannot commit.
+    package static var cannotCommit: UInt32 { 8 }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

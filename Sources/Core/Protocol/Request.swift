@@ -230,6 +230,8 @@ public struct RequestFailure: Error, Hashable, Sendable {
     public var failure: Failure
     /// With `.sessionExpired`: the epoch for the client's next session.
     public var sessionEpoch: Int64?
+    /// Whether the shard has been unable to commit for a while; between nodes, from wire version 8 on.
+    package var cannotCommit = false
     fileprivate var replay = ReplayFlag()
 
     @available(*, deprecated, renamed: "sessionEpoch")
@@ -336,9 +338,11 @@ extension RequestFailure {
 
     /// The same refusal for a command of which an earlier attempt may have taken effect.
     package var withEarlierAttempt: RequestFailure {
-        RequestFailure(
+        var result = RequestFailure(
             .unknown, failure.code, "an earlier attempt may have taken effect; of this one: \(failure.message)",
             retryAfterMilliseconds: failure.retryAfterMilliseconds)
+        result.cannotCommit = cannotCommit
+        return result
     }
 
     /// The shard's decision about the request id, which holds for every copy. Other refusals concern one copy at one

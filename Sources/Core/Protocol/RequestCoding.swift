@@ -45,6 +45,8 @@ private enum ResponseTag {
     static let failedWithSessionEpoch: UInt8 = 6
     /// In place of `answered`, from wire version 7 on.
     static let state: UInt8 = 7
+    /// In place of `failed`, from wire version 8 on.
+    static let cannotCommit: UInt8 = 8
     /// Precedes another response, from wire version 4 on.
     static let replayed: UInt8 = 32
 }
@@ -162,7 +164,8 @@ extension ByteWriter {
             writeLong(refusal.json)
             writeLong(Array(refusal.message.utf8))
         case .failed(let failure):
-            write(failure.sessionEpoch == nil ? ResponseTag.failed : ResponseTag.failedWithSessionEpoch)
+            let plain = failure.cannotCommit ? ResponseTag.cannotCommit : ResponseTag.failed
+            write(failure.sessionEpoch == nil ? plain : ResponseTag.failedWithSessionEpoch)
             write(failure.outcome.rawValue)
             writeShort(failure.failure.code.rawValue)
             writeLong(Array(failure.failure.message.utf8))
@@ -327,7 +330,7 @@ extension ByteReader {
             return try readResponse(tag: ResponseTag.answered).withStateVersion(try read(UInt32.self))
         case ResponseTag.refused:
             return .refused(Refused(json: try readLong(limit: Self.fieldBytesMax), message: try readText()))
-        case ResponseTag.failed, ResponseTag.failedWithSessionEpoch:
+        case ResponseTag.failed, ResponseTag.failedWithSessionEpoch, ResponseTag.cannotCommit:
             let value: UInt8 = try read()
             guard let outcome = RequestFailure.Outcome(rawValue: value) else {
                 throw MalformedBytes("outcome \(value) is not known")
@@ -338,6 +341,7 @@ extension ByteReader {
             var failure = RequestFailure(
                 outcome, code, message, retryAfterMilliseconds: retryAfter < 0 ? nil : retryAfter)
             if tag == ResponseTag.failedWithSessionEpoch { failure.sessionEpoch = try read() }
+            failure.cannotCommit = tag == ResponseTag.cannotCommit
             return .failed(failure)
         case ResponseTag.document: return .document(try readLong(limit: Self.fieldBytesMax))
         case let other: throw MalformedBytes("response \(other) is not known")
@@ -422,6 +426,10 @@ extension Response {
     package func spoken(in version: @autoclosure () -> UInt16?) -> Response {
         if case .answered(let answered) = self, answered.stateVersion.number != nil {
             return (version() ?? 0) < FormatVersion.stateVersions ? withStateVersion(nil) : self
+        }
+        if case .failed(var failure) = self, failure.cannotCommit, (version() ?? 0) < FormatVersion.cannotCommit {
+            failure.cannotCommit = false
+            return .failed(failure)
         }
         return isReplayed && (version() ?? 0) < FormatVersion.replayMarks ? replayed(false) : self
     }

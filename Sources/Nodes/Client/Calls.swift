@@ -35,8 +35,8 @@ package final class Calls {
         var caller: CancellableCaller?
         var remoteCaller: (any RemoteCaller)?
         var call: CallID?
-        /// Whether it counts in `stuckCount`.
-        var isStuck = false
+        /// Whether it has paused for a retry.
+        var hasPaused = false
     }
 
     private let loop: any EventLoop
@@ -60,10 +60,6 @@ package final class Calls {
     private var isPolled: [Bool] = []
     /// The most callers that one tick polls. With more, a cancellation is noticed later.
     static let pollsMax = 1_024
-    /// The calls of remote callers that are being retried although their shard is stuck.
-    private var stuckCount = 0
-    /// Each of them holds a connection, of which a proxy may have only a few hundred for all shards.
-    static let stuckMax = 32
     /// Set before the first call, and released by `close`. Not weak, as an object with weak references is slower to
     /// retain and release.
     package var carrier: (any CallCarrier)?
@@ -118,15 +114,9 @@ package final class Calls {
     private func mayRetry(_ correlation: UInt64, after failure: RequestFailure) -> Bool {
         guard let caller = remoteCaller(of: correlation) else { return true }
         if failure.failure.code == .overloaded { return caller.waitsOutOverload() }
-        // A node asks for a pause of a second only if the shard has been unable to serve for some time.
-        let slot = CallTable.slot(of: correlation)
-        guard failure.outcome == .notCommitted, failure.failure.retryAfterMilliseconds ?? 0 >= 1_000,
-            !completions[slot].isStuck
-        else { return true }
-        guard stuckCount < Self.stuckMax else { return false }
-        stuckCount += 1
-        completions[slot].isStuck = true
-        return true
+        // A remote caller holds a connection, of which a proxy may have only a few hundred for all shards. So no new
+        // call waits for a shard that cannot commit, while one that was waiting before keeps its deadline.
+        return !failure.cannotCommit || completions[CallTable.slot(of: correlation)].hasPaused
     }
 
     /// Whether somebody still waits for the response to this attempt.
@@ -171,9 +161,9 @@ package final class Calls {
             }
         case .finish(let call, let response):
             let completion = exchange(&completions[call.slot], with: Completion())
-            if completion.isStuck { stuckCount -= 1 }
             completion.body?(response)
         case .pause(let call, let pause):
+            completions[call.slot].hasPaused = true
             loop.assumeIsolated().scheduleTask(in: .nanoseconds(pause.nanoseconds)) { [self] in
                 // Both do nothing if the call has ended, and another one has its slot.
                 if completions[call.slot].remoteCaller?.isGone == true { table.cancel(call, now: clock.now) }

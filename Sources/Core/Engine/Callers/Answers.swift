@@ -22,7 +22,9 @@ extension Engine {
     func respondOnceConfirmed(
         _ content: UnconfirmedAnswer.Content, after: LogIndex, for pending: OpenRequest, in replica: Replica
     ) {
-        if case .response = content, after > replica.applied, refuseIfStuck(pending, in: replica) { return }
+        if case .response = content, after > replica.applied, let failure = refusal(of: pending, by: replica) {
+            return reject(pending, failure)
+        }
         var origin = pending.origin
         if case .response(let response) = content, origin.isCounted {
             let bytes = response.payloadBytes

@@ -69,11 +69,11 @@ extension Engine {
         let commands = request.commands(like: screen(envelope, work: pending.work))
         switch try submission(of: commands, sentAs: envelope, pending, replica) {
         case .propose(let records):
-            if refuseIfStuck(pending, in: replica) { return }
+            if let failure = refusal(of: pending, by: replica) { return reject(pending, failure) }
             guard !disk.isImpaired else { return reject(pending, disk.failure) }
             propose(records, of: request, pending, replica)
         case .repeated(let replies):
-            if settings.broken.contains(.refuseLoggedAtomicRetry), let failure = refusalIfStuck(replica) {
+            if settings.broken.contains(.refuseLoggedAtomicRetry), let failure = refusal(of: pending, by: replica) {
                 return respond(to: pending.origin, .failed(failure))
             }
             respond(with: replies, isReplayed: true, to: request, pending, replica)

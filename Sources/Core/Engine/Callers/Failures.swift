@@ -59,9 +59,10 @@ extension RequestFailure {
                 + "`holdfast cluster status` shows which nodes are down, have a stalled disk, or are catching up.")
     }
 
-    /// The same failure for a cause that has lasted long.
-    var withLongPause: RequestFailure {
+    /// The same failure from a shard that cannot commit. Nodes below wire version 8 recognize it by this pause.
+    var asCannotCommit: RequestFailure {
         var result = self
+        result.cannotCommit = true
         result.failure.retryAfterMilliseconds = 1_000
         return result
     }
@@ -94,8 +95,7 @@ extension RequestFailure {
             .notCommitted, .noMajority,
             "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; nothing happened. If those nodes are restarting, wait. "
                 + "Otherwise start them. If they are lost for good, `holdfast cluster recover NODE…` shows which "
-                + "acknowledged commands may be lost by going on without them.",
-            retryAfterMilliseconds: 1_000)
+                + "acknowledged commands may be lost by going on without them.")
     }
 
     static func versionUnreadable(_ shard: String, served: UInt32, own: UInt32) -> RequestFailure {

@@ -169,7 +169,7 @@ extension Engine {
             if let kind = pending.request.kind, !isRun(kind) {
                 failure = .noRunner(of: kind, advice: settings.optionalKinds[kind])
             }
-            return reject(pending, isStuckElsewhere(group) ? failure.withLongPause : failure)
+            return reject(pending, cannotCommitElsewhere(group) ? failure.asCannotCommit : failure)
         }
         forward(pending, to: target, of: group)
     }

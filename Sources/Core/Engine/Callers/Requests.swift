@@ -13,11 +13,7 @@ extension Engine {
 
     /// Keeps a request until its shard has an owner, or until a backup's fence ends.
     func enqueue(_ pending: OpenRequest, in replica: Replica) {
-        // Nobody knows when a lost majority will return.
-        if replica.majority.isLost {
-            return reject(pending, .noMajority(replica, lost: lostVoters(of: replica)))
-        }
-        if refuseIfStuck(pending, in: replica) { return }
+        if let failure = refusal(of: pending, by: replica) { return reject(pending, failure) }
         if !replica.callers.enqueue(pending, settings) { reject(pending, .overloaded) }
     }
 
@@ -112,7 +108,9 @@ extension Engine {
             request, wall: time, at: now, salt: salt(), trial: pending.trial, floor: formatFloor)
         crashGuard.didRun(submission.isDecision && pending.trial != .fatal)
         span?.end(nil)
-        if case .propose = submission, refuseIfStuck(pending, in: replica) { return }
+        if case .propose = submission, let failure = refusal(of: pending, by: replica) {
+            return reject(pending, failure)
+        }
         switch submission {
         case .propose where disk.isImpaired && !settings.broken.contains(.ignoreFullDisk):
             reject(pending, disk.failure)
@@ -141,7 +139,7 @@ extension Engine {
             replica.tally.counts.repeated += 1
             respond(to: pending.origin, replica.committed(stored).replayed(pending.request.hasKey))
         case .attach(let index):
-            if settings.broken.contains(.refuseLoggedRetry), let failure = refusalIfStuck(replica) {
+            if settings.broken.contains(.refuseLoggedRetry), let failure = refusal(of: pending, by: replica) {
                 return respond(to: pending.origin, .failed(failure))
             }
             replica.callers.attach(pending, to: index, replica.raft.term)

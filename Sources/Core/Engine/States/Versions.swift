@@ -219,7 +219,7 @@ extension Engine {
             return (0..<record.shards).contains { number in
                 let group = GroupID(record.firstGroup.rawValue + UInt32(number))
                 if let replica = replica(group) {
-                    return replica.raft.leader == nil && !replica.majority.isLost || replica.isInstalling
+                    return replica.raft.leader == nil && !hasLostMajority(replica) || replica.isInstalling
                 }
                 return !(router.replicas[group] ?? []).contains(where: peers.isInReach)
             }
