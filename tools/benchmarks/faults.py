@@ -26,7 +26,7 @@ NODES = 3
 
 
 class Disk:
-    """Lets a process's flushes pass, or holds them. It uses seccomp (Linux 5.5), which needs no privileges.
+    """Lets a process's flushes pass, delays them or holds them. It uses seccomp (Linux 5.5), which needs no privileges.
 
     A preloaded library would not do, because etcd makes its system calls without the C library.
     """
@@ -41,6 +41,7 @@ class Disk:
     def __init__(self, start_process: Callable[[], None]) -> None:
         self.is_working = threading.Event()
         self.is_working.set()
+        self.flush_seconds = 0.0
         # A filter applies to the thread that installs it, and to the processes that this thread starts.
         with ThreadPoolExecutor(1) as thread:
             listener = thread.submit(self._install_filter).result()
@@ -63,14 +64,20 @@ class Disk:
     def _pass_flushes(self, listener: int) -> None:
         poll = select.poll()
         poll.register(listener)
-        while poll.poll()[0][1] & select.POLLIN:
-            # Both calls fail if a signal has interrupted the flush, or ended the process.
-            with contextlib.suppress(FileNotFoundError):
-                notification = bytearray(self.NOTIFICATION_BYTES)
-                fcntl.ioctl(listener, self.RECEIVE, notification)
-                self.is_working.wait()
-                fcntl.ioctl(listener, self.SEND, bytes(notification[:8]) + struct.pack("qiI", 0, 0, self.CONTINUE))
+        # Both system calls fail if a signal has interrupted the flush, or ended the process.
+        with ThreadPoolExecutor() as threads:
+            while poll.poll()[0][1] & select.POLLIN:
+                with contextlib.suppress(FileNotFoundError):
+                    notification = bytearray(self.NOTIFICATION_BYTES)
+                    fcntl.ioctl(listener, self.RECEIVE, notification)
+                    threads.submit(self._pass_flush, listener, bytes(notification[:8]))
         os.close(listener)
+
+    def _pass_flush(self, listener: int, flush: bytes) -> None:
+        time.sleep(self.flush_seconds)
+        self.is_working.wait()
+        with contextlib.suppress(FileNotFoundError):
+            fcntl.ioctl(listener, self.SEND, flush + struct.pack("qiI", 0, 0, self.CONTINUE))
 
 
 class Cluster(System):

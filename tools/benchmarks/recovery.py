@@ -25,9 +25,11 @@ SYSTEMS = {"holdfast": "Holdfast", "application": "Holdfast, an application's ki
 FAULTS = {
     "stop": "An orderly stop", "kill": "`kill -9`", "pause": "A pause", "disk": "A stalled disk",
     "join": "A node joins, with trimming"}
+SHAPES = {"single": "single requests", "batch": "batches", "atomic": "atomic requests"}
+SLOW_DISK, SLOW_FLUSH_SECONDS = "-slow-disk", 0.4
 OVERLOADS = {
-    "single": "Overload with single requests", "batch": "Overload with batches",
-    "atomic": "Overload with atomic requests"}
+    shape + suffix: f"Overload with {requests}{remark}"
+    for suffix, remark in [("", ""), (SLOW_DISK, ", on a slow disk")] for shape, requests in SHAPES.items()}
 TRIGGERS = FAULTS | OVERLOADS
 # For the other triggers, it does not matter whose code a kind has.
 APPLICATION_TRIGGERS = ["stop", "kill"]
@@ -109,10 +111,11 @@ class Experiment:
     """One trigger on a cluster of its own."""
 
     def __init__(self, run: Run, system: str, trigger: str) -> None:
-        self.run, self.trigger = run, trigger
+        self.run, self.trigger = run, trigger.removesuffix(SLOW_DISK)
+        self.has_slow_disk = trigger.endswith(SLOW_DISK)
         self.before, self.during, self.after = _phases(run)
         self.keys = max(100, run.size(FAULT_KEYS if trigger in FAULTS else OVERLOAD_KEYS))
-        options = {"join": ["--retain", "10000"], "atomic": ["--tagged-kinds", "counter"]}.get(trigger, [])
+        options = {"join": ["--retain", "10000"], "atomic": ["--tagged-kinds", "counter"]}.get(self.trigger, [])
         self.cluster: Cluster
         if system == "etcd":
             self.cluster = EtcdCluster(run)
@@ -120,7 +123,7 @@ class Experiment:
             self.cluster = HoldfastCluster(run, "holdfast-examples", DEPOSIT, options)
         else:
             self.cluster = HoldfastCluster(run, "holdfast", INCREMENT, options)
-        self.cluster.can_stall = trigger == "disk"
+        self.cluster.can_stall = trigger == "disk" or self.has_slow_disk
         self.has_caught_up = True
 
     def perform(self) -> Result:
@@ -174,6 +177,9 @@ class Experiment:
             capacity = timeline.rate(start, start + self.before)
             if not capacity:
                 raise RuntimeError("no command succeeded while the capacity was measured; raise --cpu-share")
+            # Only now, because callers that wait for slow flushes would measure the disk's latency, not the capacity.
+            for disk in self.cluster.disks:
+                disk.flush_seconds = SLOW_FLUSH_SECONDS
 
             def overload() -> None:
                 set_rate(OVERLOAD * capacity)
