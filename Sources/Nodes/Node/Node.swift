@@ -1,5 +1,5 @@
 internal import HoldfastDirectory
-internal import HoldfastEngine
+package import HoldfastEngine
 public import HoldfastEntities
 internal import HoldfastJournal
 public import HoldfastPrimitives
@@ -51,6 +51,8 @@ public final class Node: ClusterAccess, Service {
     private let ended: Latch
     private let watchdog: Watchdog
     private let gatewayRefusals = Atomic<UInt64>(0)
+    /// For each `Lane`. The event loop updates them.
+    let delays = Mutex(Lane.allCases.map { _ in Span.zero })
     private let stopping = Mutex<Task<Void, Never>?>(nil)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
@@ -347,35 +349,44 @@ public final class Node: ClusterAccess, Service {
     package func perform(together calls: [NodeCall]) {
         loop.execute { [core] in
             for call in calls {
-                core.value.calls.begin(
-                    call.request, timeout: call.timeout.span, remoteCaller: call.caller, completion: call.completion)
+                core.value.begin(
+                    call.request, timeout: call.timeout.span, in: call.lane, remoteCaller: call.caller,
+                    completion: call.completion)
             }
         }
     }
 
     public func perform(_ request: Request, timeout: Duration) async -> Response {
-        await perform(request, timeout: timeout, for: nil)
+        await perform(request, timeout: timeout, in: .direct, for: nil)
     }
 
-    package func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response {
-        guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout, for: caller) }
-        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout, for: caller) }
-    }
-
-    func untraced(_ request: Request, timeout: Duration, for remoteCaller: (any RemoteCaller)? = nil) async -> Response
+    package func perform(_ request: Request, timeout: Duration, in lane: Lane, for caller: (any RemoteCaller)?) async
+        -> Response
     {
+        guard let tracer = configuration.tracer else {
+            return await untraced(request, timeout: timeout, in: lane, for: caller)
+        }
+        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout, in: lane, for: caller) }
+    }
+
+    func untraced(
+        _ request: Request, timeout: Duration, in lane: Lane = .direct, for remoteCaller: (any RemoteCaller)? = nil
+    ) async -> Response {
         if let problem = request.lengthProblem { return .failed(problem) }
         let span = timeout.span
         let caller = CancellableCaller(of: request)
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
         return await withUnsafeContinuation { continuation in
             loop.execute { [core] in
-                core.value.calls.begin(request, timeout: span, caller: caller, remoteCaller: remoteCaller) {
+                core.value.begin(request, timeout: span, in: lane, caller: caller, remoteCaller: remoteCaller) {
                     continuation.resume(returning: $0)
                 }
             }
         }
     }
+
+    /// How long the lane's requests currently wait for one of the node's threads. Safe on any thread.
+    package func delay(in lane: Lane) -> Span { delays.withLock { $0[lane.rawValue] } }
 
     /// Counts a request that a gateway has refused for overload, and that the engine has therefore never seen.
     package func countRefusal() { gatewayRefusals.wrappingAdd(1, ordering: .relaxed) }

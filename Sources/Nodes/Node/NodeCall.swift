@@ -1,21 +1,24 @@
 package import HoldfastClient
+package import HoldfastEngine
 package import HoldfastProtocol
 
 /// A request that a gateway passes to its node.
 package struct NodeCall: Sendable {
     package let request: Request
     package let timeout: Duration
+    package let lane: Lane
     /// Nil if the request is carried out whatever becomes of its caller.
     package let caller: (any RemoteCaller)?
     /// Called once, on any thread.
     package let completion: @Sendable (Response) -> Void
 
     package init(
-        _ request: Request, timeout: Duration, for caller: (any RemoteCaller)? = nil,
+        _ request: Request, timeout: Duration, in lane: Lane = .direct, for caller: (any RemoteCaller)? = nil,
         completion: @escaping @Sendable (Response) -> Void
     ) {
         self.request = request
         self.timeout = timeout
+        self.lane = lane
         self.caller = caller
         self.completion = completion
     }

@@ -1,6 +1,5 @@
-internal import DequeModule
 internal import HoldfastEntities
-internal import HoldfastPrimitives
+package import HoldfastPrimitives
 public import HoldfastProtocol
 internal import HoldfastShards
 
@@ -14,8 +13,8 @@ struct Admission {
     /// Requests accepted and not yet answered, and their bytes, with those of finished answers that are not sent yet.
     private(set) var count = 0
     private(set) var bytes = 0
-    /// Requests that arrived when the node had no time for them, each with its arrival time.
-    private(set) var backlog: Deque<(pending: OpenRequest, since: Instant)> = []
+    /// Requests that arrived when the node had no time for them.
+    private(set) var backlog = FairQueue<OpenRequest>(lanes: Lane.allCases.count)
     /// Requests from the backlog that were begun since `measuredSince`.
     private var begun = 0
     private var measuredSince = Instant.zero
@@ -49,10 +48,11 @@ struct Admission {
             begun = 0
             measuredSince = now
         }
-        backlog.append((pending, now))
+        let lane = pending.lane.rawValue
+        backlog.append(pending, to: lane, now: now)
     }
 
-    fileprivate mutating func next() -> (pending: OpenRequest, since: Instant)? { backlog.popFirst() }
+    fileprivate mutating func next() -> (element: OpenRequest, since: Instant)? { backlog.next() }
 
     fileprivate mutating func noteBegun(now: Instant) {
         begun += 1
@@ -72,8 +72,17 @@ struct Admission {
 
 extension Engine {
     /// Accepts a request made in this process; the answer comes with `token` in `EngineOutputs.localResponses`.
-    public func request(_ request: Request, token: UInt64) {
-        admit(OpenRequest(request: request, origin: .local(token), arrived: now))
+    public func request(_ request: Request, token: UInt64) { self.request(request, token: token, in: .direct) }
+
+    /// - Parameter lane: nil for a request that must not overtake any that waits.
+    package func request(_ request: Request, token: UInt64, in lane: Lane?) {
+        let lane = lane ?? Lane.allCases[admission.backlog.longestLane]
+        admit(OpenRequest(request: request, origin: .local(token), arrived: now, lane: lane))
+    }
+
+    /// How long the lane's requests currently wait for the event loop, or for the list threads.
+    package func delay(in lane: Lane) -> Span {
+        max(admission.backlog.delay(in: lane.rawValue, now: now), lane == .lists ? reads.listDelay(now: now) : .zero)
     }
 
     /// Refuses early, while nothing has happened, rather than queue without bound.
@@ -106,13 +115,13 @@ extension Engine {
     /// Begins the requests that have waited for a leader, or for the end of a backup's fence.
     func beginQueue(of replica: Replica) {
         for pending in replica.callers.takeQueue() {
-            if isAbandoned(pending) { reject(pending, .noOwner) } else { begin(pending) }
+            if isAbandoned(pending.origin) { reject(pending, .noOwner) } else { begin(pending) }
         }
     }
 
     /// Whether the caller of a request has left while the request was waiting.
-    private func isAbandoned(_ pending: OpenRequest) -> Bool {
-        switch pending.origin.caller {
+    func isAbandoned(_ origin: Origin) -> Bool {
+        switch origin.caller {
         case .client(let client, _): !clients.isConnected(client)
         case .peer(let peer, _): peers[peer]?.isConnected != true
         case .local(let token): !isAwaited(token)
@@ -124,11 +133,13 @@ extension Engine {
     public func proceed() {
         repeat {
             guard let (pending, since) = admission.next() else { return }
-            if isAbandoned(pending) {
+            if isAbandoned(pending.origin) {
                 reject(pending, .overloaded)
                 continue
             }
-            guard now - since > settings.backlogPatience else {
+            // A caller that waits too long sends its request again. Clients do that much sooner than the gateway.
+            let patience = settings.backlogPatience * (pending.lane == .direct ? 1 : 10)
+            guard now - since > patience else {
                 admission.noteBegun(now: now)
                 dispatch(pending)
                 continue
@@ -146,6 +157,7 @@ struct OpenRequest {
     var origin: Origin
     var hops: UInt8 = 0
     var arrived: Instant
+    var lane = Lane.direct
     /// It has waited for something to be loaded.
     var wasParked = false
     /// The parsed `request`, once it has waited for a load. It is submitted again after each of its loads.

@@ -69,11 +69,10 @@ private struct AtomicOperation: Sendable {
         let key = try idempotencyKey(http.fields)
         let wait = try http.number(.flowLimit)
         return try http.withBody { body in
-            try http.open.admission.checkWait()
             let document = try AtomicDocument(json: body)
             let request = document.request
             try admit(document, of: http)
-            if document.isRead { return http.open.inTurn(size: request.parts.count, read(request, for: http)) }
+            if document.isRead { return read(request, for: http) }
             if let kind = http.responder.kinds.knownNames(of: request.kind) {
                 return try Self(request, of: kind, key: key, http).send(waiting: wait)
             }
@@ -130,10 +129,6 @@ private struct AtomicOperation: Sendable {
     }
 
     private func send(waiting seconds: UInt64?) -> AnswerStep {
-        http.open.inTurn(size: request.parts.count, call(waiting: seconds))
-    }
-
-    private func call(waiting seconds: UInt64?) -> AnswerStep {
         var command = request.command(key: key, caller: http.caller?.name)
         command.traceparent = http.fields.traceparent
         return .call(.command(command)) { response in

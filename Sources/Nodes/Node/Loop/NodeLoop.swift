@@ -9,6 +9,7 @@ internal import HoldfastShards
 internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
+internal import Synchronization
 
 /// A node's engine with its disk and network, on one event loop.
 ///
@@ -24,6 +25,8 @@ final class NodeLoop {
     let calls: Calls
 
     private var outputs = EngineOutputs()
+    /// The lane of the call that is beginning. Nil while a retry is sent, or a command that had to wait for its number.
+    private var lane: Lane?
     private var isFlushScheduled = false
     private var isProceedingSoon = false
     private var isCommitTurnScheduled = false
@@ -94,6 +97,22 @@ final class NodeLoop {
         ) { _ in bound.value.tick() }
     }
 
+    /// Begins a call that was made in this process.
+    func begin(
+        _ request: Request, timeout: Span, in lane: Lane, caller: CancellableCaller? = nil,
+        remoteCaller: (any RemoteCaller)?, completion: @escaping (Response) -> Void
+    ) {
+        self.lane = lane
+        calls.begin(request, timeout: timeout, caller: caller, remoteCaller: remoteCaller, completion: completion)
+        self.lane = nil
+    }
+
+    /// Lets the gateway reject a request before it has parsed it, and without waiting for this loop.
+    private func publishDelays() {
+        let delays = Lane.allCases.map { max(engine.delay(in: $0), $0 == .events ? reads.eventDelay() : .zero) }
+        node?.delays.withLock { $0 = delays }
+    }
+
     // MARK: Turns
 
     func beginTurn() { engine.beginTurn(now: clock.now, wall: clock.wall) }
@@ -120,6 +139,7 @@ final class NodeLoop {
         flush()
         logLeaderships()
         reads.tick()
+        publishDelays()
         guard !isReady else { return }
         isReady = engine.isReady
         if isReady { ready.open() } else { askSeeds() }
@@ -179,6 +199,7 @@ final class NodeLoop {
             turnEnd = clock.now + Self.proceedingMax
             engine.proceed()
             flush()
+            publishDelays()
         }
     }
 
@@ -401,7 +422,7 @@ extension NodeLoop: CallCarrier {
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
         beginTurn()
-        engine.request(request, token: correlation)
+        engine.request(request, token: correlation, in: lane)
         flushSoon()
         return true
     }
