@@ -186,25 +186,6 @@ import Testing
         #expect(!node.engine.hasBacklog && node.engine.accountProblem == nil)
     }
 
-    @Test func `the lanes of the backlog take turns, and a request without one overtakes nothing`() throws {
-        let node = try LoneNode()
-        node.engine.isTurnOver = { true }
-        let lanes: [Lane?] = [.bulk, .bulk, .bulk, .small, nil]
-        for (offset, lane) in lanes.enumerated() {
-            node.turn { $0.request(command(), token: 1_000 + UInt64(offset), in: lane) }
-        }
-        // The gateway's requests may wait for longer than a client's.
-        node.turn(after: .milliseconds(600)) { _ in }
-        #expect(node.engine.delay(in: .bulk) >= .milliseconds(600) && node.engine.delay(in: .direct) == .zero)
-        var order: [UInt64] = []
-        for _ in lanes {
-            node.turn { $0.proceed() }
-            order += (1_000..<1_005).filter { isCommitted(node.responses[$0]) && !order.contains($0) }
-        }
-        #expect(order == [1_003, 1_000, 1_001, 1_002, 1_004])
-        #expect(node.engine.delay(in: .bulk) == .zero && node.engine.accountProblem == nil)
-    }
-
     @Test func `a waiting request is not decided after its client has disconnected`() throws {
         let node = try LoneNode()
         node.engine.isTurnOver = { true }

@@ -66,7 +66,7 @@ import Testing
         let gone = new[JournalReads.listsMax]
         node.engine.isAwaited = { $0 != gone }
         node.turn(after: .milliseconds(100)) { _ in }
-        #expect(node.engine.delay(in: .lists) >= .milliseconds(100))
+        #expect(node.engine.listDelay >= .milliseconds(100))
         for _ in 0..<JournalReads.listsMax + 2 {
             let oldest = try #require(node.engine.reads.tokens(where: \.isList).first)
             node.turn { $0.readEnded(oldest, .document([])) }

@@ -115,6 +115,30 @@ import Testing
         }
     }
 
+    @Test func `the lanes take turns at the node's loop, which drops a call whose caller has left`() async throws {
+        final class Gone: RemoteCaller {
+            var isGone: Bool { true }
+            func waitsOutOverload() -> Bool { false }
+        }
+        final class Ends: Sendable { let all = Mutex<[(number: Int, isServed: Bool)]>([]) }
+        let ends = Ends()
+        let lanes: [Lane] = [.bulk, .bulk, .bulk, .small, .lists]
+        let calls = lanes.enumerated().map { number, lane in
+            NodeCall(.cluster(.shardMap), timeout: hangLimit, in: lane, for: lane == .lists ? Gone() : nil) {
+                response in
+                let isServed = if case .document = response { true } else { false }
+                ends.all.withLock { $0.append((number, isServed)) }
+            }
+        }
+        try await GatewayStage.runNodeAlone { node in
+            node.perform(together: calls)
+            try await wait("all responses") { ends.all.withLock { $0.count } == lanes.count }
+            #expect(node.delay(in: .bulk) == Span.zero)
+        }
+        let served: [Int] = ends.all.withLock { $0 }.filter { $0.isServed }.map { $0.number }
+        #expect(served == [3, 0, 1, 2])
+    }
+
     @Test func `large batches that fill their share leave room for small ones`() async throws {
         try await GatewayStage.serve(ScriptedBackend { _ in Self.arrived }, change: { _ in }) { gateway, address in
             try gateway.responder.admission.acquire(Quota.Slot(share: .bulkBatches, count: 8_192), for: .bulk)

@@ -1,5 +1,5 @@
-import HoldfastEngine
 import HoldfastEntities
+import HoldfastNode
 import HoldfastProtocol
 import Synchronization
 import TestSupport

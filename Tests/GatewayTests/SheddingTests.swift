@@ -1,4 +1,5 @@
 import HoldfastEngine
+import HoldfastNode
 import HoldfastPrimitives
 import TestSupport
 import Testing

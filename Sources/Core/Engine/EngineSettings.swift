@@ -69,8 +69,7 @@ public struct EngineSettings: Sendable {
     public var waitingRequestsMax = 8_192
     public var waitingBytesMax = 8 << 20
     /// A request that the node has not begun after this long is refused. With a forward through another node, this is
-    /// still less than the time after which a client retries. A request from the node's own HTTP gateway may wait ten
-    /// times as long.
+    /// still less than the time after which a client retries.
     public var backlogPatience: Span = .milliseconds(500)
     /// After this long without a leader and without a reachable majority, a shard is considered lost, and its requests
     /// are refused at once until that changes. Longer than a restart of all nodes. The requests of a shard that cannot

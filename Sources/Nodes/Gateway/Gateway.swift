@@ -1,4 +1,3 @@
-internal import HoldfastEngine
 public import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol

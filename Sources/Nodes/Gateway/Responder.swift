@@ -1,7 +1,7 @@
 internal import HTTPTypes
 internal import HoldfastClient
-internal import HoldfastEngine
 internal import HoldfastEntities
+internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastTransport
 internal import NIOCore

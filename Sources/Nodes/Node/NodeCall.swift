@@ -1,5 +1,4 @@
 package import HoldfastClient
-package import HoldfastEngine
 package import HoldfastProtocol
 
 /// A request that a gateway passes to its node.
@@ -13,7 +12,7 @@ package struct NodeCall: Sendable {
     package let completion: @Sendable (Response) -> Void
 
     package init(
-        _ request: Request, timeout: Duration, in lane: Lane = .direct, for caller: (any RemoteCaller)? = nil,
+        _ request: Request, timeout: Duration, in lane: Lane = .small, for caller: (any RemoteCaller)? = nil,
         completion: @escaping @Sendable (Response) -> Void
     ) {
         self.request = request

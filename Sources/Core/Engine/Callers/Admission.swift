@@ -14,7 +14,7 @@ struct Admission {
     private(set) var count = 0
     private(set) var bytes = 0
     /// Requests that arrived when the node had no time for them.
-    private(set) var backlog = FairQueue<OpenRequest>(lanes: Lane.allCases.count)
+    private(set) var backlog = FairQueue<OpenRequest>()
     /// Requests from the backlog that were begun since `measuredSince`.
     private var begun = 0
     private var measuredSince = Instant.zero
@@ -48,8 +48,7 @@ struct Admission {
             begun = 0
             measuredSince = now
         }
-        let lane = pending.lane.rawValue
-        backlog.append(pending, to: lane, now: now)
+        backlog.append(pending, now: now)
     }
 
     fileprivate mutating func next() -> (element: OpenRequest, since: Instant)? { backlog.next() }
@@ -72,18 +71,13 @@ struct Admission {
 
 extension Engine {
     /// Accepts a request made in this process; the answer comes with `token` in `EngineOutputs.localResponses`.
-    public func request(_ request: Request, token: UInt64) { self.request(request, token: token, in: .direct) }
-
-    /// - Parameter lane: nil for a request that must not overtake any that waits.
-    package func request(_ request: Request, token: UInt64, in lane: Lane?) {
-        let lane = lane ?? Lane.allCases[admission.backlog.longestLane]
-        admit(OpenRequest(request: request, origin: .local(token), arrived: now, lane: lane))
+    public func request(_ request: Request, token: UInt64) {
+        admit(OpenRequest(request: request, origin: .local(token), arrived: now))
     }
 
-    /// How long the lane's requests currently wait for the event loop, or for the list threads.
-    package func delay(in lane: Lane) -> Span {
-        max(admission.backlog.delay(in: lane.rawValue, now: now), lane == .lists ? reads.listDelay(now: now) : .zero)
-    }
+    /// How long the oldest request has waited for the event loop, and the oldest page of a list for the list threads.
+    package var backlogDelay: Span { admission.backlog.delay(now: now) }
+    package var listDelay: Span { reads.listDelay(now: now) }
 
     /// Refuses early, while nothing has happened, rather than queue without bound.
     func admit(_ pending: consuming OpenRequest) {
@@ -137,9 +131,7 @@ extension Engine {
                 reject(pending, .overloaded)
                 continue
             }
-            // A caller that waits too long sends its request again. Clients do that much sooner than the gateway.
-            let patience = settings.backlogPatience * (pending.lane == .direct ? 1 : 10)
-            guard now - since > patience else {
+            guard now - since > settings.backlogPatience else {
                 admission.noteBegun(now: now)
                 dispatch(pending)
                 continue
@@ -157,7 +149,6 @@ struct OpenRequest {
     var origin: Origin
     var hops: UInt8 = 0
     var arrived: Instant
-    var lane = Lane.direct
     /// It has waited for something to be loaded.
     var wasParked = false
     /// The parsed `request`, once it has waited for a load. It is submitted again after each of its loads.

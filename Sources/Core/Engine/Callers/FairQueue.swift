@@ -6,7 +6,7 @@ package import HoldfastPrimitives
 /// It follows the scheduler of FQ-CoDel (RFC 8290). Each lane keeps the order of arrival, and the lanes take turns, so
 /// no element waits forever and a long lane does not delay a short one. The measure of load is `delay`, the time that
 /// an element spends here. The queue never sees how long work takes afterwards, which may depend on a disk or the
-/// network. The engine drops an element whose caller has left, and the gateway's `Shedder` rejects newcomers.
+/// network. Its owner drops an element whose caller has left, and the gateway's `Shedder` rejects newcomers.
 package struct FairQueue<Element> {
     private var lanes: [Deque<(element: Element, since: Instant)>]
     private var nextLane = 0
@@ -16,9 +16,6 @@ package struct FairQueue<Element> {
 
     package var isEmpty: Bool { count == 0 }
     var elements: [Element] { lanes.joined().map(\.element) }
-
-    /// An element that joins this lane overtakes none that already waits, in any lane.
-    var longestLane: Int { lanes.indices.max { lanes[$0].count < lanes[$1].count } ?? 0 }
 
     /// How long the oldest element of the lane has waited.
     package func delay(in lane: Int = 0, now: Instant) -> Span { lanes[lane].first.map { now - $0.since } ?? .zero }
@@ -51,11 +48,3 @@ package struct FairQueue<Element> {
 }
 
 extension FairQueue: Sendable where Element: Sendable {}
-
-/// The classes of requests that take turns at the node's event loop.
-package enum Lane: Int, CaseIterable, Sendable {
-    /// From other nodes, from Swift clients, and from the application's code in this process.
-    case direct
-    /// From the HTTP gateway.
-    case small, bulk, lists, events
-}

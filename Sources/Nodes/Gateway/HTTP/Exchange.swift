@@ -1,5 +1,5 @@
 internal import HTTPTypes
-internal import HoldfastEngine
+internal import HoldfastNode
 
 /// A request that has arrived at least in part, and how far its answer is.
 final class Exchange {

@@ -1,5 +1,4 @@
 internal import HoldfastClient
-internal import HoldfastEngine
 internal import HoldfastNode
 internal import HoldfastProtocol
 internal import NIOCore

@@ -1,5 +1,4 @@
 internal import HTTPTypes
-internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastNode
@@ -83,6 +82,8 @@ struct Batch {
         }
         Self.keepOrder(of: &admitted)
         let responses = await perform(admitted.map { ($0.request, $0.slot) })
+        // Writing an error for each request of a dropped batch would cost as much as parsing it.
+        if http.open.isGone, case .failed(let dropped)? = responses.last { throw dropped.failure }
         if let wait {
             let deadline = http.responder.beginWait(of: http.open, seconds: wait, commands: admitted.count)
             await waitForFlows(of: &admitted, responses, until: deadline)

@@ -1,5 +1,4 @@
 internal import HTTPTypes
-internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastJSON
 package import HoldfastNode

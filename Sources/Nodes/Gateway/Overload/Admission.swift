@@ -1,6 +1,5 @@
 internal import HoldfastClient
 internal import HoldfastDirectory
-internal import HoldfastEngine
 internal import HoldfastEntities
 internal import HoldfastNode
 internal import HoldfastPrimitives
@@ -64,7 +63,8 @@ final class Admission: Sendable {
 
     func checkDelay(_ delay: Span, in lane: Lane) throws(GatewayError) {
         // The usual case needs neither the lock nor the clock.
-        guard delay > .zero, !state.withLock({ $0.shedder.admitsNewcomer(in: lane, delay: delay, now: clock.now) })
+        guard delay > Shedder.target,
+            !state.withLock({ $0.shedder.admitsNewcomer(in: lane, delay: delay, now: clock.now) })
         else { return }
         throw refusing(because: "the node has more requests than it can finish in time")
     }

@@ -2,6 +2,7 @@ internal import Dispatch
 internal import HoldfastClient
 internal import HoldfastEngine
 internal import HoldfastEntities
+internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import Synchronization

@@ -1,4 +1,4 @@
-internal import HoldfastEngine
+internal import HoldfastNode
 internal import HoldfastPrimitives
 
 /// Decides when newcomers are rejected, from the time that requests wait in their lane of a `FairQueue`. It is a value

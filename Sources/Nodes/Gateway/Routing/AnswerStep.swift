@@ -1,5 +1,5 @@
 internal import HoldfastClient
-internal import HoldfastEngine
+internal import HoldfastNode
 internal import HoldfastProtocol
 internal import NIOCore
 internal import Synchronization

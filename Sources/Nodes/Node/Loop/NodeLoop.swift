@@ -9,7 +9,6 @@ internal import HoldfastShards
 internal import HoldfastTransport
 internal import Logging
 internal import NIOCore
-internal import Synchronization
 
 /// A node's engine with its disk and network, on one event loop.
 ///
@@ -25,10 +24,10 @@ final class NodeLoop {
     let calls: Calls
 
     private var outputs = EngineOutputs()
-    /// The lane of the call that is beginning. Nil while a retry is sent, or a command that had to wait for its number.
-    private var lane: Lane?
     private var isFlushScheduled = false
     private var isProceedingSoon = false
+    /// When `beginCalls` last passed a call to the engine.
+    private var lastCallBegun = Instant.zero
     private var isCommitTurnScheduled = false
     /// New requests are accepted until then.
     private var turnEnd = Instant.zero
@@ -97,22 +96,6 @@ final class NodeLoop {
         ) { _ in bound.value.tick() }
     }
 
-    /// Begins a call that was made in this process.
-    func begin(
-        _ request: Request, timeout: Span, in lane: Lane, caller: CancellableCaller? = nil,
-        remoteCaller: (any RemoteCaller)?, completion: @escaping (Response) -> Void
-    ) {
-        self.lane = lane
-        calls.begin(request, timeout: timeout, caller: caller, remoteCaller: remoteCaller, completion: completion)
-        self.lane = nil
-    }
-
-    /// Lets the gateway reject a request before it has parsed it, and without waiting for this loop.
-    private func publishDelays() {
-        let delays = Lane.allCases.map { max(engine.delay(in: $0), $0 == .events ? reads.eventDelay() : .zero) }
-        node?.delays.withLock { $0 = delays }
-    }
-
     // MARK: Turns
 
     func beginTurn() { engine.beginTurn(now: clock.now, wall: clock.wall) }
@@ -139,7 +122,7 @@ final class NodeLoop {
         flush()
         logLeaderships()
         reads.tick()
-        publishDelays()
+        node?.inbox.noteDelays(lists: engine.listDelay, events: reads.eventDelay())
         guard !isReady else { return }
         isReady = engine.isReady
         if isReady { ready.open() } else { askSeeds() }
@@ -188,20 +171,48 @@ final class NodeLoop {
         }
     }
 
-    /// With a delay, as the loop reads its sockets only when no task is due at once.
+    /// Work resumes after this delay, as the loop reads its sockets only when no task is due at once.
+    private static let yieldTime = TimeAmount.microseconds(50)
+
     private func proceedSoon() {
         guard engine.hasBacklog, !isProceedingSoon else { return }
         isProceedingSoon = true
-        loop.assumeIsolated().scheduleTask(in: .microseconds(50)) { [self] in
+        loop.assumeIsolated().scheduleTask(in: Self.yieldTime) { [self] in
             isProceedingSoon = false
             guard !hasStopped else { return }
             beginTurn()
             turnEnd = clock.now + Self.proceedingMax
             engine.proceed()
             flush()
-            publishDelays()
         }
     }
+
+    /// Begins a gateway's calls for a short time, and then lets the loop attend to the work that has already begun.
+    func beginCalls(from inbox: Inbox) {
+        var now = clock.now
+        beginTurn()
+        // While earlier calls are in the engine's backlog, the others wait in the inbox, where dropping them is cheap.
+        let isEngineBusy = !hasStopped && engine.hasBacklog && engine.backlogDelay >= now - lastCallBegun
+        let end = isEngineBusy ? now : now + Self.proceedingMax
+        while now < end {
+            guard let (call, since) = inbox.next() else { return }
+            let timeLeft = since + call.timeout.span - now
+            if timeLeft > .zero, call.caller?.isGone != true {
+                calls.begin(call.request, timeout: timeLeft, remoteCaller: call.caller, completion: call.completion)
+            } else {
+                node?.countRefusal()
+                call.completion(.failed(Self.dropped))
+            }
+            now = clock.now
+            lastCallBegun = now
+        }
+        flush()
+        loop.assumeIsolated().scheduleTask(in: Self.yieldTime) { [self] in beginCalls(from: inbox) }
+    }
+
+    private static let dropped = RequestFailure(
+        .notCommitted, .overloaded,
+        "the node had no time to begin the request; nothing happened. Send it again a little later.")
 
     // MARK: Outputs
 
@@ -422,7 +433,7 @@ extension NodeLoop: CallCarrier {
 
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool {
         beginTurn()
-        engine.request(request, token: correlation, in: lane)
+        engine.request(request, token: correlation)
         flushSoon()
         return true
     }
