@@ -12,9 +12,9 @@ _RUNNERS = {"run", "look", "attempt", "operate", "operate_on_files", "line", "ma
 
 def _offered() -> set[str]:
     """`ReferenceTests` keeps these pages equal to what the program has."""
-    commands = re.findall(
-        r"^Usage: `([a-z][a-z-]*(?: [a-z][a-z-]*)?) ", (_REFERENCE / "commands.md").read_text(), re.MULTILINE
-    )
+    headings = re.findall(r"^#+ `([a-z -]+)`$", (_REFERENCE / "commands.md").read_text(), re.MULTILINE)
+    # A heading with subcommands is no command, except `node`.
+    commands = set(headings) - {heading.rpartition(" ")[0] for heading in headings} | {"node"}
     settings = re.findall(r"^- `([a-z][a-z0-9-]*)` \((.*?)\):", (_REFERENCE / "settings.md").read_text(), re.MULTILINE)
     # The option of a list has no `s`.
     return {*commands, *(f"--{name.removesuffix('s') if '…' in values else name}" for name, values in settings)}
