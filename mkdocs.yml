@@ -32,7 +32,6 @@ plugins:
         docs/operate/cluster-log.md: docs/operate/monitor.md#the-audit-log
         docs/reference/systems.md: docs/reference/limits.md#tested-systems
         README.md#add-it-to-your-package: docs/start/two-node-cluster.md#create-a-package
-        docs/concepts/answers.md#a-shard-that-cannot-commit: docs/concepts/answers.md#bursts-and-overload
         docs/concepts/faq.md#choosing-holdfast: docs/start/when-not-to-use.md
         docs/guides/timers-and-messages.md#bounds: docs/guides/timers-and-messages.md#when-something-is-stuck
         docs/operate/deploy.md#behind-a-load-balancer: docs/operate/proxies.md
