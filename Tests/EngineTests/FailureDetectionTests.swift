@@ -1,3 +1,4 @@
+import HoldfastDirectory
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -73,5 +74,25 @@ import Testing
         let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3)
         for node in [1, 2] as [UInt32] { cluster.kill(node) }
         #expect(obstacles(in: cluster) == [noLeader])
+        #expect(cluster.running[0].obstacles(hasCaughtUp: true, scope: .any) == noLeader)
+        try cluster.pass(.seconds(7))
+        #expect(cluster.running[0].isCutOff(from: .any))
+    }
+
+    @Test func `nodes that serve some shards pass the probe for any shard while another has no majority`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 3)
+        try cluster.order(.registerKind(name: "pairs", shards: 3, replication: 2))
+        try cluster.pass(.seconds(3))
+        cluster.kill(3)
+        for _ in 0..<16 {
+            try cluster.pass(.milliseconds(500))
+            #expect(cluster.running.map { $0.obstacles(hasCaughtUp: true, scope: .any) } == [[], []])
+        }
+        let affected = cluster.running.filter { $0.isCutOff(from: .all) }
+        #expect(!affected.isEmpty)
+        for engine in affected {
+            #expect(engine.obstacles(hasCaughtUp: true).first?.hasPrefix("no-majority") == true)
+            #expect(!engine.isCutOff(from: .any) && engine.obstacles(hasCaughtUp: false, scope: .any) == [])
+        }
     }
 }

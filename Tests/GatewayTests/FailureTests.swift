@@ -93,6 +93,8 @@ import Testing
         try await GatewayStage.run(ScriptedBackend(reasons: ["the disk is full"]) { _ in .document([]) }) { address in
             let ready = try await HTTPAnswer.to("GET", "/readyz", at: address)
             #expect(ready.status == 503 && ready.json["reasons"]?[0]?.string == "the disk is full", "\(ready)")
+            #expect(try await HTTPAnswer.to("GET", "/readyz?shards=any", at: address).status == 200)
+            #expect(try await HTTPAnswer.to("GET", "/readyz?shards=7", at: address).status == 503)
             #expect(try await HTTPAnswer.to("GET", "/healthz", at: address).status == 200)
         }
         try await GatewayStage.run(ScriptedBackend(concerns: ["a long read"]) { _ in .document([]) }) { address in

@@ -218,7 +218,7 @@ final class ScriptedBackend: GatewayBackend {
     func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         throw Failure(.unavailable, "there are no entities here")
     }
-    func obstacles() async -> [String] { reasons }
+    func obstacles(to scope: ReadinessScope) async -> [String] { scope == .all ? reasons : [] }
     func concerns() async -> [String] { told }
     func runningKinds() async -> [KindRuntime] { [KindRuntime(Counter.self)] }
     func measurements() async -> NodeMeasurements? { nil }

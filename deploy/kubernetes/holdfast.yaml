@@ -126,8 +126,9 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
           # Fails until the node has caught up, so the disruption budget counts only nodes that can make up a majority.
+          # With shards=any, a shard without a majority does not take its remaining nodes out of the Service.
           readinessProbe:
-            httpGet: {path: /readyz, port: http, scheme: HTTPS}
+            httpGet: {path: "/readyz?shards=any", port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2

@@ -1,7 +1,7 @@
 internal import HoldfastDirectory
 internal import HoldfastEntities
 public import HoldfastPrimitives
-internal import HoldfastProtocol
+package import HoldfastProtocol
 internal import HoldfastRaft
 public import HoldfastShards
 
@@ -191,26 +191,32 @@ extension Engine {
     /// Every kind that this process runs, by name.
     public var runningKinds: [KindRuntime] { runtimes.values.sorted { $0.name < $1.name } }
 
-    package var hasLostMajority: Bool { replicas.contains { hasLostMajority($0) } }
+    /// Whether the node must catch up again before it is ready.
+    package func isCutOff(from scope: ReadinessScope) -> Bool {
+        replicas.contains { hasLostMajority($0) } && (scope == .all || !servesAnyShard)
+    }
 
     /// Why this node should get no requests now, as messages for operators; empty if it serves.
     public var obstacles: [String] { obstacles(hasCaughtUp: false) }
 
     /// - Parameter hasCaughtUp: whether the node has been ready since it started or lost its majority. Elections and new
     ///   replicas then do not count, because they affect many nodes at once, which all keep serving the other shards.
-    package func obstacles(hasCaughtUp: Bool) -> [String] {
+    package func obstacles(hasCaughtUp: Bool, scope: ReadinessScope = .all) -> [String] {
         if isStopping { return ["the node is shutting down"] }
         var obstacles: [String] = []
         if !isReady { obstacles.append("the node has not joined its cluster yet") }
         // Unlike the list of problems, readiness follows at once.
         for type in diskProblems.compactMap(\.type) { obstacles.append(type.headline(nodes: [node])) }
         let lost = Set(replicas.filter { hasLostMajority($0) }.flatMap(lostVoters))
-        if !lost.isEmpty { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
+        let servesEnough = scope == .any && servesAnyShard
+        if !lost.isEmpty, !servesEnough { obstacles.append(ProblemType.noMajority.headline(nodes: lost.sorted())) }
         let lacksLeader = replicas.contains {
             awaitsLeader($0) && !hasLostMajority($0) && !(hasCaughtUp && mayElectSoon($0))
         }
         let lacksShard = hasCaughtUp ? isCutOffFromShard : unservedKinds.contains { router.kinds[$0] != nil }
-        if lacksLeader || (isReady && lacksShard) { obstacles.append(ProblemType.noOwner.headline(nodes: [])) }
+        if lacksLeader || (isReady && lacksShard), !(servesEnough && hasCaughtUp) {
+            obstacles.append(ProblemType.noOwner.headline(nodes: []))
+        }
         for kind in runtimes.keys.sorted() where router.kinds[kind] == nil && !StableName.isReserved(kind) {
             obstacles.append("the kind \(kind) of this program is not registered in the cluster yet")
         }
@@ -233,6 +239,11 @@ extension Engine {
 
     private func mayElectSoon(_ replica: Replica) -> Bool {
         reachesMajority(replica) && lastingBlockage(of: replica) == nil
+    }
+
+    /// Whether a majority of some shard's nodes can be reached. That is also true during the shard's elections.
+    private var servesAnyShard: Bool {
+        router.replicas.values.contains { nodes in 2 * nodes.count(where: isReachable) > nodes.count }
     }
 
     /// Whether a shard of this program's kinds has no replica on this node or on any within reach.

@@ -1,6 +1,13 @@
 internal import HoldfastDirectory
 package import HoldfastPrimitives
 
+/// How many shards a node must serve to be ready.
+package enum ReadinessScope: String, Sendable {
+    case all
+    /// For a load balancer that never uses an unready node. One shard without a majority can make all nodes unready.
+    case any
+}
+
 extension ClusterStatus {
     /// Under load a replica always lacks some entries. By default a learner gets its vote with this many.
     private static let lagMax: UInt64 = 1_024

@@ -90,7 +90,7 @@ final class EventStream: Sendable {
             if checks.isDue {
                 let isBehind = await request.responder.feeds.ask { [events] in await events.isBehind() }
                 checks.restart()
-                if wantsFailover, isBehind == nil, await !request.backend.obstacles().isEmpty { return }
+                if wantsFailover, isBehind == nil, await !request.backend.obstacles(to: .all).isEmpty { return }
                 isFresh = isBehind == true
                 if isFresh { continue }
             }

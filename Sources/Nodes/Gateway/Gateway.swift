@@ -130,7 +130,7 @@ protocol GatewayBackend: ClusterAccess {
     /// Adds to the node's count of requests that were refused for overload.
     func countRefusal()
     /// Why the node should get no requests now; empty if it serves.
-    func obstacles() async -> [String]
+    func obstacles(to scope: ReadinessScope) async -> [String]
     /// Problems that need attention although the node serves.
     func concerns() async -> [String]
     /// Whether the node's event loop is running. Answers without waiting for it.

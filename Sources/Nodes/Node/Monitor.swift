@@ -26,8 +26,8 @@ final class Monitor: Sendable {
     let models = Mutex<[Model: Progress]>([:])
     /// As last measured.
     let lags = Mutex<[ReaderLag]>([])
-    /// See `Node.obstacles()`. It stays set, so that load or a repair never makes all nodes unready at once.
-    let hasCaughtUp = Atomic(false)
+    /// See `Node.obstacles()`. A scope stays here, so that load or a repair never makes all nodes unready at once.
+    let caughtUp = Mutex<Set<ReadinessScope>>([])
 
     /// Runs until its task is cancelled.
     func run(_ node: Node) async {

@@ -51,7 +51,7 @@ extension HTTPOperation {
             role: nil, label: "health", responses: .read(Health.schema.named("Health")), handler: liveness),
         HTTPOperation(
             .get, "/readyz", id: "ready", "Report whether the node is ready for requests, and the reason if it is not",
-            role: nil, label: "readiness",
+            role: nil, label: "readiness", parameters: [readyShards],
             responses: Responses().errors(400).adding(200, "Ready", Health.schema.named("Health"))
                 .adding(503, "Not ready", Health.schema.named("Health")),
             handler: readiness),
@@ -128,8 +128,15 @@ private func liveness(_ request: APIRequest) -> Answer {
         json: Health(status: "not alive", reasons: ["the node's loop stands still: restart the process"]))
 }
 
+private let readyShards = Parameter(
+    "shards",
+    "With `any`, a node that serves some shards stays ready while other shards have no majority. The default is `all`.",
+    .oneOf(["all", "any"]), isDeclared: false)
+
 private func readiness(_ request: APIRequest) async -> Answer {
-    var reasons = await request.backend.obstacles()
+    // Other values are ignored, as probes may add parameters of their own.
+    let scope = request.text(readyShards).flatMap(ReadinessScope.init) ?? .all
+    var reasons = await request.backend.obstacles(to: scope)
     if request.responder.accepting.isShort { reasons.append(AcceptWatch.obstacle) }
     let health = Health(
         status: reasons.isEmpty ? "ready" : "not ready", reasons: reasons, concerns: await request.backend.concerns())
