@@ -3,6 +3,8 @@ import HoldfastEntities
 import HoldfastJSON
 import HoldfastLedger
 import HoldfastNode
+import HoldfastPrimitives
+import HoldfastProtocol
 import TestSupport
 import Testing
 
@@ -127,6 +129,16 @@ import Testing
             _ = try await pay("reserve", attempt: 2, [], at: address)
             #expect(try await pay("settle", attempt: 2, both, isAtomic: isAtomic, at: address).status == 409)
         }
+    }
+
+    @Test(arguments: [
+        RequestFailure(.notCommitted, .unavailable, "stuck"), RequestFailure(.unknown, .timedOut, "late"),
+    ])
+    func `a settlement has an unknown outcome if its own key cannot be looked up`(failure: RequestFailure) throws {
+        let own = try RequestID(key: "own")
+        let choice = try SettlementKey("call").choice(beside: own, stored: [.failed(failure)])
+        let reported = #expect(throws: RequestFailure.self) { try choice.get() }
+        #expect(reported?.outcome == .unknown)
     }
 
     @Test(arguments: ["counter", "ledger"])

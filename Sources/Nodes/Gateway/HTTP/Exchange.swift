@@ -88,7 +88,7 @@ final class RequestBody {
         guard bytes.count + part.count <= bytesMax else { return fail(.bodyTooLarge(bytesMax)) }
         guard memory.acquire(part.count) else {
             let message =
-                "too many bodies are on their way to this node; nothing happened. Send it again a little later."
+                "too many bodies are on their way to this node; this attempt had no effect. Send it again later."
             return fail(.overloaded(message).closingConnection())
         }
         // Most bodies are one part, which needs no copy.

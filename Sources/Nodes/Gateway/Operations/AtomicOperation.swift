@@ -133,9 +133,11 @@ private struct AtomicOperation: Sendable {
             return call(waiting: seconds)
         }
         return .task {
-            var settlement = self
-            settlement.key = await paymentCheck.key.resolved(beside: key, on: request.parts.map(\.entity), asking: http)
-            return try await http.open.take(settlement.call(waiting: seconds))
+            try await paymentCheck.key.settle(beside: key, on: request.parts.map(\.entity), for: http) { finalKey in
+                var settlement = self
+                settlement.key = finalKey
+                return settlement.call(waiting: seconds)
+            }
         }
     }
 

@@ -177,7 +177,7 @@ struct Batch {
     {
         guard overloaded.isEmpty || !overloaded.contains(subject) else {
             let message =
-                "an earlier request for this entity found no room; nothing happened. Send both again a little later."
+                "an earlier request for this entity found no room; this attempt had no effect. Send both again later."
             throw admission.refusing(message)
         }
         do throws(GatewayError) {

@@ -106,11 +106,13 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
         if target.name == "settle", let text = request.fields[.settlementKey], request.kind.code == Ledger.self {
             let settlementKey = try SettlementKey(text)
             return .task { [command] in
-                var settlement = command
-                settlement.request = await settlementKey.resolved(beside: key, on: [target.id], asking: request)
-                var revision = condition?.onlyRevision
-                if revision == nil { revision = try await condition?.revision(for: request) }
-                return try await request.open.take(send(settlement, of: request, revision: revision, wait: wait))
+                try await settlementKey.settle(beside: key, on: [target.id], for: request) { finalKey in
+                    var settlement = command
+                    settlement.request = finalKey
+                    var revision = condition?.onlyRevision
+                    if revision == nil { revision = try await condition?.revision(for: request) }
+                    return try send(settlement, of: request, revision: revision, wait: wait)
+                }
             }
         }
         guard let condition else { return try send(command, of: request, revision: nil, wait: wait) }

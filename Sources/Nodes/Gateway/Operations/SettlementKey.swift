@@ -1,3 +1,4 @@
+internal import HoldfastClient
 internal import HoldfastEntities
 internal import HoldfastLedger
 internal import HoldfastNode
@@ -28,30 +29,48 @@ struct SettlementKey: Sendable {
         id = try RequestID(key: text)
     }
 
-    /// The key to store a settlement under. The request's `Idempotency-Key` may be random, as a proxy's is, so it
-    /// counts only if a ledger has already stored it: release 0.8 settled under that key, and this may be a retry.
-    func resolved(beside own: RequestID?, on ledgers: [[UInt8]], asking http: APIRequest) async -> RequestID {
-        guard let own, own != id else { return id }
-        let isStored = await http.lookUp(own, on: ledgers).contains { response in
+    /// Sends a settlement, with the key that it is to be stored under.
+    func settle(
+        beside own: RequestID?, on ledgers: [[UInt8]], for http: APIRequest,
+        _ send: (RequestID) async throws -> AnswerStep
+    ) async throws -> Answer {
+        guard let own, own != id else { return try await http.open.take(send(id)) }
+        switch choice(beside: own, stored: await http.lookUp(own, on: ledgers, for: http.open)) {
+        case .success(let key): return try await http.open.take(send(key))
+        case .failure(let failure):
+            return Answer(toCommand: .failed(failure), kind: Ledger.kind, hasKey: true, id: http.id)
+        }
+    }
+
+    /// The request's `Idempotency-Key` may be random, as a proxy's is, so it counts only if a ledger has already stored
+    /// it: release 0.8 settled under that key, and this may be a retry.
+    /// - Parameter stored: the ledgers' responses to a lookup of that key.
+    /// - Returns: an unknown outcome if a ledger could not say, because an earlier attempt may be in its log.
+    func choice(beside own: RequestID, stored: [Response]) -> Result<RequestID, RequestFailure> {
+        var doubt: RequestFailure?
+        for response in stored {
             switch response {
-            case .committed, .refused: true
-            case .failed(let failure): failure.failure.code == .erased
-            case .answered, .document: false
+            case .committed, .refused: return .success(own)
+            case .failed(let failure) where failure.failure.code == .erased: return .success(own)
+            case .failed(let failure) where failure.outcome != .invalid: doubt = failure.withEarlierAttempt
+            case .failed, .answered, .document: break
             }
         }
-        return isStored ? own : id
+        if let doubt { return .failure(doubt) }
+        return .success(id)
     }
 }
 
 extension APIRequest {
     /// What each ledger has stored under a key. The response for an unused key is `.answered`.
-    func lookUp(_ key: RequestID, on ledgers: [[UInt8]]) async -> [Response] {
+    /// - Parameter waiter: nil to wait for a shard that is overloaded or cannot commit, until the timeout.
+    func lookUp(_ key: RequestID, on ledgers: [[UInt8]], for waiter: OpenRequest? = nil) async -> [Response] {
         await withTaskGroup(of: (Int, Response).self) { group in
             for (position, ledger) in ledgers.enumerated() {
                 let lookup = EntityCommand(
                     kind: Ledger.kind, entity: ledger, name: StableName.keyLookup, payload: [], request: key,
                     caller: caller?.name)
-                group.addTask { (position, await self.backend.perform(.command(lookup), timeout: self.timeout)) }
+                group.addTask { (position, await self.open.loop.perform(.command(lookup), for: waiter)) }
             }
             return await group.reduce(into: []) { $0.append($1) }.sorted { $0.0 < $1.0 }.map(\.1)
         }

@@ -55,8 +55,9 @@ final class Admission: Sendable {
         return .overloaded(message)
     }
 
+    /// No log has been consulted here, so the message must not speak for an earlier attempt with the same key.
     private func refusing(because reason: String) -> GatewayError {
-        refusing("\(reason); nothing happened. Send it again a little later.")
+        refusing("\(reason); this attempt had no effect. Send it again a little later.")
     }
 
     // MARK: Delays

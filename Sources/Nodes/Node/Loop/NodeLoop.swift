@@ -212,7 +212,7 @@ final class NodeLoop {
 
     private static let dropped = RequestFailure(
         .notCommitted, .overloaded,
-        "the node had no time to begin the request; nothing happened. Send it again a little later.")
+        "the node had no time to begin the request; this attempt had no effect. Send it again a little later.")
 
     // MARK: Outputs
 
