@@ -42,8 +42,8 @@ private func runConditions(_ offers: EntityCollection<Offer>) async throws {
     try await check(offers.maximum(of: "price", as: Decimal.self, matching: "true") == 1_250)
     try await check(ids(offers.all(matching: expensive)) == ["b:@x", "c:@y"])
     try await check(offers.list(orderBy: "price desc", matching: "true", limit: 2).map(\.id) == ["b:@x", "c:@y"])
-    let cheapest = try await offers.list(select: "cents", as: Int.self, orderBy: "price", matching: "true", limit: 1)
-    try check(cheapest.map(\.state) == [950])
+    let cheapest = try await offers.list(select: "-cents", as: Int.self, orderBy: "price", matching: "true", limit: 1)
+    try check(cheapest.map(\.state) == [-950])
     let groups = try await offers.groups(by: "cents", as: Int.self, sum: "cents", tag: "@y", matching: expensive)
     try check(groups.map(\.key) == [2_500] && groups.map(\.sum) == [2_500])
 }

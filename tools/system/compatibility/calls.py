@@ -13,7 +13,7 @@ ANSWERS = {"refused", "revision-mismatch", "count-mismatch"}
 
 # Members that depend on clocks, chance or other calls, or are worded for people. Only their types are compared.
 VARYING = {
-    *("index", "term", "position", "recordedAt", "requestID", "expiresAt", "until"),
+    *("index", "term", "position", "recordedAt", "requestID", "expiresAt", "until", "call"),
     *("clean", "pending", "message", "notes"),
 }
 
