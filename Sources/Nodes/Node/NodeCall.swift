@@ -5,19 +5,17 @@ package import HoldfastProtocol
 package struct NodeCall: Sendable {
     package let request: Request
     package let timeout: Duration
-    package let lane: Lane
     /// Nil if the request is carried out whatever becomes of its caller.
     package let caller: (any RemoteCaller)?
     /// Called once, on any thread.
     package let completion: @Sendable (Response) -> Void
 
     package init(
-        _ request: Request, timeout: Duration, in lane: Lane = .small, for caller: (any RemoteCaller)? = nil,
+        _ request: Request, timeout: Duration, for caller: (any RemoteCaller)? = nil,
         completion: @escaping @Sendable (Response) -> Void
     ) {
         self.request = request
         self.timeout = timeout
-        self.lane = lane
         self.caller = caller
         self.completion = completion
     }
