@@ -130,7 +130,7 @@ final class BatchQuota: Sendable {
         if all.acquire() { return slot }
         shards.release(slot)
         throw .overloaded(
-            "the node is already handling \(all.limit) requests of batches; nothing happened. "
+            "the node is already handling \(all.limit) requests of batches; this attempt had no effect. "
                 + "Send it again a little later.")
     }
 
