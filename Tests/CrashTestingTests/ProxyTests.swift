@@ -250,6 +250,16 @@ import Testing
         #expect(UnansweredReport.literal("$'") == "CAST(x'2427' AS TEXT)")
     }
 
+    @Test func `unanswered commands of one millisecond keep their order`() {
+        var unanswered = UnansweredCommands()
+        let ids = (0..<20).map { "c\($0)" }
+        for id in ids {
+            let command = ProxiedCommand(kind: "counter", id: id, name: "add", key: "k")
+            unanswered.noteFailure(of: command, .unknown, isReplayed: false, sentAt: "2026-03-01T12:00:00.123Z")
+        }
+        #expect(unanswered.entries.map(\.id) == ids)
+    }
+
     @Test func `receipts are counted as a set would count them`() {
         var generator = RandomGenerator(seed: 1)
         let indexes = (0..<300).map { _ in Int64.random(in: 1...300, using: &generator) }

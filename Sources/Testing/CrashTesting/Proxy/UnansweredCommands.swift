@@ -21,21 +21,25 @@ struct UnansweredCommands: Sendable {
     /// Of commands with keys, and of those without.
     static let entriesMax = 5_000
 
-    private var keyed: [ProxiedCommand: Entry] = [:]
-    private var unkeyed: [Entry] = []
+    /// `number` counts the entries as they are noted. It orders those that were sent in the same millisecond.
+    private var keyed: [ProxiedCommand: (number: Int, entry: Entry)] = [:]
+    private var unkeyed: [(number: Int, entry: Entry)] = []
+    private var notedCount = 0
     /// False once a command has found no room.
     private(set) var isComplete = true
 
-    var entries: [Entry] { (unkeyed + keyed.values).sorted { ($0.sentAt, $0.key ?? "") < ($1.sentAt, $1.key ?? "") } }
+    var entries: [Entry] {
+        (unkeyed + keyed.values).sorted { ($0.entry.sentAt, $0.number) < ($1.entry.sentAt, $1.number) }.map(\.entry)
+    }
 
     mutating func noteAnswer(to command: ProxiedCommand) { keyed[command] = nil }
 
     /// - Parameter isReplayed: the node knew the key. If no attempt is open, the caller has had its answer before.
     mutating func noteFailure(of command: ProxiedCommand, _ outcome: Outcome, isReplayed: Bool, sentAt: String) {
-        if var entry = keyed[command] {
+        if var entry = keyed[command]?.entry {
             entry.attempts += 1
             if outcome == .committed || entry.outcome == .notCommitted { entry.outcome = outcome }
-            keyed[command] = entry
+            keyed[command]?.entry = entry
             return
         }
         // Without a key, the right retry after 503 cannot be told from none.
@@ -44,6 +48,7 @@ struct UnansweredCommands: Sendable {
         let entry = Entry(
             kind: command.kind, id: command.id, command: command.name, key: command.key, sentAt: sentAt,
             outcome: outcome, isAtomic: command.isAtomic, countsAttempts: command.countsAttempts)
-        if command.key == nil { unkeyed.append(entry) } else { keyed[command] = entry }
+        notedCount += 1
+        if command.key == nil { unkeyed.append((notedCount, entry)) } else { keyed[command] = (notedCount, entry) }
     }
 }
