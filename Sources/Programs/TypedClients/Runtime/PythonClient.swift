@@ -180,7 +180,8 @@ def _params_json(params: dict[str, Any] | None) -> str | None:
 
 
 def _search(choices: dict[str, Any]) -> str:
-    given = {name: value for name, value in choices.items() if value not in (None, "")}
+    # An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
+    given = {name: value for name, value in choices.items() if value is not None and (value != "" or name == "tag")}
     return f"?{urlencode(given)}" if given else ""
 
 

@@ -343,8 +343,9 @@ const newKey = () =>
   Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 function search(choices: Record<string, string | number | undefined>): string {
+  // An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
   const given = Object.entries(choices).flatMap(([name, value]) =>
-    value === undefined || value === "" ? [] : [`${name}=${encodeURIComponent(value)}`],
+    value === undefined || (value === "" && name !== "tag") ? [] : [`${name}=${encodeURIComponent(value)}`],
   );
   return given.length > 0 ? `?${given.join("&")}` : "";
 }
