@@ -137,6 +137,34 @@ import Testing
         #expect(pages <= ids.count + 1)
     }
 
+    /// A walk asks whether it is still wanted after every 64 rows.
+    @Test(arguments: ["@", "@c1", "@c10", "@c1z", "@c77", "@none"], ["", "use:"])
+    func `a tag reads little more than its own entities`(tag: String, prefix: String) throws {
+        let tags = ["@", "@c1!", "@c1z", "@é"] + (0..<100).map { "@c\($0)" }
+        let tagged = tags.flatMap { [$0, "\($0):1", "use:\($0)", "use:\($0):1", "use:\($0):@c1", "use:x:\($0):1"] }
+        let ids = tagged + ["plain", "use", "use:", "use:A", "use:a@c1", "use:x"]
+        let folder = Folder()
+        let file = try journal(folder, ids.map { row($0, 1, 1) })
+        let reader = try JournalReader(directory: folder.path)
+        defer { reader.close(); try? file.close() }
+        var selection = EntitySelection([.tag: tag, .prefix: prefix], limit: 100)
+        let changed = ["use:@c1:1", "use:@c1:new", "use:@c2:new"]
+        let expected = Set(ids + changed).filter { selection.takes(Array($0.utf8)) }.sorted()
+        var (found, polls) = ([String](), 0)
+        while true {
+            let remaining = changed.map { row($0, 2, 2) }.filter { selection.takes($0.entity) }
+            let page = try reader.entities(group1, selection, changed: remaining) {
+                polls += 1
+                return true
+            }.get()
+            found += page.entities.map(\.id)
+            guard let next = page.next else { break }
+            selection.after = Array(next.utf8)
+        }
+        #expect(found == expected)
+        #expect(polls == 0)
+    }
+
     @Test func `a member that is read in place gives what SQLite gives for it`() throws {
         let states = [
             #"{"n":0}"#, #"{"n":-7,"z":1}"#, #"{"a":{"n":1,"b":[2,{"n":3}]},"n":4}"#, #"{"a":"\\\",\"n\":5,","n":6}"#,

@@ -39,13 +39,20 @@ extension JournalReader {
             )
             row.bindText(1, copying: selection.start)
             defer { row.reset() }
+            var tagSeek = TagSeek(selection.tag)
             /// The next stored id, which is valid until the next call.
             func next() throws(JournalError) -> UnsafeRawBufferPointer? {
                 while try row.step() {
                     let id = row.borrowed(0)
                     guard selection.prefix.isEmpty || id.starts(with: selection.prefix) else { return nil }
-                    guard let beginning, !beginning.admits(id) else { return id }
-                    guard let start = beginning.next(after: id) else { return nil }
+                    let start: [UInt8]
+                    if let beginning, !beginning.admits(id) {
+                        guard let spelling = beginning.next(after: id) else { return nil }
+                        start = spelling
+                    } else {
+                        guard let skipped = tagSeek?.start(skipping: id) else { return id }
+                        start = skipped
+                    }
                     row.reset()
                     row.bindText(1, copying: start)
                 }
