@@ -389,7 +389,7 @@ extension Invoice {
         var rewritten = 0
         for _ in 0..<2_000 {
             let text = (0..<Int.random(in: 0...10, using: &random)).map { _ in words.randomElement(using: &random)! }
-            let typed = try? TypedExpression(text.joined(separator: " "), schema: schema, isSorted: true)
+            let typed = try? TypedExpression(text.joined(separator: " "), schema: schema, for: .sorted)
             if typed?.isRewritten == true { rewritten += 1 }
         }
         #expect(rewritten > 0)

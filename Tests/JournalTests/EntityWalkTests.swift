@@ -203,6 +203,17 @@ import Testing
         #expect(throws: ConditionError.self) { try walk.take(row("a", "1"), isHidden: false, StaleStates()) }
     }
 
+    @Test func `an erasure of a kind without a schema does not test an unknown member for null`() throws {
+        func walk(_ condition: String, as result: ListResult) throws -> EntityWalk {
+            var selection = EntitySelection([.condition: condition], as: result, limit: 9)
+            selection.stateMembers = ["n"]
+            return try EntityWalk(selection)
+        }
+        #expect(throws: ConditionError.self) { try walk("state->>'m' IS NULL", as: .revisions) }
+        #expect(throws: Never.self) { try walk("state->>'m' IS NULL", as: .states) }
+        #expect(throws: Never.self) { try walk("state->>'$.n.any' IS NULL", as: .revisions) }
+    }
+
     @Test func `a member in double quotes is no script's variable`() throws {
         #expect(try ids(where: #""n" != "" AND id = "n""#, [#""x""#, #""b""#]) == "b")
     }

@@ -219,4 +219,17 @@ struct KindFormTests {
         let kind = Shape<Currency, Int>.self
         #expect(KindRuntime.withForms([kind])[0].form == KindForm(kind, runsDecoders: false))
     }
+
+    @Test func `a decoder that traps only in the schema for expressions leaves the form as it is`() {
+        struct Pair: Codable {
+            init(from decoder: any Decoder) throws {
+                _ = try decoder.unkeyedContainer()
+                raise(SIGTRAP)
+            }
+        }
+        let kind = Shape<Pair, Int>.self
+        let runtime = KindRuntime.withForms([kind])[0]
+        #expect(runtime.form == KindForm(kind))
+        #expect(runtime.stateSchema == Schema.forExpressions(kind, isThorough: false))
+    }
 }

@@ -133,6 +133,15 @@ public struct EntitySelection: Hashable, Sendable {
         self.result = result
     }
 
+    /// `stateMembers`, or else those of the schema, which describes more types than a kind's form.
+    package var knownMembers: [String]? { stateMembers ?? stateSchema.flatMap { StateField($0).names } }
+
+    /// `stateSchema`. The built-in kinds have none, so for an erasure it lists their members, to have every path checked.
+    package var knownSchema: JSONValue? {
+        guard stateSchema == nil, result == .revisions, let stateMembers else { return stateSchema }
+        return .object(["$names": .array(stateMembers.map(JSONValue.string))])
+    }
+
     /// All of its SQLite expressions and members' names.
     package var expressions: [String] { [condition, select] + result.texts }
 

@@ -34,7 +34,15 @@ package struct ExpressionParameters: Sendable {
             used.insert(word.text)
             let before = tokens[..<index].suffix(2).map(\.syntax)
             let isEnclosed = before == ["in", "("] && tokens.dropFirst(index + 2).first?.syntax == ")"
-            var literal = try Self.literal(of: value, asList: isEnclosed || before.last == "in")
+            let isList = isEnclosed || before.last == "in"
+            if isList, let text = try? JSON.decode(String.self, from: value.bytes), text.mayBeJoinedList {
+                throw Failure(
+                    .badExpression,
+                    "`\(parameter.rawValue)` has the string “\(text.prefix(100))” after IN, where it would count "
+                        + "as one value. Pass an array, on the command line as in --param 'ids:=[\"a\",\"b\"]'. "
+                        + "For one value, write = instead of IN")
+            }
+            var literal = try Self.literal(of: value, asList: isList)
             if before.last == "in" { literal = "(\(literal))" }
             // The mark and the space also keep the literal from joining its neighbours, as in `x'00'` or `1--1`.
             output += bytes[position..<colon.range.lowerBound] + "\(ExpressionToken.boundMark)\(literal) ".utf8
@@ -70,7 +78,7 @@ package struct ExpressionParameters: Sendable {
             throw Failure(
                 .badExpression, "the value of a parameter has the character U+0000, which SQLite cannot compare")
         }
-        return text.sqlLiteral
+        return (parsed.array == nil ? "" : ExpressionToken.arrayMark) + text.sqlLiteral
     }
 }
 
@@ -100,6 +108,12 @@ extension ListQuery {
 }
 
 extension String {
+    /// Whether it may be a list that was turned into one string: joined, or with the brackets or quotes of its elements.
+    fileprivate var mayBeJoinedList: Bool {
+        let isEnclosed = ["[]", "''", "\"\""].contains { count > 1 && first == $0.first && last == $0.last }
+        return isEnclosed || contains { $0 == "," || $0.isNewline }
+    }
+
     /// In single quotes. It doubles bytes, because a `Character` may join a quote with a combining mark.
     var sqlLiteral: String {
         let quote = UInt8(ascii: "'")

@@ -25,6 +25,8 @@ package struct ExpressionText: Sendable {
     package private(set) var hasLoneConstant = false
     /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
     package private(set) var isJSONPath = false
+    /// Whether its value has a collation, which is lost when values are sorted or grouped outside SQLite.
+    package private(set) var isCollated = false
     package private(set) var readsOnlyID = false
     /// As `balance = 0 OR 1`, which holds for all. It runs, as scripts for release 0.4 write a switch like that.
     package private(set) var mayMeanList = false
@@ -49,6 +51,7 @@ package struct ExpressionText: Sendable {
         let tree = ExpressionTree(Array(sql.utf8))
         let nodes = tree.all
         isJSONPath = tree.type == .json
+        isCollated = tree.isCollated
         readsOnlyID = tree.tokens.allSatisfy { $0.form != .name || $0.text.lowercased() == "id" }
         hasLoneConstant = tree.hasLoneConstant
         let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)
@@ -86,7 +89,9 @@ package struct ExpressionText: Sendable {
         for term in terms where !term.readsEntity && !term.isSwitch && !term.tokens.contains(where: names.contains) {
             let texts = term.tokens.filter { $0.isText && !labels.contains($0) }
             guard let word = texts.first(where: isWord) else {
-                doubtfulTexts += texts.prefix(1).filter { !$0.isBound && !isVariable($0) }.map(\.text)
+                // If nothing else reads the entity, a field's name may have been bound by mistake.
+                let doubtful = texts.prefix(1).filter { !($0.isBound && tree.readsEntity) && !isVariable($0) }
+                doubtfulTexts += doubtful.map(\.text)
                 continue
             }
             // `"paid" IS NULL` and `"status" = 'open'` are standard SQL for a name.
@@ -163,6 +168,18 @@ package struct ExpressionText: Sendable {
 
 extension ExpressionTree {
     fileprivate var isOrder: Bool { has("<", "<=", ">", ">=", "between") }
+
+    /// A collation passes through functions and `||`. It changes nothing for a number, nor `NOCASE` for small letters.
+    /// - SeeAlso: https://www.sqlite.org/datatype3.html#assigning_collating_sequences_from_sql
+    fileprivate var isCollated: Bool {
+        guard level >= .concatenation, type != .number else { return false }
+        guard has("collate") else {
+            let passed = parts.filter(passesOn)
+            return (passed.isEmpty ? parts : passed).contains(where: \.isCollated)
+        }
+        let names = zip(operators, parts.dropFirst()).filter { $0.0 == "collate" }.map { $0.1.spelling.lowercased() }
+        return names != ["binary"] && !(names == ["nocase"] && parts.count == 2 && parts[0].has("lower"))
+    }
 
     /// As a script writes one. In quotes, `true` is none: SQLite reads every such word as false.
     fileprivate var isSwitch: Bool {

@@ -8,9 +8,13 @@ struct ExpressionToken: Equatable {
     var range: Range<Int>
     /// Whether it is the value of a parameter, which cannot have been meant as a name.
     var isBound = false
+    /// Whether it is a parameter's array, written as a string of JSON.
+    var isArray = false
 
     /// An empty comment before the value of a parameter. SQLite ignores it, and so do leaders of earlier releases.
     static let boundMark = "/**/"
+    /// Comes directly before the string of an array.
+    static let arrayMark = "/*[]*/"
 
     /// An operator, keyword or function, in small letters; empty for other tokens.
     var syntax: String { form == .keyword || form == .symbol ? text.lowercased() : "" }
@@ -36,7 +40,12 @@ struct ExpressionToken: Equatable {
             } else {
                 // SQLite refuses a quote that is not closed.
                 guard var token = first(in: rest) else { break }
-                token.isBound = bytes[..<rest.startIndex].suffix(boundMark.utf8.count).elementsEqual(boundMark.utf8)
+                let gap = bytes[(tokens.last?.range.upperBound ?? 0)..<rest.startIndex]
+                token.isArray = gap.reversed().starts(with: arrayMark.utf8.reversed())
+                // A value such as a list has several tokens. It has no spaces between them, and one after the last.
+                token.isBound =
+                    token.isArray || gap.reversed().starts(with: boundMark.utf8.reversed())
+                    || (gap.isEmpty && tokens.last?.isBound == true)
                 // The names of functions, types and collations are no columns.
                 if token.syntax == "(", tokens.last?.form == .name { tokens[tokens.count - 1].form = .keyword }
                 if ["as", "collate"].contains(tokens.last?.syntax) { token.form = .keyword }

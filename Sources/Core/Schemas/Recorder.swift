@@ -13,6 +13,9 @@ final class Recorder: Decoder {
     private var members: [(key: String, schema: JSONValue, isRequired: Bool)] = []
     private var whole: JSONValue?
     private var nested: [(key: String, recorder: Recorder)] = []
+    /// All cases of the `CodingKeys` that were used.
+    private var declaredKeys: [String] = []
+    private var singleValueCount = 0
 
     let codingPath: [any CodingKey] = []
     let userInfo: [CodingUserInfoKey: Any] = [:]
@@ -23,11 +26,35 @@ final class Recorder: Decoder {
         self.chosenCase = chosenCase
     }
 
-    var schema: JSONValue {
+    var schema: JSONValue { schema(nested: nested.map { ($0.key, $0.recorder.schema, true) }) }
+
+    /// What is certain about the type for `Schema.forExpressions`, even if its decoder has failed.
+    /// - Parameter written: the keys that the decoded value encodes; nil if they are unknown.
+    func findings(isDecoded: Bool, written: [String]?) -> JSONValue {
+        let isComplete = isDecoded && !hasFailed
+        // A decoder that has tried several forms in vain has revealed none.
+        guard isComplete || (whole == nil ? !declaredKeys.isEmpty : singleValueCount == 1) else { return [:] }
+        if let whole { return whole }
+        var inner: [(key: String, schema: JSONValue, isRequired: Bool)] = nested.map { key, recorder in
+            // The associated values of an enum's case have synthesized keys.
+            (key, recorder.findings(isDecoded: isComplete, written: caseCount > 0 ? [] : nil), true)
+        }
+        if !isComplete, caseCount == 0 {
+            let reached = members.map(\.key) + nested.map(\.key)
+            inner += declaredKeys.filter { !reached.contains($0) }.map { ($0, Derivation.unknown, false) }
+        }
+        var found = schema(nested: inner).object ?? [:]
+        if isComplete, !declaredKeys.isEmpty, written?.allSatisfy(declaredKeys.contains) == true {
+            found["$names"] = .array(declaredKeys.map(JSONValue.string))
+        }
+        return .object(found)
+    }
+
+    private func schema(nested: [(key: String, schema: JSONValue, isRequired: Bool)]) -> JSONValue {
         if let whole { return whole }
         var properties = JSONObject()
         var required: [JSONValue] = []
-        for member in members + nested.map({ ($0.key, $0.recorder.schema, true) }) {
+        for member in members + nested {
             properties[member.key] = member.schema
             if member.isRequired, !required.contains(.string(member.key)) { required.append(.string(member.key)) }
         }
@@ -39,10 +66,11 @@ final class Recorder: Decoder {
     }
 
     func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> {
-        KeyedDecodingContainer(KeyedRecorder<Key>(recorder: self))
+        declaredKeys += EnumCases.all(of: type).map(\.stringValue).filter { !declaredKeys.contains($0) }
+        return KeyedDecodingContainer(KeyedRecorder<Key>(recorder: self))
     }
     func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-        guard derivation.isForExamples else { throw failure() }
+        guard derivation.isForExamples || derivation.standIns != nil else { throw failure() }
         return UnkeyedRecorder(recorder: self)
     }
     func singleValueContainer() throws -> any SingleValueDecodingContainer { self }
@@ -50,31 +78,35 @@ final class Recorder: Decoder {
     // MARK: Requests
 
     func answer<Value: Decodable>(_ type: Value.Type, at key: String, isRequired: Bool = true) throws -> Value {
-        let (value, schema) = try valueNoting(type)
-        members.append((key, schema, isRequired))
-        return value
+        try value(of: type) { members.append((key, $0, isRequired)) }
     }
 
     func nextElement<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        let (value, schema) = try valueNoting(type)
-        let earlier = whole?["prefixItems"]?.array ?? []
-        whole = ["type": "array", "prefixItems": .array(earlier + [schema])]
-        return value
+        try value(of: type) { schema in
+            let earlier = whole?["prefixItems"]?.array ?? []
+            whole = ["type": "array", "prefixItems": .array(earlier + [schema])]
+        }
     }
 
     func note<Value: Decodable>(_ type: Value.Type, at key: String) {
         members.append((key, Optional<Value>.schema(in: derivation), false))
     }
 
-    private func valueNoting<Value: Decodable>(_ type: Value.Type) throws -> (Value, JSONValue) {
+    private func value<Value: Decodable>(of type: Value.Type, recording record: (JSONValue) -> Void) throws -> Value {
         if let text = text as? Value, type == String.self {
             hasUsedText = true
             var schema: JSONObject = ["type": "string"]
             if derivation.isForExamples { schema["examples"] = .array([.string(self.text)]) }
-            return (text, .object(schema))
+            record(.object(schema))
+            return text
         }
-        do { return try derivation.value(of: type) } catch {
+        do {
+            let (value, schema) = try derivation.value(of: type)
+            record(schema)
+            return value
+        } catch {
             hasFailed = true
+            if let schema = (error as? NotDerived)?.schema { record(schema) }
             throw error
         }
     }
@@ -106,10 +138,9 @@ extension Recorder: SingleValueDecodingContainer {
     func decodeNil() -> Bool { false }
 
     func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
-        let (value, schema) = try valueNoting(type)
+        singleValueCount += 1
         // Text that the type checks, or a number, keeps its schema.
-        whole = schema
-        return value
+        return try value(of: type) { whole = $0 }
     }
 }
 
@@ -120,7 +151,10 @@ private struct KeyedRecorder<Key: CodingKey>: KeyedDecodingContainerProtocol {
     var allKeys: [Key] { recorder.keys(Key.self) }
 
     func contains(_ key: Key) -> Bool { true }
-    func decodeNil(forKey key: Key) throws -> Bool { throw recorder.failure() }
+    func decodeNil(forKey key: Key) throws -> Bool {
+        guard recorder.derivation.standIns != nil else { throw recorder.failure() }
+        return false
+    }
     func decode<Value: Decodable>(_ type: Value.Type, forKey key: Key) throws -> Value {
         try recorder.answer(type, at: key.stringValue)
     }

@@ -85,14 +85,6 @@ public enum Schema {
         return derivation.schema(of: type)
     }
 
-    /// The schema by which expressions compare a state's fields, in which a `UUID` has the format `uuid`. It runs the same
-    /// decoders as a `KindForm`.
-    package static func forExpressions<Value: Decodable>(_ type: Value.Type) -> JSONValue {
-        var derivation = Derivation(describesAllDictionaries: true)
-        derivation.marksUUIDs = true
-        return derivation.schema(of: type)
-    }
-
     /// The keyword for the names of an enum's cases in a detailed schema.
     package static let caseNames = "$cases"
 
@@ -113,18 +105,35 @@ struct Derivation {
     var isForExamples = false
     /// See `Schema.forExpressions`.
     var marksUUIDs = false
+    /// If set, types are described as far as possible; see `describe`.
+    var standIns: StandIns?
 
     init(describesAllDictionaries: Bool = false) { self.describesAllDictionaries = describesAllDictionaries }
 
     private static let depthMax = 16
     /// Texts to try until the type accepts one: any text, a UUID, a time, an address.
-    private static let texts = [
+    static let texts = [
         "", "a", "00000000-0000-0000-0000-000000000000", "2026-01-01T00:00:00Z", "http://localhost/",
     ]
+    static let uuid: JSONValue = ["type": "string", "format": "uuid"]
+
+    /// `Core` cannot import the type.
+    static func isUUID(_ type: Any.Type) -> Bool {
+        ["Foundation.UUID", "FoundationEssentials.UUID"].contains(String(reflecting: type))
+    }
+
+    /// The derivation of a type's parts; nil if the type contains itself, or is nested too deeply.
+    func entering(_ type: Any.Type) -> Derivation? {
+        guard types.count < Self.depthMax, !types.contains(ObjectIdentifier(type)) else { return nil }
+        var inner = self
+        inner.types.append(ObjectIdentifier(type))
+        return inner
+    }
 
     func schema<Value: Decodable>(of type: Value.Type) -> JSONValue {
         if let text = type as? any TextValue.Type { return text.schema }
         if let direct = type as? any PlainSchema.Type { return direct.schema(in: self) }
+        if standIns != nil { return describe(type).schema }
         return (try? derive(type))?.schema ?? [:]
     }
 
@@ -133,15 +142,18 @@ struct Derivation {
         if let direct = type as? any PlainSchema.Type, let value = direct.neutral as? Value {
             return (value, direct.schema(in: self))
         }
+        if standIns != nil {
+            let (value, schema) = describe(type)
+            guard let value else { throw NotDerived(schema: schema) }
+            return (value, schema)
+        }
         let (values, schema) = try derive(type)
         return (values[0], schema)
     }
 
     /// - Returns: at least one value.
     func derive<Value: Decodable>(_ type: Value.Type) throws -> (values: [Value], schema: JSONValue) {
-        guard types.count < Self.depthMax, !types.contains(ObjectIdentifier(type)) else { throw NotDerived() }
-        var inner = self
-        inner.types.append(ObjectIdentifier(type))
+        guard let inner = entering(type) else { throw NotDerived() }
         if let found = rawCases(type) { return found }
         // The further string is for `TimeZone`.
         for text in isForExamples ? Self.texts + ["GMT"] : Self.texts {
@@ -150,10 +162,7 @@ struct Derivation {
                 if recorder.hasUsedText { continue }
                 break
             }
-            // `Core` cannot import the type.
-            if marksUUIDs, ["Foundation.UUID", "FoundationEssentials.UUID"].contains(String(reflecting: type)) {
-                return ([value], ["type": "string", "format": "uuid"])
-            }
+            if marksUUIDs, Self.isUUID(type) { return ([value], Self.uuid) }
             guard recorder.caseCount > 0 else { return ([value], recorder.schema) }
             // One case after the other: each has its own members.
             var values = [value]
@@ -170,7 +179,7 @@ struct Derivation {
     }
 
     /// One of an enum's raw values.
-    private func rawCases<Value: Decodable>(_ type: Value.Type) -> (values: [Value], schema: JSONValue)? {
+    func rawCases<Value: Decodable>(_ type: Value.Type) -> (values: [Value], schema: JSONValue)? {
         guard let raw = type as? any RawRepresentable.Type else { return nil }
         func values<Raw: RawRepresentable>(_: Raw.Type) -> [JSONValue] {
             EnumCases.all(of: Raw.self).compactMap { value in
@@ -203,4 +212,7 @@ extension TextValue {
 }
 
 /// The type needs a value that cannot be made up.
-struct NotDerived: Error {}
+struct NotDerived: Error {
+    /// What is known about the type nevertheless. Only `Derivation.describe` finds that out.
+    var schema: JSONValue?
+}

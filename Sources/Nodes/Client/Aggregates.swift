@@ -220,7 +220,7 @@ extension EntityCollection {
     }
 
     private static func decode<Value: Decodable>(_ value: JSONValue, as type: Value.Type) throws(Failure) -> Value {
-        do throws(JSONError) { return try JSON.decode(Value.self, from: value.serialized()) } catch {
+        do throws(JSONError) { return try JSON.decodeResult(Value.self, from: value.serialized()) } catch {
             throw Failure(.unreadableReply, "\(value) is not a \(Value.self): \(error)")
         }
     }

@@ -57,6 +57,11 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
             if let json = expression.encoded(value) { expression.parts.append(.value(json)) }
         }
 
+        /// Binds a value, or null. Compare it with `IS`, because `=` never holds for null.
+        public mutating func appendInterpolation<Value: Encodable>(_ value: Value?) {
+            if let json = expression.encoded(value) { expression.parts.append(.value(json)) }
+        }
+
         /// Adds another expression in parentheses, together with its values.
         public mutating func appendInterpolation(_ other: EntityExpression) {
             // The line break ends any comment.

@@ -173,7 +173,9 @@ extension EntityCollection {
                 continue
             }
             do throws(JSONError) {
-                let state = try entity.state.map { (text) throws(JSONError) in try JSON.decode(type, from: text.bytes) }
+                let state = try entity.state.map { (text) throws(JSONError) in
+                    try JSON.decodeResult(type, from: text.bytes)
+                }
                 items.append(SelectedList<Value>.Item(id: entity.id, revision: entity.revision, state: state))
             } catch {
                 let what = select.isEmpty ? "the state of" : "what `select` gives for"

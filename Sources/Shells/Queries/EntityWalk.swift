@@ -43,14 +43,16 @@ package struct EntityWalk {
     /// - Parameter timer: ends the page early. Without one, the page ends only when it is full.
     package init(_ selection: EntitySelection, timer: PageTimer? = nil) throws(ConditionError) {
         self.timer = timer
-        let (members, schema) = (selection.stateMembers, selection.stateSchema)
+        let (members, schema) = (selection.knownMembers, selection.knownSchema)
         func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition? {
             text.isEmpty ? nil : try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
         }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
         tagged = selection.tag.isEmpty ? nil : selection
+        let use: TypedExpression.Use = selection.result == .revisions ? .erasure : .value
         condition =
-            selection.condition.isEmpty ? nil : try RowCondition(selection.condition, among: members, schema: schema)
+            selection.condition.isEmpty
+            ? nil : try RowCondition(selection.condition, among: members, schema: schema, for: use)
         select =
             selection.select.isEmpty ? nil : try RowCondition(select: selection.select, among: members, schema: schema)
         func key(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition {

@@ -2,7 +2,7 @@ import CHoldfastSQLite
 package import HoldfastEntities
 package import HoldfastJSON
 import HoldfastPrimitives
-import HoldfastProtocol
+package import HoldfastProtocol
 
 #if canImport(Darwin)
     import Darwin
@@ -65,11 +65,12 @@ package final class RowCondition {
     private static let scalarBytesMax = 1_024
 
     /// A condition, for `holds`.
-    package convenience init(_ expression: String, among known: [String]? = nil, schema: JSONValue? = nil)
-        throws(ConditionError)
-    {
+    package convenience init(
+        _ expression: String, among known: [String]? = nil, schema: JSONValue? = nil,
+        for use: TypedExpression.Use = .value
+    ) throws(ConditionError) {
         // The line breaks end any comment in the expression.
-        try self.init(expression, known, schema, isCondition: true) { "(\n\($0)\n) IS TRUE" }
+        try self.init(expression, known, schema, use, isCondition: true) { "(\n\($0)\n) IS TRUE" }
         guard !text.hasLoneConstant else { throw .loneConstant }
     }
 
@@ -80,7 +81,7 @@ package final class RowCondition {
         let parts = text.split(separator: ",", omittingEmptySubsequences: false)
         let names = parts.compactMap(Self.name(in:))
         let members = names.map { "'\($0)', state->'$.\($0)'" }.joined(separator: ", ")
-        try self.init(text, known, schema) {
+        try self.init(text, known, schema, .shown) {
             names.count == parts.count ? "json_object(\(members))" : "json_quote((\n\($0)\n))"
         }
     }
@@ -93,7 +94,9 @@ package final class RowCondition {
         let member = Self.name(in: text[...]).flatMap { name in
             name.allSatisfy(\.isNumber) || ["id", "revision"].contains(name) ? nil : name
         }
-        try self.init(member.map { "state->>'$.\($0)'" } ?? text, known, schema, isSorted: isSorted) { "(\n\($0)\n)" }
+        try self.init(member.map { "state->>'$.\($0)'" } ?? text, known, schema, isSorted ? .sorted : .value) {
+            "(\n\($0)\n)"
+        }
         plainMember = typed.isRewritten ? nil : member.map(PlainMember.init)
         guard !self.text.hasLoneConstant else { throw .loneConstant }
     }
@@ -109,8 +112,8 @@ package final class RowCondition {
 
     /// - Parameter column: makes the statement's only column of the expression.
     private init(
-        _ expression: String, _ known: [String]?, _ schema: JSONValue?, isCondition: Bool = false,
-        isSorted: Bool = false, column: (String) -> String
+        _ expression: String, _ known: [String]?, _ schema: JSONValue?, _ use: TypedExpression.Use,
+        isCondition: Bool = false, column: (String) -> String
     ) throws(ConditionError) {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
             throw ConditionError(
@@ -120,7 +123,7 @@ package final class RowCondition {
         let text = ExpressionText(expression, members: known, isCondition: isCondition)
         if let mistake = text.mistake { throw ConditionError(mistake) }
         let connection = try MemoryDatabase()
-        typed = try TypedExpression(text.sql, schema: schema, isSorted: isSorted, in: connection)
+        typed = try TypedExpression(text.sql, schema: schema, for: use, in: connection)
         let column = column(typed.sql)
         // SQLite creates these virtual tables on first use, which the authorizer would forbid.
         try connection.execute("SELECT 1 FROM json_each('[]'), json_tree('[]')")
@@ -362,6 +365,7 @@ package final class RowCondition {
             {
                 return number
             }
+            guard !self.text.isCollated else { throw .collation }
             return .string(text)
         default: throw .value(of: row, "is neither a number nor a text")
         }
@@ -451,6 +455,10 @@ public struct ConditionError: Error, Hashable, Sendable {
         message: "the expression cannot be used: it has a constant where it should read the entity. Remove quotes "
             + "around the whole, and write several values as in balance IN (5, 50)")
 
+    static let collation = ConditionError(
+        message: "the expression cannot be used: sorting, grouping, min and max compare strings by their bytes, and "
+            + "would ignore COLLATE. Write lower(…) instead of NOCASE, or rtrim(…) instead of RTRIM")
+
     static func otherType(_ name: String, isNumber: Bool) -> ConditionError {
         ConditionError(
             message:
@@ -481,8 +489,9 @@ public struct ConditionError: Error, Hashable, Sendable {
 
     static func textOrMember(_ name: String) -> ConditionError {
         ConditionError(
-            message: "the expression cannot be used: “\(name)” is a column or a member, but in these quotes it would "
-                + "be a text. Write it without quotes, or compare it with a text in single quotes")
+            message: "the expression cannot be used: “\(name)” is a column or a member, but in these quotes or as a "
+                + "parameter it would be a text. Write it into the expression without quotes, or compare it with a text "
+                + "in single quotes")
     }
 
     static func value(of row: RowCondition.Row, _ problem: String) -> ConditionError {

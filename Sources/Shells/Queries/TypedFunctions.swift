@@ -4,8 +4,8 @@ import HoldfastProtocol
 
 extension TypedExpression {
     /// Prepares an expression for the kind's types, and a connection for that expression.
-    init(_ text: String, schema: JSONValue?, isSorted: Bool, in connection: MemoryDatabase) throws(ConditionError) {
-        do throws(Mistake) { try self.init(text, schema: schema, isSorted: isSorted) } catch {
+    init(_ text: String, schema: JSONValue?, for use: Use, in connection: MemoryDatabase) throws(ConditionError) {
+        do throws(Mistake) { try self.init(text, schema: schema, for: use) } catch {
             throw ConditionError(error)
         }
         guard isRewritten else { return }

@@ -59,7 +59,7 @@ package struct PageMerge: Sendable {
         guard (page.orders ?? orders) == orders, !(hasUntypedPage && orders?.comparesDecimals == true) else {
             throw Failure(
                 .badExpression,
-                "the shards' leaders compare this value as different types, because some run release 0.7 or older, or "
+                "the shards' leaders compare this value as different types, because some run an older release, or "
                     + "another version of the kind. Finish the upgrade, or write CAST(… AS REAL) around a decimal")
         }
         return page.orders?.converted(page) { $0.sortable($1) } ?? page

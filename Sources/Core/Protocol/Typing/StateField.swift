@@ -8,6 +8,8 @@ struct StateField {
         /// An enum without raw values, which is stored as an object with one key: `{"listed":{}}`.
         case enumeration
         case collection, boolean, number, string
+        /// The field has a type, but it could not be derived.
+        case unknown
 
         var order: ValueOrder? { [.decimal: .decimal, .date: .date][self] }
     }
@@ -26,8 +28,9 @@ struct StateField {
         isJSON = depth == 0
     }
 
-    /// Nil if it is unknown, or if the expression reads the field as JSON that compares correctly as a string.
+    /// Nil if it can be any JSON, or if the expression reads the field as JSON that compares correctly as a string.
     var type: DeclaredType? {
+        if schema["$unknown"] != nil { return .unknown }
         if schema["oneOf"] != nil || schema["additionalProperties"] == false { return .enumeration }
         if let rawValue = schema["enum"]?[0] { return isJSON ? nil : rawValue.string == nil ? .number : .string }
         switch (schema["format"] ?? schema["type"])?.string {
@@ -49,28 +52,61 @@ struct StateField {
             .map { ($0.key, StateField($0.value, depth: depth + 1)) }
     }
 
-    /// Any element of an array or set, or any value of a dictionary.
-    var element: StateField? {
-        (schema["items"] ?? schema["additionalProperties"]).flatMap {
-            $0.object == nil ? nil : StateField($0, depth: depth + 1)
-        }
+    /// All keys that a struct or an enum can have; nil if they are not certain.
+    var names: [String]? {
+        let cases: [JSONValue] = schema["oneOf"]?.array ?? [schema]
+        return cases.compactMap { $0["$names"]?.array }.first?.compactMap(\.string)
     }
 
-    func property(_ name: String) -> StateField? { properties.first { $0.name == name }?.field }
+    /// The values of an enum with raw values, as the expression reads them.
+    var rawValues: [JSONValue]? { schema["enum"]?.array?.map { isJSON ? .string($0.description) : $0 } }
+
+    /// The name of a type with its own `<`, unless it only wraps a string, so that its JSON sorts in the same way.
+    var comparableType: String? { properties.map(\.field.type) == [.string] ? nil : schema["$comparable"]?.string }
+
+    /// Any element of an array, set or range, or any value of a dictionary.
+    var element: StateField? {
+        if type == .unknown { return StateField(schema, depth: depth + 1) }
+        let fixed = Set(schema["prefixItems"]?.array ?? [])
+        let element: JSONValue? = fixed.count == 1 ? fixed.first : schema["items"] ?? schema["additionalProperties"]
+        guard let element, element.object != nil else { return nil }
+        return StateField(element, depth: depth + 1)
+    }
+
+    func property(_ name: String) -> StateField? {
+        let cases: [JSONValue] = schema["oneOf"]?.array ?? [schema]
+        return cases.compactMap { $0["properties"]?[name] }.first.map { StateField($0, depth: depth + 1) }
+    }
 
     /// - Parameter path: a JSON path, or the short form that `->` and `->>` accept.
-    /// - SeeAlso: https://www.sqlite.org/json1.html#path_arguments
     func field(at path: String) -> StateField? {
-        if let field = property(path) { return field }
+        steps(of: path).reduce(self) { (field: StateField?, step) in field?.property(step.name) ?? field?.element }
+    }
+
+    /// The first key of a path that no state can have, and the part of the state that lacks it.
+    func unknownName(in path: String) -> (name: String, owner: StateField)? {
+        var field = self
+        for (name, isIndex) in steps(of: path) {
+            let isMissing = field.names.map { !$0.contains(name) } ?? (field.schema["type"]?.string == "array")
+            if isMissing, !isIndex { return (name, field) }
+            guard let next = field.property(name) ?? field.element else { break }
+            field = next
+        }
+        return nil
+    }
+
+    /// - SeeAlso: https://www.sqlite.org/json1.html#path_arguments
+    private func steps(of path: String) -> [(name: String, isIndex: Bool)] {
+        if property(path) != nil || Int(path) != nil { return [(path, Int(path) != nil)] }
         var rest = path.hasPrefix("$") ? path.dropFirst() : path.hasPrefix("[") ? path[...] : ".\(path)"[...]
-        var field: StateField? = self
+        var steps: [(name: String, isIndex: Bool)] = []
         while let separator = rest.popFirst() {
             let isQuoted = separator == "." && rest.first == "\""
             let step = isQuoted ? rest.dropFirst().prefix { $0 != "\"" } : rest.prefix { $0 != "." && $0 != "[" }
             rest = rest.dropFirst(step.count + (isQuoted ? 2 : 0))
-            field = field?.property(String(step)) ?? field?.element
+            steps.append((String(step), separator == "["))
         }
-        return field
+        return steps
     }
 }
 
@@ -98,6 +134,18 @@ struct FieldScope {
         var found = field(following: node.parts)
         found?.isJSON = node.operators.last == "->"
         return found
+    }
+
+    func hasField(_ name: String) -> Bool { state.property(name) != nil }
+
+    /// The constant paths that a node itself follows, each with the field at which it begins.
+    func paths(in node: ExpressionTree) -> [(parent: StateField, path: String)] {
+        let isCall = node.has("json_extract", "json_each", "json_tree", "json_type", "json_array_length")
+        let count = isCall ? node.parts.count - 1 : node.operators.prefix { $0.hasPrefix("->") }.count
+        return node.parts.indices.dropFirst().prefix(max(count, 0)).compactMap { index in
+            guard let step = node.parts[index].token, step.isText else { return nil }
+            return field(following: Array(node.parts.prefix(isCall ? 1 : index))).map { ($0, step.text) }
+        }
     }
 
     /// - Parameter parts: a JSON value, and steps into it. A step that is computed must be an index or a key.
@@ -128,42 +176,5 @@ struct FieldScope {
         }
         inner.columns.updateValue(elements.count == 1 ? elements[0] : nil, forKey: "value")
         return inner
-    }
-}
-
-extension ExpressionTree {
-    var isSubquery: Bool {
-        tokens.first?.syntax == "select" || (has("select") && tokens.first?.text.lowercased() == "with")
-            || tokens.first?.syntax == "values"
-    }
-
-    /// The keyword or operator before one of its parts.
-    func word(before part: ExpressionTree) -> String {
-        tokens.prefix(max(0, part.tokens.startIndex - tokens.startIndex)).last { $0.syntax != "(" }?.syntax ?? ""
-    }
-
-    /// Whether it is a function that compares its arguments, and returns one of them.
-    var picksByComparing: Bool { level == .operand && has("max", "min", "nullif") }
-
-    /// Whether it may return the value of this part unchanged.
-    func passesOn(_ part: ExpressionTree) -> Bool {
-        guard level == .operand else { return false }
-        if has("case") { return ["then", "else"].contains(word(before: part)) }
-        if has("iif") { return part.tokens.startIndex != parts.first?.tokens.startIndex }
-        return picksByComparing || has("ifnull", "coalesce")
-    }
-
-    /// The innermost parts whose value it may return unchanged, or itself.
-    var outcomes: [ExpressionTree] {
-        let passed = parts.filter(passesOn)
-        return passed.isEmpty ? [self] : passed.flatMap(\.outcomes)
-    }
-
-    /// The keywords and operators between each of its parts and the next.
-    var gaps: [[String]] {
-        zip(parts, parts.dropFirst()).map { left, right in
-            tokens.indices.filter { $0 >= left.tokens.endIndex && $0 < right.tokens.startIndex }
-                .map { tokens[$0].syntax }.filter { $0 != "(" && $0 != ")" }
-        }
     }
 }

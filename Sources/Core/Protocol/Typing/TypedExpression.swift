@@ -6,9 +6,21 @@ package import HoldfastJSON
 /// both sides are wrapped in a `TypedFunction`, so `price > 50` compares two sort keys. Everything else still sees the
 /// stored value: `CAST(price AS REAL)`, `due LIKE '2026-%'` and a JSON path into an enum are not changed.
 package struct TypedExpression: Sendable {
-    /// A comparison that the type does not allow. The reason says what to write instead.
+    /// A name or comparison that the types do not allow. The reason says what to write instead.
     package struct Mistake: Error {
         package let reason: String
+    }
+
+    /// What the expression's value is needed for.
+    package enum Use: Sendable {
+        /// A condition, a term of a sum, or the key of a group.
+        case value
+        /// The values of different entities are compared. If `order` is set, `sql` gives their sort keys.
+        case sorted
+        /// A list's `select`.
+        case shown
+        /// The condition of an erasure.
+        case erasure
     }
 
     package private(set) var sql: String
@@ -19,21 +31,20 @@ package struct TypedExpression: Sendable {
     /// Whether `sql` may call a `TypedFunction`.
     package private(set) var isRewritten = false
 
-    /// - Parameters:
-    ///   - schema: of the kind's state. Without one, nothing is changed.
-    ///   - isSorted: whether the values of different entities are compared. If `order` is set, `sql` then gives their
-    ///     sort keys.
-    package init(_ text: String, schema: JSONValue?, isSorted: Bool = false) throws(Mistake) {
+    /// - Parameter schema: of the kind's state. Without one, only the results of `date()` and `datetime()` have a type.
+    package init(_ text: String, schema: JSONValue?, for use: Use = .value) throws(Mistake) {
         sql = text
-        guard let schema else { return }
-        let state = StateField(schema)
+        let state = StateField(schema ?? [:])
         var rewriter = Rewriter(bytes: Array(text.utf8), fieldNames: state.properties.map(\.name))
-        let tree = ExpressionTree(ExpressionToken.all(in: rewriter.bytes).map(Self.markingClause))
+        let tokens = ExpressionToken.all(in: rewriter.bytes)
+        guard schema != nil || tokens.contains(where: { $0.isBound || $0.syntax.hasPrefix("date") }) else { return }
+        let tree = ExpressionTree(tokens.map(Self.markingClause))
         let scope = FieldScope(state: state)
         order = tree.outcomes.compactMap { scope.field(of: $0)?.type }.min()?.order
-        let conversion = isSorted ? rewriter.conversion(comparing: [tree], isOrder: true, in: scope) : nil
+        let conversion = use == .sorted ? rewriter.conversion(comparing: [tree], isOrder: true, in: scope) : nil
         rewriter.visit(tree, as: conversion?.order == nil ? nil : conversion, in: scope)
         if let reason = rewriter.mistake { throw Mistake(reason: reason) }
+        try ExpressionCheck.run(tree, of: rewriter.bytes, for: use, in: scope)
         convertedFields = Set(state.properties.filter { $0.field.type?.order != nil }.map(\.name))
         isRewritten = !rewriter.edits.isEmpty
         sql = rewriter.result
@@ -126,7 +137,9 @@ private struct Rewriter {
     private mutating func visitParts(of node: ExpressionTree, passing passed: Conversion?, in scope: FieldScope) {
         var conversions: [Int: Conversion] = [:]
         for (sides, isOrder) in node.comparisons {
-            let conversion = conversion(comparing: sides, isOrder: isOrder, in: scope)
+            let conversion =
+                self.conversion(comparing: sides, isOrder: isOrder, in: scope)
+                ?? self.conversion(comparingDateFunctionIn: sides, isOrder: isOrder)
             for side in sides { conversions[side.tokens.startIndex] = conversion }
         }
         for part in node.parts {
@@ -151,7 +164,8 @@ private struct Rewriter {
         if conversion == .truth { return string(in: node).flatMap { ["true": "1", "false": "0"][$0.lowercased()] } }
         let isNumber = conversion.order == .decimal && node.tokens.allSatisfy { [.number, .symbol].contains($0.form) }
         guard let text = isNumber ? node.spelling : string(in: node) else { return nil }
-        return conversion.order?.sortKey(of: .string(text))?.sqlLiteral
+        let key = conversion.order?.sortKey(of: .string(text))
+        return (key ?? (conversion.order == .date ? text.asBeginningOfTime : nil))?.sqlLiteral
     }
 
     /// The string that a node consists of.
@@ -186,10 +200,7 @@ private struct Rewriter {
                 return isName ? .function(.caseName) : nil
             }
         }
-        // These test for a missing value, as in `stage != ''` or `ifnull(price, 'unknown') = 'unknown'`.
-        let defaults = sides.flatMap(\.defaults)
-        let exempt = defaults.map(\.spelling) + (isOrder ? [""] : ["", "null", "NULL", "none", "None"])
-        let others = sides.filter { !exempt.contains($0.spelling) }
+        let others = sides.withoutMissingValues(isOrder: isOrder)
         let strings = others.compactMap(string(in:))
         let hasNumber = others.contains { $0.type == .number || scope.field(of: $0)?.type == .number }
         func rejectValue(by function: TypedFunction, _ reason: String) {
@@ -203,17 +214,21 @@ private struct Rewriter {
             }
             return .sortKey(.decimal)
         case .date:
-            let isTime = { ValueOrder.date.sortKey(of: .string($0)) != nil || (isOrder && $0.beginsLikeTime) }
-            if !strings.allSatisfy(isTime) || (hasNumber && (isOrder || !others.contains { $0.spelling == "0" })) {
-                reject(
-                    "“\(name)” is a date. Compare it with a time such as '2026-03-01T12:00:00Z', or write "
-                        + "unixepoch(\(name)) for the seconds since 1970")
-            }
-            return .sortKey(.date)
+            let isMissingTest = !isOrder && others.contains { $0.spelling == "0" }
+            return conversion(
+                comparingDate: name, with: strings, isOrder: isOrder, hasNumber: hasNumber && !isMissingTest)
         case .uuid: return .uppercase
         case .enumeration:
             return conversion(comparing: sides, with: field, named: name, isOrder: isOrder, strings: strings, hasNumber)
         case .collection:
+            if isOrder, let type = field.comparableType {
+                let seconds = "(\(name)->>0) * 18.446744073709552 + (\(name)->>1) / 1e18"
+                reject(
+                    "“\(name)” is a \(type), whose JSON does not sort like its values. "
+                        + (type == "Duration"
+                            ? "For its seconds, write \(seconds)" : "Compare one of its fields, as in \(name)->>'name'")
+                )
+            }
             if !isOrder, strings.contains(where: \.looksLikeCollection) { return .function(.canonical) }
             guard !strings.isEmpty else { return nil }
             let advice =
@@ -236,8 +251,46 @@ private struct Rewriter {
         case .string where field.depth > 1 && hasNumber && isOrder:
             rejectValue(by: .rejectString, "“\(name)” is a string. Compare it with a string, or use CAST")
             return nil
+        case .unknown:
+            guard isOrder || hasNumber || !strings.allSatisfy(\.looksLikeCollection) else { return nil }
+            rejectValue(
+                by: isOrder || hasNumber ? .rejectAmbiguous : .rejectCollection,
+                "the type of “\(name)” is not known. Write CAST(\(name) AS REAL) for a decimal, CAST(\(name) AS TEXT) "
+                    + "for a string, or \(name)->'name' IS NOT NULL for the case of an enum")
+            return nil
         case .number, .string: return nil
         }
+    }
+
+    /// The result of `date()` or `datetime()` is a date. Beside a string that the entity provides, such as a part of its
+    /// ID, it stays a string, because that string need not be a time.
+    private mutating func conversion(comparingDateFunctionIn sides: [ExpressionTree], isOrder: Bool) -> Conversion? {
+        let outcomes = sides.flatMap(\.outcomes)
+        let isDate = { (node: ExpressionTree) in node.level == .operand && node.has("date", "datetime") }
+        let isConstant = { (node: ExpressionTree) in node.token != nil && !node.readsEntity }
+        guard let range = outcomes.first(where: isDate)?.range,
+            outcomes.allSatisfy({ isDate($0) || isConstant($0) || ($0.isSubquery && !isOrder) })
+        else { return nil }
+        var strings = sides.withoutMissingValues(isOrder: isOrder).compactMap(string(in:))
+        if !isOrder, let text = sides.first.flatMap(string(in:)) {
+            // In an optional filter such as `'all' IN ('all', date(due))`, the list's constants never meet the date.
+            strings = strings.filter { $0 == text }
+            guard strings.count < 2 else { return nil }
+        }
+        let name = String(decoding: bytes[range], as: UTF8.self)
+        return conversion(comparingDate: name, with: strings, isOrder: isOrder, hasNumber: false)
+    }
+
+    private mutating func conversion(comparingDate name: String, with strings: [String], isOrder: Bool, hasNumber: Bool)
+        -> Conversion
+    {
+        let isTime = { ValueOrder.date.sortKey(of: .string($0)) != nil || (isOrder && $0.asBeginningOfTime != nil) }
+        if hasNumber || !strings.allSatisfy(isTime) {
+            reject(
+                "“\(name)” is a date. Compare it with a time such as '2026-03-01T12:00:00Z', or write "
+                    + "unixepoch(\(name)) for the seconds since 1970")
+        }
+        return .sortKey(.date)
     }
 
     /// A name stands for its case with any associated values. JSON stands for exactly one value, and sorts as a string.
@@ -270,56 +323,12 @@ private struct Rewriter {
     private mutating func reject(_ reason: String) { if !isSwitchedOff { mistake = mistake ?? reason } }
 }
 
-extension ExpressionTree {
-    /// Its bytes in the expression, without enclosing parentheses.
-    fileprivate var range: Range<Int>? {
-        guard let first = tokens.first, let last = tokens.last else { return nil }
-        return first.range.lowerBound..<last.range.upperBound
-    }
-
-    /// The values of a list in parentheses, or itself.
-    fileprivate var listed: [ExpressionTree] { isSubquery ? [self] : items }
-
-    /// Whether it is an `iif` or `CASE` whose first test is constant, so that a branch may never be evaluated.
-    fileprivate var choosesByConstant: Bool {
-        level == .operand && has("iif", "case") && parts.first?.readsEntity == false
-    }
-
-    /// The constants that it may return in place of a field.
-    fileprivate var defaults: [ExpressionTree] {
-        parts.filter(passesOn).flatMap(\.outcomes).filter { !$0.readsEntity }
-    }
-
-    /// The groups of its parts that SQLite compares with each other.
-    fileprivate var comparisons: [(sides: [ExpressionTree], isOrder: Bool)] {
-        if level == .operand, has("case"), let subject = parts.first, word(before: subject) == "case" {
-            return [([subject] + parts.filter { word(before: $0) == "when" }, false)]
-        }
-        guard level == .comparison else { return [] }
-        let gaps = gaps
-        func isOrder(_ index: Int) -> Bool {
-            gaps.indices.contains(index) && [["<"], ["<="], [">"], [">="]].contains(gaps[index])
-        }
-        // These bind more strongly than the other operators, whose operand is then their result.
-        var groups = gaps.indices.filter { isOrder($0) && !isOrder($0 - 1) }.map { (Array(parts[$0...($0 + 1)]), true) }
-        if let words = gaps.first?.filter({ $0 != "not" }), !isOrder(0), !isOrder(1) {
-            if words == ["in"] {
-                // The tree drops the second pair of parentheses around a single row.
-                let isOneRow = parts[0].listed.count > 1 && parts[1].listed.first?.listed.count == 1
-                groups.append(([parts[0]] + (isOneRow ? [parts[1]] : parts[1].listed), false))
-            }
-            if words == ["between"] { groups.append((Array(parts.prefix(3)), true)) }
-            let isTest = words.first == "is" && ["null", "true", "false"].contains(parts[1].token?.syntax)
-            if [["="], ["=="], ["!="], ["<>"], ["is"], ["is", "distinct", "from"]].contains(words), !isTest {
-                groups.append((Array(parts.prefix(2)), false))
-            }
-        }
-        // Rows, as in `(price, id) > (9.5, 'a')`, are compared column by column.
-        return groups.flatMap { sides, isOrder in
-            let rows = sides.map(\.listed)
-            guard rows.allSatisfy({ $0.count == rows[0].count }) else { return [(sides: [Self], isOrder: Bool)]() }
-            return rows[0].indices.map { column in (rows.map { $0[column] }, isOrder) }
-        }
+extension [ExpressionTree] {
+    /// The sides of a comparison, without those that test for a missing value, as in `stage != ''` or
+    /// `ifnull(price, 'unknown') = 'unknown'`.
+    fileprivate func withoutMissingValues(isOrder: Bool) -> [ExpressionTree] {
+        let exempt = flatMap(\.defaults).map(\.spelling) + (isOrder ? [""] : ["", "null", "NULL", "none", "None"])
+        return filter { !exempt.contains($0.spelling) }
     }
 }
 
@@ -331,11 +340,12 @@ extension FieldScope {
 }
 
 extension String {
-    /// Whether it is the beginning of a stored time, such as `2026-03`. A last character that sorts after `T`, such as
-    /// `Z` or `~`, makes it an upper bound.
-    fileprivate var beginsLikeTime: Bool {
-        let text = (utf8.last ?? 0) > UInt8(ascii: "T") ? dropLast() : self[...]
+    /// The string as the beginning of a stored time, such as `2026-03`; nil if it is none. A last character that sorts
+    /// after `T`, such as `Z` or `~`, makes it an upper bound. `datetime()` writes a space in place of the `T`.
+    fileprivate var asBeginningOfTime: String? {
+        let spelling = String(map { $0 == " " ? "T" : $0 })
+        let text = (utf8.last ?? 0) > UInt8(ascii: "T") ? spelling.dropLast() : spelling[...]
         let pattern = "0000-00-00T00:00:00." + String(repeating: "0", count: text.count)
-        return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 }
+        return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 } ? spelling : nil
     }
 }

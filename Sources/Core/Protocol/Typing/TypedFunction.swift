@@ -15,8 +15,12 @@ package enum TypedFunction: String, CaseIterable, Sendable {
     case rejectCollection = "holdfast_reject_collection"
     case rejectNumber = "holdfast_reject_number"
     case rejectString = "holdfast_reject_string"
+    /// Fails for a string that may stand for another type: a decimal, an enum or a collection.
+    case rejectAmbiguous = "holdfast_reject_ambiguous"
 
-    package var argumentCount: Int { [.rejectCollection, .rejectNumber, .rejectString].contains(self) ? 2 : 1 }
+    package var argumentCount: Int {
+        [.rejectCollection, .rejectNumber, .rejectString, .rejectAmbiguous].contains(self) ? 2 : 1
+    }
 
     package enum Outcome {
         case unchanged, rejected
@@ -42,6 +46,9 @@ package enum TypedFunction: String, CaseIterable, Sendable {
         case .rejectCollection:
             guard let text = value.string, text.looksLikeCollection else { return .unchanged }
             return (try? JSON.validate(Array(text.utf8))) == nil ? .unchanged : .rejected
+        case .rejectAmbiguous:
+            let isDecimal = value.string.flatMap { DecimalDigits($0) } != nil
+            return isDecimal ? .rejected : Self.rejectCollection.callAsFunction(value)
         case .rejectNumber: return value.string == nil ? .rejected : .unchanged
         case .rejectString: return value.string == nil ? .unchanged : .rejected
         }

@@ -38,24 +38,33 @@ extension KindRuntime {
     private static func form(of kind: any Entity.Type) -> Derived {
         if let known = forms.withLock({ $0[ObjectIdentifier(kind)] }) { return known }
         // A copy proves nothing if it inherits a held lock, so there are several attempts.
-        let traps = (1...3).lazy.map { _ in decodersTrap(of: kind) }.first { $0 != nil }
-        let schema = traps == true ? .none : Optional(Schema.forExpressions(kind))
-        let derived = (KindForm(kind, runsDecoders: traps != true), schema)
+        let safety = decoderSafety(of: kind) ?? decoderSafety(of: kind) ?? decoderSafety(of: kind) ?? .all
+        let schema = safety == .nothing ? .none : Optional(Schema.forExpressions(kind, isThorough: safety == .all))
+        let derived = (KindForm(kind, runsDecoders: safety != .nothing), schema)
         forms.withLock { $0[ObjectIdentifier(kind)] = derived }
         return derived
     }
 
+    /// What can be derived without a trap. The schema for expressions runs more of the application's code than the form.
+    private enum DecoderSafety { case nothing, form, all }
+
     /// Nil if the copy gave no proof. Blocks until it has ended.
-    private static func decodersTrap(of kind: any Entity.Type) -> Bool? {
-        let traps = Mutex<Bool?>(nil)
+    private static func decoderSafety(of kind: any Entity.Type) -> DecoderSafety? {
+        let safety = Mutex<DecoderSafety?>(nil)
         let ended = DispatchSemaphore(value: 0)
-        ForkedTrial.run(1) { _ in
-            _ = KindForm(kind)
+        ForkedTrial.run(2) { step in
+            if step == 0 { _ = KindForm(kind) } else { _ = Schema.forExpressions(kind) }
         } completion: { end, _ in
-            traps.withLock { $0 = end == .survived ? false : end == .ended(after: 0, isProof: true) ? true : nil }
+            let proven: DecoderSafety? =
+                switch end {
+                case .survived: .all
+                case .ended(let count, isProof: true): count == 0 ? .nothing : .form
+                case .ended, .impossible: nil
+                }
+            safety.withLock { $0 = proven }
             ended.signal()
         }
         ended.wait()
-        return traps.withLock { $0 }
+        return safety.withLock { $0 }
     }
 }

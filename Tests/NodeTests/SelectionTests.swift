@@ -1,0 +1,303 @@
+import Foundation
+import Holdfast
+import HoldfastJSON
+import HoldfastPrimitives
+import TestSupport
+import Testing
+
+/// A condition, and what it means in Swift.
+private struct Condition {
+    var expression: EntityExpression
+    /// For messages.
+    var text: String
+    /// Whether Holdfast cannot know its meaning.
+    var mayBeRejected = false
+    var holds: (Rental) -> Bool
+}
+
+/// Makes random conditions. As in SQL, only `IS` and `IS NOT` hold for a missing value.
+private struct ConditionMaker {
+    var random: RandomGenerator
+    let states: [Rental]
+    private(set) var conditions: [Condition] = []
+
+    init(random: RandomGenerator, states: [Rental]) {
+        self.random = random
+        self.states = states
+    }
+
+    private mutating func sample<Value>(_ value: (Rental) -> Value?) -> Value {
+        states.compactMap(value).randomElement(using: &random)!
+    }
+
+    private func json(_ value: some Encodable) throws -> String {
+        String(decoding: try JSON.encode(value), as: UTF8.self)
+    }
+
+    /// Adds a comparison with a bound value, and the same with a literal.
+    private mutating func add(
+        _ field: String, _ relation: String, _ value: some Encodable, mayBeRejected: Bool,
+        holds: @escaping (Rental) -> Bool
+    ) throws {
+        let stored = try json(value)
+        let string = try JSONValue.parse(stored).string ?? ("[{".contains(stored.first!) ? stored : nil)
+        let literal = string.map { "'\($0.replacing("'", with: "''"))'" } ?? stored
+        let (start, written) = ("\(field) \(relation)", "\(field) \(relation) \(literal)")
+        conditions += [
+            Condition(
+                expression: "\(sql: start) \(value)", text: "\(start) bound \(stored)", mayBeRejected: mayBeRejected,
+                holds: holds),
+            Condition(expression: "\(sql: written)", text: written, mayBeRejected: mayBeRejected, holds: holds),
+        ]
+    }
+
+    mutating func equate<Value: Encodable & Equatable>(
+        _ field: String, mayBeRejected: Bool = false, _ value: @escaping (Rental) -> Value?
+    ) throws {
+        let wanted = value(states.randomElement(using: &random)!)
+        let isEqual = Bool.random(using: &random)
+        try add(field, isEqual ? "IS" : "IS NOT", wanted, mayBeRejected: mayBeRejected) {
+            (value($0) == wanted) == isEqual
+        }
+        let list = [sample(value), sample(value)]
+        let start = "\(field) \(isEqual ? "NOT IN" : "IN")"
+        conditions.append(
+            Condition(
+                expression: "\(sql: start) \(list)", text: "\(start) bound \(try json(list))",
+                mayBeRejected: mayBeRejected, holds: { value($0).map { list.contains($0) != isEqual } ?? false }))
+    }
+
+    mutating func order<Value: Encodable & Comparable>(
+        _ field: String, mayBeRejected: Bool = false, _ value: @escaping (Rental) -> Value?
+    ) throws {
+        try equate(field, mayBeRejected: mayBeRejected, value)
+        let relations: [(String, (Value, Value) -> Bool)] = [
+            ("<", { $0 < $1 }), ("<=", { $0 <= $1 }), (">", { $0 > $1 }), (">=", { $0 >= $1 }),
+        ]
+        let (relation, compare) = relations.randomElement(using: &random)!
+        let limit = sample(value)
+        try add(field, relation, limit, mayBeRejected: mayBeRejected) { value($0).map { compare($0, limit) } ?? false }
+    }
+
+    /// Adds a combination of two earlier conditions.
+    mutating func combine() {
+        let (left, right) = (conditions.randomElement(using: &random)!, conditions.randomElement(using: &random)!)
+        let isEither = Bool.random(using: &random)
+        let (word, end) = isEither ? ("OR", "") : ("AND", "IS NOT TRUE")
+        let combined = Condition(
+            expression: "\(left.expression) \(sql: word) \(right.expression) \(sql: end)",
+            text: "(\(left.text)) \(word) (\(right.text)) \(end)",
+            mayBeRejected: left.mayBeRejected || right.mayBeRejected,
+            holds: { isEither ? left.holds($0) || right.holds($0) : left.holds($0) && !right.holds($0) })
+        conditions.append(combined)
+    }
+}
+
+/// A selection means what it says, or is rejected.
+@Suite(.queued, .endsIfHung) struct SelectionTests {
+    private struct Stored {
+        let rentals: EntityCollection<Rental>
+        let states: [Rental]
+
+        func ids(where holds: (Rental) -> Bool) -> [String] {
+            states.indices.filter { holds(states[$0]) }.map { "r\($0)" }.sorted()
+        }
+
+        func list(_ condition: EntityExpression) async throws(Failure) -> [String] {
+            try await rentals.list(matching: condition).items.map(\.id).sorted()
+        }
+
+        func check(_ condition: Condition) async {
+            let expected = ids(where: condition.holds)
+            do throws(Failure) {
+                let listed = try await list(condition.expression)
+                let count = try await rentals.count(matching: condition.expression)
+                let erased = try await rentals.prepareErasure(matching: condition.expression).ids.sorted()
+                #expect(listed == expected && count == expected.count && erased == expected, "\(condition.text)")
+            } catch {
+                #expect(condition.mayBeRejected && error.code == .badExpression, "\(condition.text): \(error)")
+            }
+        }
+
+        func expectRejection(saying advice: String, _ body: () async throws -> Any?) async {
+            let failure = await #expect(throws: Failure.self, "\(advice)") { _ = try await body() }
+            #expect(failure?.code == .badExpression && failure?.message.contains(advice) == true, "\(advice)")
+        }
+    }
+
+    private static let seed: UInt64 = 1
+
+    private func store(_ body: @escaping @Sendable (Stored) async throws -> Void) async throws {
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration(), kinds: [Rental.self]) { node in
+            let seeds = (0..<20).map { Self.seed * 100 + $0 }
+            let rentals = try await node.entities(Rental.self, shards: 2)
+            for (index, seed) in seeds.enumerated() { try await rentals["r\(index)"].send(Rental.Put(seed: seed)) }
+            try await body(Stored(rentals: rentals, states: seeds.map(Rental.init(seed:))))
+        }
+    }
+
+    private static func rounded(_ date: Date, to seconds: Double) -> Date {
+        Date(timeIntervalSince1970: (date.timeIntervalSince1970 / seconds).rounded(.down) * seconds)
+    }
+
+    @Test func `a random condition selects what Swift selects, in a list, an aggregate and an erasure`() async throws {
+        try await store { (stored) async throws in
+            var maker = ConditionMaker(random: RandomGenerator(seed: Self.seed), states: stored.states)
+            try maker.order("price") { $0.price }
+            try maker.order("discount") { $0.discount }
+            try maker.order("ifnull(discount, price)") { $0.discount ?? $0.price }
+            try maker.order("due") { $0.due }
+            try maker.order("date(due)") { Self.rounded($0.due, to: 86_400) }
+            try maker.order("datetime(paidAt, '+1 day')") { $0.paidAt.map { Self.rounded($0 + 86_400, to: 1) } }
+            try maker.order("seen") { $0.seen }
+            try maker.order("owner") { $0.owner }
+            try maker.order("name") { $0.name }
+            try maker.order("count") { $0.count }
+            try maker.order("weight") { $0.weight }
+            try maker.order("guests->>1") { $0.guests.upperBound }
+            try maker.order("state->>'$.band[0]'") { $0.band.lowerBound }
+            try maker.order("stay->>'start'") { $0.stay?.start }
+            try maker.order("rates->>'eur'") { $0.rates["eur"] }
+            try maker.order("state->>'$.terms.fee'") { $0.terms?.fee }
+            try maker.order("json_extract(history, '$[0].until')") { $0.history.first?.until }
+            try maker.order("deposit->>'before'") { $0.deposit?.before }
+            try maker.order("deposit->>'count'") { $0.deposit?.count }
+            try maker.order("area->>'square'") { $0.area.side * $0.area.side }
+            try maker.order("period", mayBeRejected: true) { $0.period }
+            try maker.order("terms->>'notice'", mayBeRejected: true) { $0.terms?.notice }
+            try maker.order("stay", mayBeRejected: true) { $0.stay }
+            try maker.order("deposit->>'after'", mayBeRejected: true) { $0.deposit?.after }
+            try maker.equate("period") { $0.period }
+            try maker.equate("zone") { $0.zone }
+            try maker.equate("guests") { $0.guests }
+            try maker.equate("code") { $0.code }
+            try maker.equate("isSold") { $0.isSold }
+            try maker.equate("stage") { $0.stage }
+            try maker.equate("status") { $0.status }
+            try maker.equate("level") { $0.level }
+            try maker.equate("size") { $0.size }
+            try maker.equate("labels") { $0.labels }
+            try maker.equate("terms") { $0.terms }
+            try maker.equate("terms->>'stage'") { $0.terms?.stage }
+            try maker.equate("terms->>'status'") { $0.terms?.status }
+            for _ in 0..<20 { maker.combine() }
+            for condition in maker.conditions { await stored.check(condition) }
+        }
+    }
+
+    @Test func `an unclear condition is rejected with advice`() async throws {
+        try await store { (stored) async throws in
+            let (ids, field) = (["r1", "r2"], "name")
+            let cases: [(EntityExpression, String)] = [
+                ("status != 'payed'", "'open', 'paid'"), ("status != 1", "'open', 'paid'"), ("level != 2", "1, 10"),
+                ("terms->>'status' NOT IN ('open', 'Paid')", "'open', 'paid'"), ("size != 1", "'S', 'L'"),
+                ("CASE status WHEN 'payed' THEN 0 ELSE 1 END", "'open', 'paid'"),
+                ("'payed' NOT IN (SELECT value->>'status' FROM json_each(history))", "'open', 'paid'"),
+                ("state->>'$.terms.fees' IS NULL", "notice, fee"), ("state->>'$.trms.fee' > 1", "“trms”"),
+                ("stage->'lsted' IS NULL", "draft, listed"), ("history->>'fee' IS NULL", "json_each"),
+                ("NOT EXISTS (SELECT 1 FROM json_each(history) WHERE value->>'fees' > 1)", "notice, fee"),
+                ("state->>'prize' > 1", "“prize”"), ("period > \(Duration.seconds(5))", "1e18"),
+                ("deposit->>'after' > 50", "CAST"), ("deposit->>'stage' != 'listed'", "is not known"),
+                ("date(due) > '01/02/2027'", "is a date"), ("id NOT IN \("r1,r2")", "array"),
+                ("id NOT IN (\(#"["r1"]"#))", "array"), ("id NOT IN \("r1\nr2")", "array"),
+                ("count * \("0,5") < 1", "not a number"), ("count < abs(\(""))", "not a number"),
+                ("id != \(ids)", "after IN"), ("name != \(ids)", "after IN"), ("id NOT IN (\(ids), 'r3')", "after IN"),
+                ("id NOT IN \([ids])", "after IN"), ("id NOT LIKE \(ids)", "after IN"),
+                ("instr(\(ids), id) = 0", "after IN"), ("lower(name) != ifnull(\(ids), '')", "after IN"),
+                ("\(field) != \("Ann")", "“name”"),
+            ]
+            for (condition, advice) in cases {
+                await stored.expectRejection(saying: advice) { try await stored.list(condition) }
+                await stored.expectRejection(saying: advice) { try await stored.rentals.count(matching: condition) }
+                await stored.expectRejection(saying: advice) {
+                    try await stored.rentals.prepareErasure(matching: condition)
+                }
+            }
+            let seconds = "(period->>0) * 18.446744073709552 + (period->>1) / 1e18"
+            await stored.expectRejection(saying: seconds) { try await stored.list("period > '[0,0]'") }
+            await stored.expectRejection(saying: "1e18") { try await stored.rentals.list(orderBy: "period", limit: 1) }
+            #expect(try await stored.list("\(sql: seconds) > 9.5") == stored.ids { $0.period > .seconds(9.5) })
+        }
+    }
+
+    @Test func `a condition with one right result keeps it`() async throws {
+        try await store { (stored) async throws in
+            let (ids, none) = (["r1", "r2"], Rental.Level?.none)
+            let isListed: (Rental) -> Bool = { $0.name == "Ann Lee" }
+            let cases: [(EntityExpression, (Rental) -> Bool)] = [
+                ("name IN \("Ann Lee")", isListed), ("name IN (\("x,y"), \("Ann Lee"))", isListed),
+                ("name IN \(["a,b"])", { $0.name == "a,b" }), ("count * \(" 0.5") > 4.6", { $0.count == 10 }),
+                ("\("") = '' OR count * \("") > 1", { _ in true }), ("rates->>\("x") * 2 IS NULL", { _ in true }),
+                ("status = \("lost")", { _ in false }), ("status IN \(["paid", "lost"])", { $0.status == .paid }),
+                ("status IN (\(["paid", "lost"]))", { $0.status == .paid }), ("level IS \(none)", { $0.level == nil }),
+                ("ifnull(level, 0) = 0", { $0.level == nil }), ("'all' IN ('all', status)", { _ in true }),
+                ("'Ann Lee' IN (name, status)", isListed), ("status = 'PAID' COLLATE NOCASE", { $0.status == .paid }),
+                (#"state->'status' = '"paid"'"#, { $0.status == .paid }),
+                ("stage != 'listed'", { $0.stage != .listed }),
+                ("\(ids) IS NULL OR name IN (SELECT value FROM json_each(\(["Ann Lee"])))", isListed),
+                ("json_array(name) = \(["Ann Lee"])", isListed), ("name = \(["Ann Lee"])->>0", isListed),
+                ("datetime(due) >= '2027-01-01 06'", { $0.due.timeIntervalSince1970 >= 1_798_783_200 }),
+                ("date(due) <= '2026-12-32'", { $0.due.timeIntervalSince1970 < 1_798_761_600 }),
+                ("date(due) || ':' >= date(due)", { _ in true }), ("'all' IN ('all', date(due))", { _ in true }),
+            ]
+            for (index, (expression, holds)) in cases.enumerated() {
+                await stored.check(Condition(expression: expression, text: "case \(index)", holds: holds))
+            }
+        }
+    }
+
+    @Test func `only an erasure rejects an unknown name that a list may be asked for`() async throws {
+        try await store { (stored) async throws in
+            let cases: [(EntityExpression, String)] = [
+                ("status != \("payed")", "'open', 'paid'"), ("NOT status IN \(["open", "payed"]) OR 1 = 1", "'paid'"),
+                ("state->>'paidOn' IS NULL", "“paidOn”"),
+            ]
+            for (condition, advice) in cases {
+                #expect(try await stored.list(condition).count == stored.states.count)
+                await stored.expectRejection(saying: advice) {
+                    try await stored.rentals.prepareErasure(matching: condition)
+                }
+            }
+        }
+    }
+
+    @Test func `results have the types of their fields`() async throws {
+        try await store { (stored) async throws in
+            let (rentals, states) = (stored.rentals, stored.states)
+            func check<Key: Decodable & Hashable & Sendable>(_ field: String, _ key: (Rental) -> Key) async throws {
+                let groups = try await rentals.groups(by: field, as: Key.self)
+                let expected = Dictionary(grouping: states, by: key).mapValues(\.count)
+                #expect(Dictionary(uniqueKeysWithValues: groups.map { ($0.key, $0.count) }) == expected, "\(field)")
+                let selected = try await rentals.list(select: "(\(field))", as: Key.self, where: "id = 'r1'")
+                #expect(selected.items.map(\.state) == [key(states[1])], "\(field)")
+            }
+            try await check("stage") { $0.stage }
+            try await check("isSold") { $0.isSold }
+            try await check("terms") { $0.terms }
+            try await check("period") { $0.period }
+            try await check("date(due)") { Self.rounded($0.due, to: 86_400) }
+            #expect(try await rentals.maximum(of: "price", as: Decimal.self) == states.map(\.price).max())
+            #expect(try await rentals.maximum(of: "max(date(due), '2027-02-01')", as: String.self) == "2027-02-01")
+        }
+    }
+
+    @Test func `a collation that sorting and grouping would ignore is rejected`() async throws {
+        try await store { (stored) async throws in
+            let rentals = stored.rentals
+            for value in ["name COLLATE NOCASE", "ifnull(name COLLATE RTRIM, '')", "substr(id COLLATE NOCASE, 2)"] {
+                await stored.expectRejection(saying: "lower(") { try await rentals.list(orderBy: value, limit: 1) }
+                await stored.expectRejection(saying: "lower(") { try await rentals.groups(by: value, as: String.self) }
+                await stored.expectRejection(saying: "lower(") { try await rentals.maximum(of: value, as: String.self) }
+            }
+            for (value, plain) in [
+                ("name COLLATE BINARY", "name"), ("count COLLATE NOCASE", "count"),
+                ("lower(name) COLLATE NOCASE", "lower(name)"),
+                ("iif(name = 'ann lee' COLLATE NOCASE, 'a', 'b')", "name != 'Ann Lee'"),
+            ] {
+                let expected = try await rentals.list(orderBy: plain, limit: 20).map(\.id)
+                #expect(try await rentals.list(orderBy: value, limit: 20).map(\.id) == expected, "\(value)")
+            }
+        }
+    }
+}
