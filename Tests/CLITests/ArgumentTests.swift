@@ -59,16 +59,20 @@ import Testing
         }
     }
 
-    @Test func `any option but a condition can be overridden`() throws {
+    @Test func `any option can be overridden, unless it selects entities`() throws {
         func check(_ line: String) throws {
             let words = line.split(separator: " ").map(String.init)
             try Invocation(words).checkRepeatedOptions(of: type(of: try HoldfastCommand.parseAsRoot(words)))
         }
-        for line in ["entity erase counter --where a --where=b --yes", "counter sum --where a --where b"] {
-            #expect(throws: CommandFailure.self, "\(line)") { try check(line) }
+        for command in ["entity erase counter --yes", "entity list counter", "counter sum"] {
+            for option in ["--where", "--tag", "--prefix"] {
+                let line = "\(command) \(option) @a \(option)=@b"
+                #expect(throws: CommandFailure.self, "\(line)") { try check(line) }
+            }
         }
+        try check("token create t --role read --tag @a --tag @b")
         try check("counter increment a --by 1 --by 5 --max 1 --max=9")
-        try check("counter sum --where a --where a --prefix a --prefix b --timeout 1 --timeout 2")
+        try check("counter sum --where a --where a --prefix a --prefix a --timeout 1 --timeout 2")
         try check("counter load f --column id=a --column by=b")
     }
 

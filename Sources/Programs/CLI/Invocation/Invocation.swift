@@ -39,8 +39,15 @@ struct Invocation {
         }
     }
 
-    /// The parser keeps the last value of an option, which lets a script override a default. Only `--where` is refused:
-    /// two conditions read as if both must hold, so dropping one would select, or erase, too much.
+    /// The options that select entities, with what to write instead of repeating them.
+    private static let selectingOptions = [
+        "where": "join the conditions with AND", "tag": "run the command once for each tag",
+        "prefix": "run the command once for each prefix",
+    ]
+
+    /// The parser keeps the last value of an option, which lets a script override a default. An option that selects
+    /// entities is refused instead: its values read as if all of them count, so dropping one would sum or erase other
+    /// entities than the user meant.
     /// - Returns: a note for each of the others.
     @discardableResult
     func checkRepeatedOptions(of command: any ParsableCommand.Type) throws -> [String] {
@@ -55,9 +62,9 @@ struct Invocation {
         var notes: [String] = []
         for option in try CommandHelp.of(command).arguments ?? [] where option.kind == "option" && !option.isRepeating {
             guard let name = option.names?.map(\.name).first(where: repeated.contains) else { continue }
-            guard name != "where" else {
+            if let advice = Self.selectingOptions[name] {
                 throw CommandFailure.usage(
-                    "--where is given twice, but takes one value; join the conditions with AND. Nothing was done.")
+                    "--\(name) is given twice, but takes one value; \(advice). Nothing was done.")
             }
             notes.append("--\(name) is given twice; the last one counts.")
         }
