@@ -140,6 +140,21 @@ import Testing
         }
     }
 
+    @Test func `the refused release of an attempt stores nothing, and other refused releases are stored`() async throws
+    {
+        try await run(Ledger.self, AccessLimits()) { post in
+            // The clients rely on the stored refusal of `attempt~fence`.
+            for (hold, outcome) in [("attempt~c~1", "unused"), ("attempt~fence", "refused"), ("plain", "refused")] {
+                let ledger = #""kind":"ledger","id":"a""#
+                let release = #"{\#(ledger),"command":"release","key":"\#(hold)","payload":{"hold":"\#(hold)"}}"#
+                let refused = try await post("/v1/batch", #"{"requests":[\#(release)]}"#).json["results"]?[0]
+                #expect(refused?["status"] == 422)
+                let found = try await post("/v1/batch", #"{"requests":[{\#(ledger),"outcomeOf":"\#(hold)"}]}"#)
+                #expect(found.json["results"]?[0]?["body"] == ["outcome": .string(outcome)])
+            }
+        }
+    }
+
     @Test func `a caller who waits learns of a refused change, and only of its own`() async throws {
         try await run(Ledger.self, AccessLimits()) { post in
             let path = "/v1/entities/ledger/a/add?wait=30"

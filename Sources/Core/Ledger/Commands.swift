@@ -128,6 +128,10 @@ extension Ledger {
         /// Ends `hold`.
         public init(hold: String) { self.hold = hold }
 
+        /// An attempt releases only when it gives up, and is never reserved again, so a delayed copy does no harm.
+        /// Storing the refusal would write the ID of a ledger that was erased during the call back into the journal.
+        public func leavesKeyUnused(after refusal: Refusal) -> Bool { Hold.call(of: hold) != nil }
+
         public func decide(_ ledger: Ledger, in context: Context) throws(Refusal) -> Decision<Event, Figures> {
             var draft = Draft(ledger, in: context)
             try draft.release(hold)
