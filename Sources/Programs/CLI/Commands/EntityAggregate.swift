@@ -13,7 +13,7 @@ struct EntityAggregate: AsyncParsableCommand, ShowingCommand {
             only the count. A value is a field of the state or an SQLite expression. The result is exact and covers \
             all shards; otherwise the command fails. With --group-by, it prints a line for each group, which begins \
             with its key. For example:
-              entity aggregate counter --sum balance --prefix usage:@acme:2026-12
+              entity aggregate ledger --sum balance --prefix usage:@acme:2026-12
               entity aggregate counter --sum balance --group-by "substr(id, 1, instr(id, ':') - 1)"
             """)
 
@@ -61,11 +61,16 @@ struct GroupOptions: ParsableArguments {
     var groupBy: String?
 }
 
-struct CounterSum: AsyncParsableCommand, ShowingCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "sum",
-        abstract: "Print the sum of all counters, or of those that match.",
-        discussion: "Short for: entity aggregate counter --sum balance")
+typealias CounterSum = BalanceSum<Counter>
+
+/// The command `sum` of a built-in kind.
+struct BalanceSum<Kind: Entity>: AsyncParsableCommand, ShowingCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "sum",
+            abstract: "Print the sum of all \(Kind.kind)s, or of those that match.",
+            discussion: "Short for: entity aggregate \(Kind.kind) --sum balance")
+    }
 
     @OptionGroup var grouping: GroupOptions
     @OptionGroup var filter: FilterOptions
@@ -77,7 +82,7 @@ struct CounterSum: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         let result = try await output.whileWaiting("scanning") {
-            try await cluster.aggregate([.sum: "balance"], by: grouping, of: Counter.kind, filter)
+            try await cluster.aggregate([.sum: "balance"], by: grouping, of: Kind.kind, filter)
         }
         output.show(result, withCount: false, asCSV: format.csv)
         filter.noteDoubt(output)

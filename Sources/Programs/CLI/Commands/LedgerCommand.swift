@@ -14,12 +14,12 @@ struct LedgerCommand: AsyncParsableCommand {
         discussion: """
             To use ledgers, start the nodes with --kinds counter,ledger. To spend credits, add a negative amount, \
             and set the lowest allowed balance with --min. To use up a quota, add a positive amount, and set the \
-            quota with --max. A refusal has exit code 65, and changes nothing. To sum balances or load a file, use \
-            `entity aggregate ledger` and `entity load ledger`.
+            quota with --max. A refusal has exit code 65, and changes nothing. To load a file, use \
+            `entity load ledger`.
             """,
         subcommands: [
             LedgerAdd.self, LedgerReserve.self, LedgerSettle.self, LedgerRelease.self, LedgerBalance.self,
-            LedgerHolds.self, LedgerStatement.self,
+            LedgerHolds.self, BalanceSum<Ledger>.self, LedgerStatement.self,
         ])
 }
 
