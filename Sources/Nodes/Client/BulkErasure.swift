@@ -7,6 +7,7 @@ public struct BulkErasure: Sendable {
     fileprivate typealias Target = (id: String, revision: UInt64, shard: Int)
 
     fileprivate let questions: KindQuestions
+    fileprivate var tag: String?
     fileprivate var entities: [Target] = []
     /// Ids that match and are stored, but are in no list. They are not in `count`, which callers take from an aggregate.
     fileprivate var withoutEvents: [Target] = []
@@ -42,6 +43,16 @@ public struct BulkErasure: Sendable {
         public var erasedWithoutEvents: Int?
         /// Why such ids may be left, or a message may create an entity again; nil if all shards were searched.
         public var note: String?
+        /// After an erasure by tag: the other kinds that still have entities with that tag; nil for none.
+        public var otherKinds: [String]?
+
+        package init(counted: Int, remaining: Int, unfinished: String? = nil) {
+            self.counted = counted
+            self.remaining = remaining
+            self.unfinished = unfinished
+        }
+
+        package mutating func add(note sentence: String) { note = note.map { "\($0); \(sentence)" } ?? sentence }
     }
 
     /// Erases each counted entity, as ``EntityReference/erase()`` does, unless it has had events since the count.
@@ -49,7 +60,18 @@ public struct BulkErasure: Sendable {
     ///
     /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
     /// safe: it completes what is missing, and reports on all counted entities.
-    public func erase() async -> Report { await erase(progress: { _ in }, until: { nil }) }
+    public func erase() async -> Report {
+        var report = await erase(progress: { _ in }, until: { nil })
+        await addOtherKinds(to: &report) { _ in true }
+        return report
+    }
+
+    /// After an erasure by tag, reports the other kinds that have the tag.
+    /// - Parameter isVisible: whether the caller may learn about a kind.
+    package func addOtherKinds(to report: inout Report, where isVisible: (String) -> Bool) async {
+        guard let tag else { return }
+        await questions.addKinds(withTag: tag, to: &report) { $0 != questions.kind && isVisible($0) }
+    }
 
     /// Concurrent erasures share searches, writes and checkpoints; many more would delay commands.
     private static let erasuresAtOnce = 256
@@ -162,17 +184,13 @@ extension KindQuestions {
         }
         // An owner of release 0.3 cannot check an entity's revision before it erases it.
         try await requireFinalized(for: "erasing many entities")
-        var erasure = BulkErasure(questions: self)
+        var erasure = BulkErasure(questions: self, tag: query[.tag])
         var count = 0
         try await scan(EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)) { shard, page in
             count += page.entities.count
             if count <= (expected ?? .max) { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }
         }
-        if let expected, count != expected {
-            throw Failure(
-                .countMismatch,
-                "\(counted(count, "entity matches", "entities match")), not \(expected); nothing was erased")
-        }
+        try BulkErasure.require(count, toBe: expected)
         if text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
         for entity in erasure.allTargets where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
@@ -201,6 +219,12 @@ extension KindQuestions {
     }
 }
 
-extension Failure.Code {
-    fileprivate static let countMismatch = Self("count-mismatch")
+extension BulkErasure {
+    /// - Parameter expected: the number of entities that the caller has confirmed; nil for any.
+    package static func require(_ count: Int, toBe expected: Int?) throws(Failure) {
+        guard let expected, count != expected else { return }
+        throw Failure(
+            Failure.Code("count-mismatch"),
+            "\(counted(count, "entity matches", "entities match")), not \(expected); nothing was erased")
+    }
 }

@@ -305,7 +305,7 @@ private let bulkErasureMax: Int64 = 100_000
 
 private let erasureReport = JSONValue.record(
     ["counted": .count, "erased": .count, "changed": .count, "unknown": .count, "remaining": .count],
-    optional: ["unfinished": .text, "erasedWithoutEvents": .count, "note": .text]
+    optional: ["unfinished": .text, "erasedWithoutEvents": .count, "note": .text, "otherKinds": .list(of: .text)]
 ).named("ErasureReport")
 
 /// Proxies give up on a silent request, and then nobody learns what was erased.
@@ -333,9 +333,13 @@ private func eraseMany(_ request: APIRequest) async throws -> Answer {
     let query = try request.listQuery(given + [.parameters])
     let erasure = try await request.questions(about: kind).prepareErasure(query, expecting: Int(count))
     let deadline = ContinuousClock.now + bulkErasureTime
-    let report = await request.erase(erasure, of: kind, key: request.fields[.idempotencyKey]) {
+    var report = await request.erase(erasure, of: kind, key: request.fields[.idempotencyKey]) {
         guard request.isStillAuthorized else { return "the token was revoked or changed" }
         return ContinuousClock.now < deadline ? nil : "one request erases for \(bulkErasureTime) at most"
+    }
+    // The search covers all IDs with the tag, which a token that is limited to prefixes may not see.
+    if request.isStillAuthorized, request.limits.prefixes == nil {
+        await erasure.addOtherKinds(to: &report, where: request.limits.allows(kind:))
     }
     var answer = Answer(json: report)
     if report.unfinished != nil { answer.status = .accepted }
