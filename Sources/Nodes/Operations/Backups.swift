@@ -191,7 +191,7 @@ public enum Backups {
         let reader = source.reader
         defer { reader.close() }
         try options.requireCluster(try reader.identity().cluster, of: path)
-        try Restoration.check(shards: options.shards, in: reader)
+        try Restoration.check(options, in: reader)
         let erasures = try options.erasuresFile.map(ErasureList.init(file:))
         let kinds = KindRuntime.withForms(options.kinds + SystemKinds.all)
         // Only states that the restore may keep must equal those that this program's code computes.
@@ -201,7 +201,8 @@ public enum Backups {
             replaying: kinds.filter { options.checksStates && kept.contains($0.name) },
             progress: options.progress(of: .verifying))
         var restoration = try Restoration(
-            reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) }, erasures: erasures,
+            reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) },
+            exceptKinds: options.exceptKinds, erasures: erasures,
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
         for lost in verified.placeholders where lost.isTrimmed { restoration.note(lost.text + ".") }

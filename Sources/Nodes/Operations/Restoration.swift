@@ -38,16 +38,19 @@ package struct Restoration {
     private let surveying: OperationProgress
 
     /// - Parameters:
+    ///   - exceptKinds: as in `RestoreOptions`.
     ///   - shards: new numbers of shards, by kind.
     ///   - withoutErasures: as in `Verification`.
     ///   - isPartial: as in `RestoreOptions`.
     ///   - surveying: counts the shards in the passes before the copy.
     package init(
-        _ source: JournalReader, until: WallTime?, erasures: ErasureList? = nil, shards: [String: Int] = [:],
+        _ source: JournalReader, until: WallTime?, exceptKinds: Set<String> = [], erasures: ErasureList? = nil,
+        shards: [String: Int] = [:],
         withoutErasures: [GroupID: LogIndex] = [:], isPartial: Bool = false,
         surveying: @escaping OperationProgress = { _, _ in }
     ) throws {
-        try self.init(source, until, erasures, shards, withoutErasures, isPartial, imported: nil, surveying)
+        let time = until.map { RestoreTime(until: $0, exceptKinds: exceptKinds) }
+        try self.init(source, time, erasures, shards, withoutErasures, isPartial, imported: nil, surveying)
     }
 
     /// From the journal that an import has written.
@@ -56,7 +59,7 @@ package struct Restoration {
     }
 
     private init(
-        _ source: JournalReader, _ until: WallTime?, _ erasures: ErasureList?, _ shards: [String: Int],
+        _ source: JournalReader, _ time: RestoreTime?, _ erasures: ErasureList?, _ shards: [String: Int],
         _ withoutErasures: [GroupID: LogIndex], _ isPartial: Bool, imported: SourceFacts?,
         _ surveying: @escaping OperationProgress
     ) throws {
@@ -87,7 +90,7 @@ package struct Restoration {
         let facts: SourceFacts =
             if let imported { imported } else { try SourceFacts(of: source, old, sorted, isPartial: isPartial) }
         if !facts.isOneMoment { try cutBack(&sorted, facts) }
-        try chooseEnds(of: sorted, until: until)
+        try chooseEnds(of: sorted, at: time)
     }
 
     /// Shortens the logs that have half of a message.
@@ -123,26 +126,25 @@ package struct Restoration {
     mutating func note(_ sentence: String) { summary.notes = (summary.notes ?? []) + [sentence] }
 
     /// Ends the shards at the moment, or later where it would split a message.
-    private mutating func chooseEnds(of shards: [ShardStatus], until: WallTime?) throws {
-        var points = try until.map { try Self.points(of: shards, in: source, until: $0, surveying) } ?? [:]
-        var cut = MessageCut(source)
-        for shard in shards {
-            let base = shard.firstIndex > LogIndex(1) ? shard.checkpointIndex : .zero
-            let end = max(base, points[shard.group]?.through ?? shard.lastIndex)
-            cut.add(shard.group, name: shard.shard, base: base, end: end, last: shard.lastIndex)
-        }
-        let before = cut.ends
-        try cut.completeMessages()
+    private mutating func chooseEnds(of shards: [ShardStatus], at time: RestoreTime?) throws {
+        var points = try time?.points(of: shards, in: source, surveying) ?? [:]
+        var before: [GroupID: LogIndex] = [:]
+        for shard in shards { before[shard.group] = max(shard.base, points[shard.group]?.through ?? shard.lastIndex) }
+        var cut =
+            try time?.cut(of: shards, in: source, from: before)
+            ?? MessageCut(completing: shards, in: source, from: before)
         ends = cut.ends
         let isShort = replicas.values.contains { [ends] in ends[$0.group] != $0.lastIndex }
         if isShort || erasures?.shards.isEmpty == false { openMessages = try cut.openMessages() }
-        guard let until else { return }
+        guard let time else { return }
+        summary.kindsAsOf = time.times(of: old.kinds.map(\.name), points)?.mapValues(Self.text)
         summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
         var added = 0
         for shard in shards {
             guard let old = before[shard.group], let end = ends[shard.group], end > old else { continue }
             added += end - old
-            points[shard.group] = try RestorePoint(of: shard, in: source, until: until, checkpoint: nil, keeping: end)
+            points[shard.group] = try RestorePoint(
+                of: shard, in: source, until: time.until, checkpoint: nil, keeping: end)
         }
         if added > 0 { note(MessageCut.note(added: added)) }
         let short = points.values.filter { $0.leftOut > 0 }
@@ -152,9 +154,16 @@ package struct Restoration {
         summary.leftOutTo = short.compactMap(\.leftOutTimes?.upperBound).max().map(Self.text)
     }
 
-    /// Refuses impossible numbers of shards at once, as verifying a large backup takes minutes.
-    package static func check(shards: [String: Int], in source: JournalReader) throws {
-        if !shards.isEmpty { _ = try source.replayDirectory().kinds(multiplying: shards) }
+    /// Refuses impossible options at once, as verifying a large backup takes minutes.
+    package static func check(_ options: RestoreOptions, in source: JournalReader) throws {
+        guard options.until != nil || options.exceptKinds.isEmpty else {
+            throw OperationFailure.usage(
+                "--except-kinds needs --until, the time for the other kinds. Nothing was made.")
+        }
+        guard !options.shards.isEmpty || !options.exceptKinds.isEmpty else { return }
+        let directory = try source.replayDirectory()
+        _ = try directory.kinds(multiplying: options.shards)
+        for name in options.exceptKinds.sorted() { _ = try directory.position(ofKindToChange: name) }
     }
 
     /// Gives these kinds tags in the new cluster.
@@ -192,9 +201,8 @@ package struct Restoration {
         }
         var cut = MessageCut(source)
         for shard in replicas.values {
-            let base = shard.firstIndex > LogIndex(1) ? shard.checkpointIndex : .zero
             let end = ends[shard.group] ?? shard.lastIndex
-            cut.add(shard.group, name: shard.shard, base: base, end: end, last: end)
+            cut.add(shard.group, name: shard.shard, base: shard.base, end: end, last: end)
         }
         let open = try cut.openMessages()
         for shard in shards {
@@ -239,30 +247,6 @@ package struct Restoration {
     }
 
     private static func text(_ time: WallTime) -> String { Timestamp.iso8601(milliseconds: time.milliseconds) }
-
-    /// - Throws: `.refused`, with the earliest possible moment, if a shard was trimmed after the requested one.
-    private static func points(
-        of replicas: [ShardStatus], in source: JournalReader, until: WallTime, _ progress: OperationProgress
-    ) throws -> [GroupID: RestorePoint] {
-        var points: [GroupID: RestorePoint] = [:]
-        var trimmed: [ShardStatus] = []
-        for replica in replicas {
-            progress(Int64(points.count), Int64(replicas.count))
-            let isTrimmed = replica.firstIndex > LogIndex(1)
-            if isTrimmed { trimmed.append(replica) }
-            let start = isTrimmed ? try source.residentCheckpoint(of: replica.group)?.point.index : nil
-            points[replica.group] = try RestorePoint(of: replica, in: source, until: until, checkpoint: start)
-        }
-        // A trimmed shard without records has no time of its own, so use the others'.
-        let newest = points.values.compactMap(\.newest).max()
-        let starts = trimmed.map { ($0.shard, points[$0.group]?.earliest ?? newest ?? until) }
-        guard let latest = starts.max(by: { $0.1 < $1.1 }), latest.1 > until else { return points }
-        throw OperationFailure(
-            .refused, "too-early",
-            "\(latest.0) is trimmed (--retain or --retain-kind), so it cannot go back before its checkpoint: the "
-                + "states of earlier moments are gone, even where their events are kept. The oldest moment that this "
-                + "journal can be restored to is \(text(latest.1)). Nothing was made; restore an earlier backup.")
-    }
 
     /// - Parameters:
     ///   - folder: must not exist.

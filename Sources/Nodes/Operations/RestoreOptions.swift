@@ -4,6 +4,9 @@ public import HoldfastEntities
 public struct RestoreOptions: Sendable {
     /// Later records are left out; nil keeps all.
     public var until: Moment?
+    /// The kinds that `until` does not apply to, such as trimmed ones. They are restored as the backup has them. The
+    /// restore is refused if that would lose or double a message between them and the other kinds. Not for archives.
+    public var exceptKinds: Set<String> = []
     /// New numbers of shards by kind, each a multiple of the old one: `["counter": 40]`.
     public var shards: [String: Int] = [:]
     /// The kinds that get tags, for atomic requests. Entities whose IDs already have a tag move to that tag's shard. A
@@ -71,6 +74,9 @@ public struct RestoreReport: Encodable, Sendable {
     public internal(set) var leftOutTo: String?
     /// Records with a later time that are kept, as a later entry has an earlier time: a clock was ahead.
     public internal(set) var clockAhead: Int?
+    /// With `exceptKinds`: the time to which each kind is restored, in ISO 8601. For the excepted kinds, that is the
+    /// time of the backup's newest record.
+    public internal(set) var kindsAsOf: [String: String]?
 
     /// With a list of erasures: how many entities are left out.
     public internal(set) var erased: Int?

@@ -22,11 +22,12 @@ extension DirectoryState {
         return result
     }
 
-    /// Finds a kind whose shards a restore is to change.
+    /// Finds a kind that an option of a restore names.
     func position(ofKindToChange name: String) throws(OperationFailure) -> Int {
         let system = SystemKinds.all.map { $0.kind }
         guard !system.contains(name) else {
-            throw .usage("“\(name)” is the cluster's own kind, and keeps its shards. Nothing was made.")
+            throw .usage(
+                "“\(name)” is the cluster's own kind, which a restore's options cannot name. Nothing was made.")
         }
         guard let position = kinds.firstIndex(where: { $0.name == name }) else {
             let known = kinds.map(\.name).filter { !system.contains($0) }

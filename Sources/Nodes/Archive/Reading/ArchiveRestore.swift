@@ -42,6 +42,10 @@ package struct ArchivedJournal: Sendable {
 extension Archive {
     package func restore(to folder: String, options: RestoreOptions) async throws -> RestoreReport {
         try options.requireCluster(cluster, of: address)
+        guard options.exceptKinds.isEmpty else {
+            throw OperationFailure.usage(
+                "--except-kinds is only for backups; an archive takes trimmed kinds back too. Nothing was made.")
+        }
         let target = try NewFolder(folder, for: "restore", onDraft: options.onDraft)
         defer { target.discard() }
         do {

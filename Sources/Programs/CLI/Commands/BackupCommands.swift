@@ -169,6 +169,15 @@ struct JournalRestore: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
+            """
+            Restore these kinds as the backup has them, and apply --until only to the others. Name the trimmed kinds, \
+            as in counter. The restore is refused if a message between kinds would be lost or doubled.
+            """,
+            valueName: "names"))
+    var exceptKinds: String?
+
+    @Option(
+        help: ArgumentHelp(
             "A file that `cluster erasures` wrote. The entities that it lists are erased from the restored data.",
             valueName: "file"),
         completion: .file())
@@ -200,6 +209,7 @@ struct JournalRestore: AsyncParsableCommand {
 
     func run() async throws {
         var options = RestoreOptions(until: until.map(Moment.init))
+        options.exceptKinds = Set(exceptKinds.map(NodeSettings.names) ?? [])
         options.shards = try shardCounts()
         options.taggedKinds = Set(taggedKinds.map(NodeSettings.names) ?? [])
         options.kinds = Program.current.allKinds
@@ -256,7 +266,8 @@ struct JournalRestore: AsyncParsableCommand {
 
     private static func leftOut(_ summary: RestoreReport) -> [String] {
         guard let count = summary.leftOut else { return [] }
-        var lines = summary.cutBack == nil ? ["Nothing is left out: all records are of that time or earlier."] : []
+        let records = summary.kindsAsOf == nil ? "all records" : "all records of the other kinds"
+        var lines = summary.cutBack == nil ? ["Nothing is left out: \(records) are of that time or earlier."] : []
         if count > 0, let from = summary.leftOutFrom, let to = summary.leftOutTo {
             let shards = counted(summary.leftOutShards ?? 0, "shard")
             lines = ["Left out: \(counted(count, "record")) of \(shards), recorded from \(from) to \(to)."]
@@ -284,6 +295,9 @@ struct JournalRestore: AsyncParsableCommand {
                 "\(kind.kind) \(dryRun ? "would have" : "has") \(kind.to) shards instead of \(kind.from)")
         }
         if let archive = summary.archive { StandardOutput.line("The data is as of \(archive.asOf).") }
+        for (kind, time) in (summary.kindsAsOf ?? [:]).sorted(by: { $0.key < $1.key }) {
+            StandardOutput.line("\(kind) \(dryRun ? "would be" : "is") as of \(time)")
+        }
         if let count = summary.erased {
             StandardOutput.line(
                 "\(counted(count, "entity was", "entities were")) erased since the backup, and "
