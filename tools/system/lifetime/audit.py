@@ -98,7 +98,7 @@ def _disk_excess(life: Life, node: Node) -> str | None:
     if settings.retain is not None and settings.checkpoint_entries and not life.cluster.commands_killed:
         most = settings.retain + 2 * settings.checkpoint_entries
         for shard, (first, last) in held.items():
-            if shard.startswith(("account", "order", "counter", "ledger")) and last - first > most:
+            if shard.startswith(settings.trimmed_kinds) and last - first > most:
                 return f"{node.name} keeps entries {first} to {last} of {shard}, which every consumer has read"
     return None
 

@@ -22,6 +22,7 @@ from .verdict import Judge
 
 NODES_MAX = 7
 KINDS = ("account", "order", "counter", "ledger")
+TAGGED = ("counter", "ledger")
 # Exit codes.
 USAGE, REFUSED, UNAVAILABLE, DAMAGED, IN_DOUBT, REMOVED = 64, 65, 69, 74, 75, 76
 # An impatient operator starts these twice. The model needs no receipt of the second one.
@@ -97,7 +98,7 @@ class Cluster:
         self.nodes: list[Node] = []
         self.bank_version = settings.bank_version
         self.is_upgraded = not settings.begins_with_earlier_release
-        # Whether the counters have tags.
+        # Whether the counters and ledgers have tags.
         self.has_tags = settings.begins_with_tags
         # The last entry of each shard that a node lacked at the end of the upgrade.
         self.omitted_by_earlier: dict[str, int] = {}
@@ -137,7 +138,7 @@ class Cluster:
         words += self.settings.retention_options(is_current_release=node.is_current_release)
         words += ["--zone", node.zone] if node.zone else []
         words += ["--kinds", ",".join(node.kinds)] if node.is_current_release else []
-        words += ["--tagged-kinds", "counter"] if self.has_tags else []
+        words += ["--tagged-kinds", ",".join(kind for kind in TAGGED if kind in node.kinds)] if self.has_tags else []
         if self.archive and self.archive.is_by_nodes and node.is_current_release:
             words += ["--archive", self.archive.mount, *self.settings.archive_options("--archive-")]
         seeds = [other for other in self.nodes if other is not node] if seeds is None else seeds

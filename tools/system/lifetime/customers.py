@@ -91,6 +91,10 @@ class Customers:
         """The commands share their key. The caller concludes them."""
         return self._until_certain("POST", "/v1/atomic", atomic_body(commands), commands[0].key, insists)
 
+    def insist(self, path: str, body: object, key: str) -> Answer:
+        """Repeats a request that the model does not follow, until it is decided."""
+        return self._until_certain("POST", path, body, key, insists=True)
+
     def batch(self, commands: list[Command]) -> list[Answer]:
         """One attempt. If it fails as a whole, that is the answer to each command."""
         answer = self._call(self.cluster.any_gateway(), "POST", "/v1/batch", batch_body(commands), None)

@@ -43,10 +43,16 @@ class Settings:
     has_small_steps: bool = False
     # Whether the operator repeats commands without waiting for the first.
     is_impatient: bool = False
-    # Whether counters have tags from the beginning. Otherwise the first restore adds them.
+    # Whether counters and ledgers have tags from the beginning. Otherwise the first restore adds them.
     begins_with_tags: bool = False
     # Whether `retain` is set for each kind, so that the directory and the system's kinds keep their history.
     retains_by_kind: bool = False
+    # Whether it is then set only for the counters, as in the guide to charging.
+    trims_only_counters: bool = False
+
+    @property
+    def trimmed_kinds(self) -> tuple[str, ...]:
+        return ("counter",) if self.trims_only_counters else ("account", "order", "counter", "ledger")
 
     @classmethod
     def choose(cls, dice: random.Random, has_earlier_release: bool) -> Self:
@@ -86,10 +92,7 @@ class Settings:
             return []
         if not (self.retains_by_kind and is_current_release):
             return ["--retain", str(self.retain)]
-        return [
-            "--retain-kind",
-            ",".join(f"{kind}={self.retain}" for kind in ("account", "order", "counter", "ledger")),
-        ]
+        return ["--retain-kind", ",".join(f"{kind}={self.retain}" for kind in self.trimmed_kinds)]
 
     def options(self) -> list[str]:
         """The options that all nodes have in common."""
@@ -178,7 +181,9 @@ class Plan:
         if dice.random() < 0.4:
             steps.append(step("run_on_a_small_disk"))
         settings = replace(settings, begins_with_tags=seed % 5 != 0 and not settings.begins_with_earlier_release)
-        settings = replace(settings, retains_by_kind=seed % 2 == 1)
+        settings = replace(settings, retains_by_kind=seed % 2 == 1, trims_only_counters=seed % 10 in (7, 9))
+        if seed % 5 in (2, 4):
+            steps.insert(length // 2 + 1, step("serve_two_payers"))
         # Every operation that meets any traffic also meets atomic requests.
         steps = [replace(step, traffic=[*step.traffic, "atomic_transfers"]) if step.traffic else step for step in steps]
         return cls(seed, settings, steps)

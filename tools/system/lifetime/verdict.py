@@ -26,6 +26,7 @@ CLAIMS = {
     "atomic": "No read, journal or copy shows a part of an atomic request, and one without tags is rejected.",
     "counters": "A counter changes by its commands and its expiry alone, keeps its limits, and never expires early.",
     "ledgers": "No credit is lost or made, no reservation passes a limit, a hold is charged once, and none stays open.",
+    "bills": "A sale and a refund count once, and each month's bill has exactly the calls that were not refunded.",
     "loads": "Each line of a file counts once, however often it is loaded, and the loader's figures say so.",
     "erasing-many": "An erasure by prefix and condition takes those that it has counted, and only with --yes.",
     "questions": "Sums, counts, sorted lists and states at a time agree with the states that were checked.",

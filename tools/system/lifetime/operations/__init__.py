@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from ..life import Life
-from . import archives, copies, entities, files, members, programs, resharding
+from . import archives, billing, copies, entities, files, members, programs, resharding
 
 Operation = Callable[[Life], None]
 
@@ -36,6 +36,7 @@ OPERATIONS: dict[Operation, int] = {
     programs.change_a_message: 0,
     programs.lose_and_regain_a_kind: 0,
     programs.upgrade_holdfast: 0,
+    billing.serve_two_payers: 0,
     entities.wait: 8,
     entities.erase: 4,
     entities.rebuild: 3,

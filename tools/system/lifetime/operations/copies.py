@@ -11,7 +11,7 @@ from pathlib import Path
 
 from .. import archive, books, sharding, views
 from ..audit import audit, audit_followers, await_copies
-from ..cluster import Node, exists, query
+from ..cluster import TAGGED, Node, exists, query
 from ..life import Backup, Life, Moment
 from ..model import Command, Cut, Entity, Receipt
 from ..processes import Result, shell
@@ -112,7 +112,8 @@ def erased_between(life: Life, cut: Cut, later: Cut | None) -> list[Entity]:
 def make(life: Life, node: Node, command: str, words: list[str]) -> Result:
     """Creates the node's folder. An attempt that is killed has left a whole one, or none."""
     adds_tags = command == "journal restore" and life.cluster.is_upgraded and not life.cluster.has_tags
-    more = [*sharding.options(life), *(["--tagged-kinds", "counter"] if adds_tags else []), "--data", node.folder]
+    tags = ["--tagged-kinds", ",".join(TAGGED)] if adds_tags else []
+    more = [*sharding.options(life), *tags, "--data", node.folder]
     result = life.cluster.operate_on_files(command, *words, *more, is_done=exists(node.journal))
     if result.code:
         # What it would have said is lost, and the operator needs to know.
