@@ -63,7 +63,7 @@ class Disk:
 
     def _pass_flushes(self, listener: int) -> None:
         poll = select.poll()
-        poll.register(listener)
+        poll.register(listener, select.POLLIN)
         # Both system calls fail if a signal has interrupted the flush, or ended the process.
         with ThreadPoolExecutor() as threads:
             while poll.poll()[0][1] & select.POLLIN:
