@@ -59,20 +59,18 @@ import Testing
         }
     }
 
-    @Test func `any option can be overridden, unless it selects entities`() throws {
+    @Test func `any option can be overridden, except a condition and an erasure's selection`() throws {
         func check(_ line: String) throws {
             let words = line.split(separator: " ").map(String.init)
             try Invocation(words).checkRepeatedOptions(of: type(of: try HoldfastCommand.parseAsRoot(words)))
         }
-        for command in ["entity erase counter --yes", "entity list counter", "counter sum"] {
-            for option in ["--where", "--tag", "--prefix"] {
-                let line = "\(command) \(option) @a \(option)=@b"
-                #expect(throws: CommandFailure.self, "\(line)") { try check(line) }
-            }
+        let erasures = ["--where", "--tag", "--prefix"].map { "entity erase counter --yes \($0) @a \($0)=@b" }
+        for line in erasures + ["counter sum --where a --where b"] {
+            #expect(throws: CommandFailure.self, "\(line)") { try check(line) }
         }
         try check("token create t --role read --tag @a --tag @b")
         try check("counter increment a --by 1 --by 5 --max 1 --max=9")
-        try check("counter sum --where a --where a --prefix a --prefix a --timeout 1 --timeout 2")
+        try check("counter sum --where a --where a --prefix a --prefix b --timeout 1 --timeout 2")
         try check("counter load f --column id=a --column by=b")
     }
 

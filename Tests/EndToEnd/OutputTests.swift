@@ -37,7 +37,7 @@ extension EndToEnd {
             #"entity send counter bob increment {"by":1,"maximum":1}"#, "counter sum --group-by id --csv",
             "entity list counter --order-by id --limit 9 --csv", "counter sum --csv --json",
             "counter sum --group-by iif(id='bob','null',NULL)", "counter get a\u{9B}\u{202E} --json",
-            "counter set bob \u{1B}[2J", "counter sum --prefix b --timeout 50 --timeout 60 --json",
+            "counter set bob \u{1B}[2J", "counter sum --prefix a --prefix b --json",
             "counter sum --where (balance=0)OR(1)",
         ]
 

@@ -26,7 +26,7 @@ extension EndToEnd {
                 try await expect("entity aggregate counter --sum balance --json", #"{"count":3,"sum":18}"#)
                 try await expect("counter sum --group-by substr(id,1,1)", "a\t12\nb\t6")
                 try await expect("entity aggregate counter --group-by balance>5", "0\t1\n1\t2")
-                try await expect("counter sum --prefix b --prefix a", "given twice", exit: 64)
+                try await expect("counter sum --prefix b --prefix a", "12")
                 try await expect("counter sum --where 0 --where 1", "given twice", exit: 64)
                 try await expect("counter sum --prefix ''", "is empty", exit: 64)
                 try await expect(

@@ -39,15 +39,8 @@ struct Invocation {
         }
     }
 
-    /// The options that select entities, with what to write instead of repeating them.
-    private static let selectingOptions = [
-        "where": "join the conditions with AND", "tag": "run the command once for each tag",
-        "prefix": "run the command once for each prefix",
-    ]
-
-    /// The parser keeps the last value of an option, which lets a script override a default. An option that selects
-    /// entities is refused instead: its values read as if all of them count, so dropping one would sum or erase other
-    /// entities than the user meant.
+    /// The parser keeps the last value of an option, which lets a script override a default. Two conditions read as if
+    /// both must hold, and an erasure's two tags or prefixes as if both are erased, so those are refused.
     /// - Returns: a note for each of the others.
     @discardableResult
     func checkRepeatedOptions(of command: any ParsableCommand.Type) throws -> [String] {
@@ -62,7 +55,8 @@ struct Invocation {
         var notes: [String] = []
         for option in try CommandHelp.of(command).arguments ?? [] where option.kind == "option" && !option.isRepeating {
             guard let name = option.names?.map(\.name).first(where: repeated.contains) else { continue }
-            if let advice = Self.selectingOptions[name] {
+            if name == "where" || (command == EntityErase.self && ["tag", "prefix"].contains(name)) {
+                let advice = name == "where" ? "join the conditions with AND" : "run the erasure once for each"
                 throw CommandFailure.usage(
                     "--\(name) is given twice, but takes one value; \(advice). Nothing was done.")
             }
