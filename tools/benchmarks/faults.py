@@ -26,7 +26,7 @@ NODES = 3
 
 
 class Disk:
-    """Lets a process's flushes pass, delays them or holds them. It uses seccomp (Linux 5.5), which needs no privileges.
+    """Lets a process's flushes pass, delays them or holds them. It uses seccomp (Linux 5.19), without privileges.
 
     A preloaded library would not do, because etcd makes its system calls without the C library.
     """
@@ -35,6 +35,8 @@ class Disk:
     SYSTEM_CALLS = {"x86_64": (317, 74, 75), "aarch64": (277, 82, 83)}
     # From linux/prctl.h, linux/filter.h and linux/seccomp.h.
     NO_NEW_PRIVILEGES, SET_MODE_FILTER, NEW_LISTENER, CONTINUE = 38, 1, 8, 1
+    # Without it, each SIGSTOP of `short_of_cpu` would restart a delayed flush, which would never end.
+    WAIT_KILLABLE = 32
     LOAD, JUMP_IF_EQUAL, RETURN, ALLOW, NOTIFY = 0x20, 0x15, 0x06, 0x7FFF0000, 0x7FC00000
     RECEIVE, SEND, NOTIFICATION_BYTES = 0xC0502100, 0xC0182101, 80
 
@@ -56,7 +58,7 @@ class Disk:
         program = struct.pack("HP", len(steps), ctypes.addressof(code))
         libc = ctypes.CDLL(None, use_errno=True)
         libc.prctl(self.NO_NEW_PRIVILEGES, *map(ctypes.c_ulong, (1, 0, 0, 0)))
-        listener: int = libc.syscall(seccomp, self.SET_MODE_FILTER, self.NEW_LISTENER, program)
+        listener: int = libc.syscall(seccomp, self.SET_MODE_FILTER, self.NEW_LISTENER | self.WAIT_KILLABLE, program)
         if listener < 0:
             raise RuntimeError(f"a disk cannot be stalled here, as seccomp failed: {os.strerror(ctypes.get_errno())}")
         return listener
