@@ -53,27 +53,6 @@ import Testing
         #expect(running().count == 1)
     }
 
-    @Test func `a scan that has begun passes a flood of new ones, and a page is dropped if its caller has left`() throws
-    {
-        let node = try LoneNode()
-        func page(after id: [UInt8]) -> UInt64 {
-            var selection = EntitySelection(limit: 1)
-            selection.after = id
-            return node.ask(.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(selection))))
-        }
-        let new = (0..<5 * JournalReads.listsMax).map { _ in page(after: []) }
-        let begun = page(after: [97])
-        let gone = new[JournalReads.listsMax]
-        node.engine.isAwaited = { $0 != gone }
-        node.turn(after: .milliseconds(100)) { _ in }
-        #expect(node.engine.listDelay >= .milliseconds(100))
-        for _ in 0..<JournalReads.listsMax + 2 {
-            let oldest = try #require(node.engine.reads.tokens(where: \.isList).first)
-            node.turn { $0.readEnded(oldest, .document([])) }
-        }
-        #expect(node.responses[begun] == .document([]) && node.responses[gone] == .failed(.overloaded))
-    }
-
     @Test func `a read ends when its client disconnects, and when it times out`() throws {
         let node = try LoneNode()
         var writer = ByteWriter()

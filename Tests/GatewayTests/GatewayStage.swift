@@ -9,7 +9,6 @@ import HoldfastShards
 import Logging
 import NIOCore
 import ServiceLifecycle
-import Synchronization
 import TestSupport
 import Testing
 
@@ -197,9 +196,6 @@ final class ScriptedBackend: GatewayBackend {
     let reasons: [String]
     let told: [String]
     let isAlive: Bool
-    let delays = Mutex<[Lane: Span]>([:])
-    /// The scrapes of metrics, which wait while `isHeld`.
-    let scrapes = Mutex((count: 0, isHeld: false))
 
     init(
         reasons: [String] = [], concerns: [String] = [], isAlive: Bool = true,
@@ -212,15 +208,12 @@ final class ScriptedBackend: GatewayBackend {
     }
 
     func perform(_ request: Request, timeout: Duration) async -> Response { await answer(request) }
-    func perform(_ request: Request, timeout: Duration, in lane: Lane, for caller: (any RemoteCaller)?) async
-        -> Response
-    {
+    func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response {
         await answer(request)
     }
     func perform(together calls: [NodeCall]) {
         for call in calls { Task { call.completion(await answer(call.request)) } }
     }
-    func delay(in lane: Lane) -> Span { delays.withLock { $0[lane] } ?? .zero }
     func countRefusal() {}
     func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         throw Failure(.unavailable, "there are no entities here")
@@ -228,10 +221,6 @@ final class ScriptedBackend: GatewayBackend {
     func obstacles(to scope: ReadinessScope) async -> [String] { scope == .all ? reasons : [] }
     func concerns() async -> [String] { told }
     func runningKinds() async -> [KindRuntime] { [KindRuntime(Counter.self)] }
-    func measurements() async -> NodeMeasurements? {
-        scrapes.withLock { $0.count += 1 }
-        try? await wait("the scrape's release") { !self.scrapes.withLock { $0.isHeld } }
-        return nil
-    }
+    func measurements() async -> NodeMeasurements? { nil }
     func watch(_ entity: WatchedEntity, _ body: @escaping @Sendable () -> Void) async -> @Sendable () -> Void { {} }
 }

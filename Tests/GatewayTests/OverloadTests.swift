@@ -34,11 +34,9 @@ import Testing
                     #expect(try await reader.read(until: "HTTP/1.1 "))
                     try await HTTPConnection.with(address) { _, writer in
                         try await writer.send(Self.increment)
-                        try await wait("the second request") { gateway.responder.admission.used(.requests) == 2 }
+                        try await wait("the second request") { gateway.responder.requests.used == 2 }
                     }
-                    try await wait("the end of the second connection") {
-                        gateway.responder.admission.used(.requests) == 1
-                    }
+                    try await wait("the end of the second connection") { gateway.responder.requests.used == 1 }
                     _ = try await node.entities(Counter.self, shards: 1)
                     try await reader.readToEnd()
                     let answer = try HTTPAnswer(reader.received)
@@ -50,100 +48,62 @@ import Testing
         }
     }
 
-    private static func batch(of count: Int) -> String {
-        let items = Array(repeating: #"{"kind":"counter","id":"a","query":"balance"}"#, count: count)
-        let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
-        return "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\nConnection: close\r\n"
-            + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
-    }
-
-    private static func get(_ path: String) -> String {
-        "GET \(path) HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"
-    }
-
-    private static func answer(to request: String, at address: String) async throws -> HTTPAnswer {
-        try await HTTPConnection.with(address) { reader, writer in
-            try await writer.send(request)
-            try await reader.readToEnd()
-            return try HTTPAnswer(reader.received)
-        }
-    }
-
-    private static let arrived = Response.failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
-
-    @Test(arguments: [Lane.small, .bulk, .lists, .events])
-    func `a long delay rejects the newcomers of its own lane, and only while it lasts`(delayed: Lane) async throws {
-        let backend = ScriptedBackend { _ in Self.arrived }
-        let requests: [Lane: String] = [
-            .small: Self.batch(of: 2), .bulk: Self.batch(of: 100), .events: Self.get("/v1/events/counter"),
-            .lists: Self.get("/v1/aggregates/counter"),
-        ]
-        try await GatewayStage.run(backend) { address in
-            for isDelayed in [true, false] {
-                backend.delays.withLock { $0[delayed] = isDelayed ? .seconds(5) : .zero }
-                // A list counts as a small request until it is routed.
-                for (lane, request) in requests where lane != .lists || delayed != .small {
-                    let answer = try await Self.answer(to: request, at: address)
-                    if isDelayed, lane == delayed {
-                        #expect(answer.errorCode == "overloaded" && answer.fields["retry-after"] == "1", "\(answer)")
-                    } else {
-                        #expect(answer.body.contains("it arrived"), "\(lane): \(answer)")
-                    }
-                }
-                #expect(try await HTTPAnswer.to("GET", "/healthz", at: address).status == 200)
-            }
-        }
-    }
-
-    @Test func `a shorter delay rejects newcomers only after a caller has given up`() async throws {
-        let isHeld = Atomic(true)
+    @Test func `a batch that waits for its turn is never sent if its client leaves`() async throws {
+        let sent = Mutex<Set<[UInt8]>>([])
         let backend = ScriptedBackend { request in
-            if case .command = request { try? await wait("the release") { !isHeld.load(ordering: .relaxed) } }
-            return Self.arrived
+            guard let entity = request.subject?.entity else { return .document([]) }
+            _ = sent.withLock { $0.insert(entity) }
+            return .failed(RequestFailure(.notCommitted, .unavailable, "at last"))
         }
-        backend.delays.withLock { $0[.small] = .seconds(1) }
+        @Sendable func batch(of count: Int, to id: String) -> String {
+            let items = Array(repeating: #"{"kind":"counter","id":"\#(id)","query":"balance"}"#, count: count)
+            let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
+            return "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
+                + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
+        }
         try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
-            defer { isHeld.store(false, ordering: .relaxed) }
-            #expect(try await Self.answer(to: Self.batch(of: 2), at: address).body.contains("it arrived"))
-            try await HTTPConnection.with(address) { _, writer in
-                try await writer.send(Self.increment)
-                try await wait("the command's arrival") { gateway.responder.admission.used(.requests) == 1 }
+            // Running work that never counts as stalled during the test.
+            let ticket = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(batch(of: 3, to: "patient"))
+                try await wait("the first batch's arrival") { gateway.responder.requests.used == 1 }
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send(batch(of: 3, to: "gone"))
+                    try await wait("the second batch's arrival") { gateway.responder.requests.used == 2 }
+                }
+                try await wait("the second batch's end") { gateway.responder.connections.count == 1 }
+                gateway.responder.admission.finish(ticket)
+                #expect(try await reader.read(until: "at last"))
             }
-            try await wait("a rejection") {
-                try await Self.answer(to: Self.batch(of: 2), at: address).errorCode == "overloaded"
-            }
+            #expect(sent.withLock { $0 } == [Array("patient".utf8)])
         }
     }
 
-    @Test func `the lanes take turns at the node's loop, which drops a call whose caller has left`() async throws {
-        final class Gone: RemoteCaller {
-            var isGone: Bool { true }
-            func waitsOutOverload() -> Bool { false }
+    @Test(arguments: ["/v1/aggregates/counter", "/v1/entities/counter"])
+    func `a scan waits for its turn, and is dropped if its client leaves`(path: String)
+        async throws
+    {
+        let scans = Atomic(0)
+        let backend = ScriptedBackend { request in
+            if case .cluster(.shardMap) = request { scans.add(1, ordering: .relaxed) }
+            return .failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
         }
-        final class Ends: Sendable { let all = Mutex<[(number: Int, isServed: Bool)]>([]) }
-        let ends = Ends()
-        let lanes: [Lane] = [.bulk, .bulk, .bulk, .small, .lists]
-        let calls = lanes.enumerated().map { number, lane in
-            NodeCall(.cluster(.shardMap), timeout: hangLimit, in: lane, for: lane == .lists ? Gone() : nil) {
-                response in
-                let isServed = if case .document = response { true } else { false }
-                ends.all.withLock { $0.append((number, isServed)) }
+        let scan = "GET \(path) HTTP/1.1\r\nHost: h\r\n\r\n"
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+            let ticket = try #require(gateway.responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(scan)
+                try await wait("the first scan's arrival") { gateway.responder.scans.slots.used == 1 }
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send(scan)
+                    try await wait("the second scan's arrival") { gateway.responder.scans.slots.used == 2 }
+                }
+                try await wait("the second scan's end") { gateway.responder.connections.count == 1 }
+                #expect(scans.load(ordering: .relaxed) == 0)
+                gateway.responder.scans.admission.finish(ticket)
+                #expect(try await reader.read(until: "it arrived"))
+                #expect(scans.load(ordering: .relaxed) == 1)
             }
-        }
-        try await GatewayStage.runNodeAlone { node in
-            node.perform(together: calls)
-            try await wait("all responses") { ends.all.withLock { $0.count } == lanes.count }
-            #expect(node.delay(in: .bulk) == Span.zero)
-        }
-        let served: [Int] = ends.all.withLock { $0 }.filter { $0.isServed }.map { $0.number }
-        #expect(served == [3, 0, 1, 2])
-    }
-
-    @Test func `large batches that fill their share leave room for small ones`() async throws {
-        try await GatewayStage.serve(ScriptedBackend { _ in Self.arrived }, change: { _ in }) { gateway, address in
-            try gateway.responder.admission.acquire(Quota.Slot(share: .bulkBatches, count: 8_192), for: .bulk)
-            #expect(try await Self.answer(to: Self.batch(of: 100), at: address).errorCode == "overloaded")
-            #expect(try await Self.answer(to: Self.batch(of: 2), at: address).body.contains("it arrived"))
         }
     }
 
@@ -167,24 +127,23 @@ import Testing
                     try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
                     try await wait("the first pages") { pages.load(ordering: .relaxed) > 1 }
                 }
-                try await wait("the scan's end") { gateway.responder.admission.used(.lists) == 0 }
+                // Two scans fill the smallest window.
+                let admission = gateway.responder.scans.admission
+                _ = try #require(admission.startAtOnce([.unknown: WorkQueue<Never>.sizeMin - 1]))
+                try await wait("the scan's end") { admission.startAtOnce([.unknown: 1]) != nil }
             }
         }
     }
 
     @Test func `scans that fill their request slots leave those of other requests free`() async throws {
-        let isHeld = Atomic(true)
-        let backend = ScriptedBackend { request in
-            if case .cluster = request { try? await wait("the release") { !isHeld.load(ordering: .relaxed) } }
-            return Self.arrived
-        }
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
         try await GatewayStage.serve(backend, change: { ($0.requestTimeout, $0.requestsMax) = (hangLimit, 1) }) {
             gateway, address in
-            defer { isHeld.store(false, ordering: .relaxed) }
-            let admission = gateway.responder.admission
+            let responder = gateway.responder
+            _ = try #require(responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
             try await HTTPConnection.with(address) { _, writer in
                 try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
-                try await wait("the scan's start") { admission.used(.lists) == 1 && admission.used(.requests) == 0 }
+                try await wait("the scan's wait") { responder.scans.slots.used == 1 && responder.requests.used == 0 }
                 let scan = try await HTTPAnswer.to("GET", "/v1/aggregates/counter", at: address)
                 #expect(scan.errorCode == "overloaded" && scan.fields["retry-after"] == "1", "\(scan)")
                 let read = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)
@@ -241,55 +200,76 @@ import Testing
         #expect(threads.wereLoops.withLock { $0 } == (isStream ? [false, false] : [false]))
     }
 
-    @Test func `reads of one entity's events do not wait for each other`() async throws {
-        let readers = 40
-        let begun = Atomic(0)
-        // No read ends before all have begun, as if they waited for the same flush.
-        let backend = ScriptedBackend { request in
-            guard case .history = request else { return Self.arrived }
-            begun.add(1, ordering: .relaxed)
-            try? await wait("all reads") { begun.load(ordering: .relaxed) >= readers }
-            return Self.arrived
-        }
-        try await GatewayStage.run(backend, change: { $0.requestTimeout = hangLimit }) { address in
-            try await withThrowingTaskGroup(of: HTTPAnswer.self) { group in
-                for _ in 0..<readers {
-                    group.addTask { try await HTTPAnswer.to("GET", "/v1/entities/counter/a/events", at: address) }
+    @Test func `only a few reads of one kind's feed run at a time, and all finish`() async throws {
+        final class Reads: Sendable { let state = Mutex((begun: 0, mayEnd: false)) }
+        let feeds = Feeds(GatewayConfiguration(address: "127.0.0.1:0"), ScriptedBackend { _ in .document([]) })
+        let reads = Reads()
+        let tasks = (0..<3 * Feeds.runningMax).map { _ in
+            Task {
+                try await feeds.run(about: WatchedEntity(kind: "counter", entity: [])) {
+                    reads.state.withLock { $0.begun += 1 }
+                    try await wait("the end of the first reads") { reads.state.withLock { $0.mayEnd } }
                 }
-                for try await answer in group { #expect(answer.body.contains("it arrived"), "\(answer)") }
+            }
+        }
+        try await wait("the first reads") { reads.state.withLock { $0.begun } >= Feeds.runningMax }
+        let other = WatchedEntity(kind: "cart", entity: [])
+        #expect(try await feeds.run(about: other) { reads.state.withLock { $0.begun } } == Feeds.runningMax)
+        reads.state.withLock { $0.mayEnd = true }
+        for task in tasks { try await task.value }
+        #expect(reads.state.withLock { $0.begun } == tasks.count)
+    }
+
+    @Test func `a long scan pauses while two others run, and then finishes`() async throws {
+        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        try await withNode(GatewayStage.configuration("a", folder), kinds: [Counter.self]) { node in
+            try await node.waitUntilReady()
+            _ = try await node.entities(Counter.self, shards: 1)
+            let pages = Atomic(0)
+            let backend = ScriptedBackend { request in
+                guard case .shard = request else { return await node.perform(request, timeout: hangLimit) }
+                let number = pages.add(1, ordering: .relaxed).newValue
+                if number == 1 { try? await Task.sleep(for: Scans.shortMax.time) }
+                var page = EntityPage(entities: [], next: number < 40 ? "a" : nil)
+                page.aggregate = Aggregate()
+                return .json(page)
+            }
+            try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+                let scans = gateway.responder.scans
+                for other in [-1, -2] { _ = scans.long.withLock { $0.turn(of: other) } }
+                try await HTTPConnection.with(address) { reader, writer in
+                    try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
+                    try await wait("the scan's pause") { scans.long.withLock { !$0.paused.isEmpty } }
+                    #expect(pages.load(ordering: .relaxed) == Scans.shortMax.requests - 1)
+                    scans.long.withLock { $0.end(-1) }
+                    #expect(try await reader.read(until: "HTTP/1.1 200"))
+                    #expect(pages.load(ordering: .relaxed) == 40)
+                    #expect(scans.long.withLock { $0.turn(of: -3) } == .running)
+                }
             }
         }
     }
 
-    @Test func `concurrent readers share one scrape of the metrics, and a later one gets its own`() async throws {
-        let backend = ScriptedBackend { _ in Self.arrived }
-        backend.scrapes.withLock { $0.isHeld = true }
-        try await GatewayStage.serve(backend, change: { _ in }) { gateway, address in
-            async let first = HTTPAnswer.to("GET", "/metrics", at: address)
-            async let second = HTTPAnswer.to("GET", "/metrics", at: address)
-            try await wait("both requests") { gateway.responder.admission.used(.requests) == 2 }
-            // This waits for the end of the turns in which the requests were read.
-            try await gateway.mapConnections { _ in true }
-            backend.scrapes.withLock { $0.isHeld = false }
-            let bodies = try await [first.body, second.body]
-            #expect(bodies[0] == bodies[1] && backend.scrapes.withLock { $0.count } == 1)
-            #expect(try await HTTPAnswer.to("GET", "/metrics", at: address).body != bodies[0])
-        }
-    }
-
-    @Test func `the description of the API is built once`() async throws {
-        try await GatewayStage.serve(ScriptedBackend { _ in Self.arrived }, change: { _ in }) { gateway, address in
-            let first = try await HTTPAnswer.to("GET", "/openapi.json", at: address)
-            #expect(first.body.contains("counter"))
-            gateway.responder.descriptions.withLock { $0 = $0.mapValues { _ in Array("{}".utf8) } }
-            #expect(try await HTTPAnswer.to("GET", "/openapi.json", at: address).body == "{}")
+    @Test func `large batches and small requests do not wait for each other`() async throws {
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
+        let items = Array(repeating: #"{"kind":"counter","id":"a","query":"balance"}"#, count: 100)
+        let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+            _ = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(
+                    "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
+                        + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
+                #expect(try await reader.read(until: "it arrived"))
+            }
         }
     }
 
     #if os(Linux)
         @Test(arguments: [false, true])
-        func `a request that has waited to be accepted is served, even if another caller has given up`(
-            isShortened: Bool
+        func `a request that has waited to be accepted is refused during an overload, and served in a burst`(
+            isOverloaded: Bool
         ) async throws {
             let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
             try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
@@ -310,7 +290,7 @@ import Testing
                     loop.execute {
                         blockedLoops.add(1, ordering: .relaxed)
                         while isBlocked.load(ordering: .relaxed) { usleep(1_000) }
-                        if isShortened { queue.shorten() }
+                        if isOverloaded { queue.shorten() }
                     }
                 }
                 defer { isBlocked.store(false, ordering: .relaxed) }
@@ -323,11 +303,11 @@ import Testing
                     isBlocked.store(false, ordering: .relaxed)
                     try await reader.readToEnd()
                     let answer = try HTTPAnswer(reader.received)
-                    #expect(answer.body.contains("it arrived"), "\(answer)")
+                    #expect(answer.errorCode == (isOverloaded ? "overloaded" : "unavailable"), "\(answer)")
                 }
                 try await wait("the connection's end") { gateway.responder.connections.count == 0 }
                 // A connection that ends after its response is no sign of an overload.
-                if !isShortened { #expect(queue.length == AcceptQueue.lengths.upperBound) }
+                if !isOverloaded { #expect(!queue.isShortened) }
             }
         }
     #endif
@@ -340,6 +320,13 @@ import Testing
             return queue.length
         }
         #expect(lengths == [256, 512, 1_024, 1_024])
+    }
+
+    @Test func `a shard's refusal is retried during a burst, and goes to the caller during an overload`() {
+        let admission = Admission(timeout: hangLimit, ScriptedBackend { _ in .document([]) })
+        #expect(admission.mayRetry(since: .now, isGone: false))
+        #expect(!admission.mayRetry(since: .now - hangLimit, isGone: false))
+        #expect(!admission.mayRetry(since: .now, isGone: true))
     }
 
     @Test func `the gateway's refusals count in the node's metric`() async throws {

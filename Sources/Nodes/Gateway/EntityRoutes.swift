@@ -60,10 +60,11 @@ public final class EntityRoutes: Sendable {
     public func answer(to request: HTTPRequest, body: [UInt8] = []) async -> Response {
         let head = RequestHead(request)
         let bytesMax = responder.configuration.bodyBytesMax
-        if let error = responder.admission.enter(responder.limitedLane(of: head)) {
-            return Response(responder.refusal(error, of: head.fields), to: request)
+        guard responder.requests.acquire(isLimited: responder.isLimited(head.method, head.target)) else {
+            let refusal = responder.refusal(responder.refusingOneTooMany(), of: head.fields)
+            return Response(refusal, to: request)
         }
-        defer { responder.admission.leave() }
+        defer { responder.requests.release() }
         let body: OpenRequest.Body =
             body.count <= bytesMax
             ? .arrived(body) : .awaited { () throws(GatewayError) in throw .bodyTooLarge(bytesMax) }

@@ -88,7 +88,7 @@ final class EventStream: Sendable {
                 written = .now
             }
             if checks.isDue {
-                let isBehind = try await request.responder.feedThread.run { [events] in await events.isBehind() }
+                let isBehind = await request.responder.feeds.ask { [events] in await events.isBehind() }
                 checks.restart()
                 if wantsFailover, isBehind == nil, await !request.backend.obstacles(to: .all).isEmpty { return }
                 isFresh = isBehind == true
@@ -104,7 +104,7 @@ final class EventStream: Sendable {
     private func readNext(_ events: inout any StreamedEvents, isFresh: Bool) async throws -> (
         text: [UInt8], hasMore: Bool
     )? {
-        let (advanced, result) = try await request.responder.feedThread.run { [events] in
+        let (advanced, result) = try await request.responder.feeds.run(about: events.watched) { [events] in
             var events = events
             let result = await events.next(isFresh: isFresh)
             return (events, result)

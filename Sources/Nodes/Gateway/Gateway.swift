@@ -1,5 +1,4 @@
 public import HoldfastNode
-internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
 internal import HoldfastTransport
@@ -129,10 +128,7 @@ protocol GatewayBackend: ClusterAccess {
     /// Sends several requests at once.
     func perform(together calls: [NodeCall])
     /// Sends one request within the current task's span.
-    func perform(_ request: Request, timeout: Duration, in lane: Lane, for caller: (any RemoteCaller)?) async
-        -> Response
-    /// How long the lane's requests currently wait for one of the node's threads.
-    func delay(in lane: Lane) -> Span
+    func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response
     /// Adds to the node's count of requests that were refused for overload.
     func countRefusal()
     /// Why the node should get no requests now; empty if it serves.

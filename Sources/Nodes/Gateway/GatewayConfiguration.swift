@@ -31,9 +31,8 @@ public struct GatewayConfiguration: Sendable {
     public var headerFieldsMax = 100
     /// Open connections per listening address (`localhost` has two). Others wait to be accepted.
     public var connectionsMax = 12_288
-    /// Concurrent requests, without event streams. Beyond it, the answer is 503. This limits the memory that
-    /// requests use. A batch counts once; the commands and queries in all small batches may be 16 times as many, and so
-    /// may those in all large ones.
+    /// Concurrent requests, without event streams. Beyond it, the answer is 503. This limits how long requests wait
+    /// under overload. A batch counts once; the commands and queries in all batches may be 16 times as many.
     public var requestsMax = 512
     /// Concurrent event streams. Beyond it, the answer is 503.
     public var streamsMax = 1_024

@@ -1,7 +1,6 @@
 internal import HTTPTypes
 internal import HoldfastClient
 internal import HoldfastEntities
-internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastTransport
 internal import NIOCore
@@ -24,20 +23,24 @@ final class Responder: Sendable {
     /// Watches whether this process can accept more connections.
     let accepting = AcceptWatch()
     let acceptQueue = AcceptQueue()
+    let requests: Quota
+    let batched: BatchQuota
     let admission: Admission
-    let feedThread = FeedThread()
+    /// For requests with long bodies. In one queue, a single waiting batch would shut out many small requests.
+    private let bulkAdmission: Admission
+    let scans: Scans
+    /// Requests that wait for the end of their commands' messages and effects.
+    private let waiters: Quota
     /// The memory of bodies being received: a single one may be large, but not all at once.
-    let arrivingBytes: Allowance
+    let arrivingBytes: Quota
     let streams: StreamTable
     let durations = RequestDurations()
     let date = DateField()
-    /// The bytes of `/openapi.json`, for each part of the API that a token can see.
-    let descriptions = Mutex<[DescribedAPI: [UInt8]]>([:])
-    /// The scrape of `/metrics` that is in progress.
-    let scrape = Mutex<Task<[UInt8], Never>?>(nil)
+    private let shards: ShardQuota
     private let browsers: BrowserPolicy
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)
+    let feeds: Feeds
 
     /// - Parameter isLoopbackOnly: whether only the loopback address protects it, without tokens or client certificates.
     init(
@@ -51,13 +54,23 @@ final class Responder: Sendable {
         self.security = security
         kinds = KindNames(backend)
         clocks = ShardClocks(backend)
-        admission = Admission(configuration, backend)
-        arrivingBytes = Allowance(configuration.arrivingBytesMax)
+        requests = Quota(configuration.requestsMax)
+        batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
+        admission = Admission(timeout: configuration.requestTimeout, backend)
+        bulkAdmission = Admission(timeout: configuration.requestTimeout, backend)
+        scans = Scans(timeout: configuration.requestTimeout, requestsMax: configuration.requestsMax, backend)
+        feeds = Feeds(configuration, backend)
+        waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
+        arrivingBytes = Quota(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
+        shards = ShardQuota(configuration.requestsMax, backend)
         browsers = BrowserPolicy(
             origins: configuration.origins, methods: (HTTPOperation.all + application.operations).allowedMethods,
             checksHost: isLoopbackOnly)
     }
+
+    /// A batch with a longer body has about thirty commands or more.
+    private static let bulkBytes = 2_048
 
     /// How often the file of tokens is checked. A revoked token works for at most five seconds.
     private static let tokensSeconds = 4
@@ -74,35 +87,29 @@ final class Responder: Sendable {
         }
     }
 
-    /// Nil if the request is never rejected for overload. Operators and probes must get through, and so must preflight
+    /// Whether a request is refused beyond `requestsMax`. Operators and probes must get through, and so must preflight
     /// requests, as a page cannot see why its browser's preflight failed.
-    func limitedLane(of head: RequestHead) -> Lane? {
-        guard head.method != .options else { return nil }
-        let isOfEntities = head.target.withBytes { path in
+    func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
+        guard method != .options else { return false }
+        let isOfEntities = target.withBytes { path in
             path.starts(with: "/v1/entities/".utf8) || path.starts(with: "/v1/batch".utf8)
-                || path.starts(with: "/v1/atomic".utf8) || path.starts(with: "/v1/aggregates/".utf8)
+                || path.starts(with: "/v1/aggregates/".utf8)
         }
-        return isOfEntities || application.serves(head.target) ? head.lane : nil
+        return isOfEntities || application.serves(target)
     }
 
     /// Counts the request among those to its entity's shard, until it is closed.
     func acquireSlot(of kind: String, _ id: [UInt8], for request: OpenRequest) throws(GatewayError) {
-        // Its connection has already counted it in the total.
-        let slot = try admission.acquire(.requests, count: 0, inShardOf: kind, id, for: request.lane)
-        request.routing.withLock { $0.slot = slot }
+        do throws(GatewayError) {
+            let slot = try shards.acquire(kind, id)
+            request.routing.withLock { $0.slot = slot }
+        } catch {
+            throw request.admission.refusing(error)
+        }
     }
 
-    /// Call it when a client disconnects while its request is being processed.
-    func noteGivingUp(_ request: OpenRequest) {
-        let lane: Lane? =
-            switch request.routing.withLock({ $0.slot?.share }) {
-            case .waiters?: nil
-            case .lists?: .lists
-            case .events?: .events
-            default: limitedLane(of: request.head)
-            }
-        if let lane { admission.noteGivingUp(in: lane, after: .now - request.begun) }
-    }
+    /// The refusal of a request beyond `requestsMax`.
+    func refusingOneTooMany() -> GatewayError { admission.refusing(.tooManyRequests(requests.limit)) }
 
     // MARK: Answers
 
@@ -111,7 +118,10 @@ final class Responder: Sendable {
         _ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop,
         from connection: ConnectionHandler.Bound? = nil
     ) -> OpenRequest {
-        OpenRequest(head, body, id: requestID(head.fields), on: loop, from: connection, admission: admission)
+        let isBulk = if case .known(let bytes) = head.length { bytes > Self.bulkBytes } else { true }
+        return OpenRequest(
+            head, body, id: requestID(head.fields), on: loop, from: connection,
+            admission: isBulk ? bulkAdmission : admission)
     }
 
     func firstStep(of request: OpenRequest) -> AnswerStep {
@@ -130,16 +140,28 @@ final class Responder: Sendable {
     /// its wait may last as long as a receiver is away.
     /// - Returns: when the wait ends; now, if there are too many waiters.
     func beginWait(of request: OpenRequest, seconds: UInt64, commands: Int = 1) -> ContinuousClock.Instant {
+        if let ticket = request.routing.withLock({ $0.ticket.take() }) {
+            request.admission.finish(ticket, wasServed: request.wasServed)
+        }
         // A batch keeps all its results in memory.
-        guard let slot = admission.acquireIfFree(.waiters, count: 1 + commands / 100) else { return .now }
-        request.exchangeSlots(for: slot)
+        let weight = 1 + commands / 100
+        guard waiters.acquire(weight) else { return .now }
+        request.routing.withLock { routing in
+            shards.release(routing.slot.take())
+            routing.waiterWeight = weight
+        }
+        request.connection?.value.releaseSlot()
         return .now + .seconds(seconds)
     }
 
     /// Counts the request as answered, and completes its answer.
     func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
         let routing = request.routing.withLock { $0 }
-        admission.release(routing.slot)
+        shards.release(routing.slot)
+        if let ticket = routing.ticket {
+            request.admission.finish(ticket, wasServed: request.wasServed && answer.status.kind != .serverError)
+        }
+        if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
         durations.record(routing.label, answer.status, .now - request.begun)
         return complete(answer, request.id, request.head.fields)
     }

@@ -51,7 +51,6 @@ public final class Node: ClusterAccess, Service {
     private let ended: Latch
     private let watchdog: Watchdog
     private let gatewayRefusals = Atomic<UInt64>(0)
-    let inbox = Inbox()
     private let stopping = Mutex<Task<Void, Never>?>(nil)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
@@ -346,45 +345,37 @@ public final class Node: ClusterAccess, Service {
 
     /// Passes several requests to the node's loop at once, as each pass may have to wake a thread. Not traced.
     package func perform(together calls: [NodeCall]) {
-        if inbox.add(calls) { loop.execute { [core, inbox] in core.value.beginCalls(from: inbox) } }
+        loop.execute { [core] in
+            for call in calls {
+                core.value.calls.begin(
+                    call.request, timeout: call.timeout.span, remoteCaller: call.caller, completion: call.completion)
+            }
+        }
     }
 
     public func perform(_ request: Request, timeout: Duration) async -> Response {
-        guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout) }
-        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout) }
+        await perform(request, timeout: timeout, for: nil)
     }
 
-    /// Sends a gateway's request within the current task's span.
-    package func perform(_ request: Request, timeout: Duration, in lane: Lane, for caller: (any RemoteCaller)?) async
-        -> Response
+    package func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response {
+        guard let tracer = configuration.tracer else { return await untraced(request, timeout: timeout, for: caller) }
+        return await RequestTrace.span(request, tracer) { await untraced($0, timeout: timeout, for: caller) }
+    }
+
+    func untraced(_ request: Request, timeout: Duration, for remoteCaller: (any RemoteCaller)? = nil) async -> Response
     {
-        @Sendable func send(_ request: Request) async -> Response {
-            if let problem = request.lengthProblem { return .failed(problem) }
-            return await withUnsafeContinuation { waiter in
-                let call = NodeCall(request, timeout: timeout, in: lane, for: caller) { waiter.resume(returning: $0) }
-                self.perform(together: [call])
-            }
-        }
-        guard let tracer = configuration.tracer else { return await send(request) }
-        return await RequestTrace.span(request, tracer) { await send($0) }
-    }
-
-    func untraced(_ request: Request, timeout: Duration) async -> Response {
         if let problem = request.lengthProblem { return .failed(problem) }
         let span = timeout.span
         let caller = CancellableCaller(of: request)
         // An unchecked continuation, for speed: `Calls` removes each completion from its table before it runs it.
         return await withUnsafeContinuation { continuation in
             loop.execute { [core] in
-                core.value.calls.begin(request, timeout: span, caller: caller) {
+                core.value.calls.begin(request, timeout: span, caller: caller, remoteCaller: remoteCaller) {
                     continuation.resume(returning: $0)
                 }
             }
         }
     }
-
-    /// How long the lane's requests currently wait for one of the node's threads. Safe on any thread.
-    package func delay(in lane: Lane) -> Span { inbox.delay(in: lane) }
 
     /// Counts a request that a gateway has refused for overload, and that the engine has therefore never seen.
     package func countRefusal() { gatewayRefusals.wrappingAdd(1, ordering: .relaxed) }

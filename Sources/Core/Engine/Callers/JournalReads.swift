@@ -1,3 +1,4 @@
+internal import DequeModule
 package import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol
@@ -58,9 +59,8 @@ struct JournalReads {
     private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
     private var runningLists = 0
-    /// Some may have ended already. A shard's first page and its later ones have separate lanes, so that a flood of new
-    /// scans does not stop those that have begun.
-    private var waitingLists = FairQueue<(token: UInt64, list: WaitingList)>(lanes: 2)
+    /// In the order of their arrival. Some may have ended already.
+    private var waitingLists: Deque<(token: UInt64, list: WaitingList)> = []
 
     var isEmpty: Bool { byToken.isEmpty }
     var all: some Collection<OpenRead> { byToken.values }
@@ -81,15 +81,12 @@ struct JournalReads {
 
     mutating func postpone(_ list: WaitingList, for origin: Origin, of group: GroupID, now: Instant) {
         let token = begin(for: origin, of: group, now: now)
-        waitingLists.append((token, list), to: list.selection.after.isEmpty ? 0 : 1, now: now)
+        waitingLists.append((token, list))
     }
 
-    func firstPageDelay(now: Instant) -> Span { waitingLists.delay(in: 0, now: now) }
-    func listDelay(now: Instant) -> Span { max(firstPageDelay(now: now), waitingLists.delay(in: 1, now: now)) }
-
-    /// Ends the wait of the next page that has not expired, if it can begin.
+    /// Ends the wait of the oldest page whose caller is still there, if it can begin.
     mutating func takeWaitingList() -> (list: WaitingList, read: OpenRead)? {
-        while hasRoomForList, let (token, list) = waitingLists.next()?.element {
+        while hasRoomForList, let (token, list) = waitingLists.popFirst() {
             if let read = end(token) { return (list, read) }
         }
         return nil
@@ -210,10 +207,6 @@ extension Engine {
 
     private func beginWaitingLists() {
         while let (list, read) = reads.takeWaitingList() {
-            guard !isAbandoned(read.origin) else {
-                respond(to: read.origin, .failed(.overloaded))
-                continue
-            }
             guard let replica = replica(read.group), replica.raft.term == list.term else {
                 respond(to: read.origin, .failed(.notLeader))
                 continue

@@ -90,10 +90,6 @@ extension Engine {
         guard let shard = replica.asShard?.shard else { return respond(to: origin, .failed(.notLeader)) }
         switch wanted {
         case .entities(let selection) where !reads.hasRoomForList:
-            // Another node's gateway cannot see this queue, so it needs a refusal to learn of the delay.
-            if origin.isPeer, selection.after.isEmpty, reads.firstPageDelay(now: now) > settings.backlogPatience {
-                return respond(to: origin, .failed(.overloaded))
-            }
             let list = JournalReads.WaitingList(selection: selection, term: replica.raft.term)
             reads.postpone(list, for: origin, of: replica.group, now: now)
         case .entities(var selection):

@@ -1,5 +1,4 @@
 internal import HTTPTypes
-internal import HoldfastNode
 
 /// A request that has arrived at least in part, and how far its answer is.
 final class Exchange {
@@ -25,8 +24,7 @@ final class Exchange {
     var hasArrived = false
     /// Whether `AnswerHead.start` has been sent ahead of the rest of the answer.
     var isProbed = false
-    /// Nil if the request is never rejected for overload.
-    private var lane: Lane?
+    private var isLimited = false
     private var hasSlot = false
 
     init(_ head: RequestHead, _ responder: Responder) {
@@ -37,7 +35,7 @@ final class Exchange {
         isHTTP10 = head.isHTTP10
         keepsAlive = head.keepsAlive
         expectsContinue = head.expectsContinue
-        lane = responder.limitedLane(of: head)
+        isLimited = responder.isLimited(head.method, head.target)
     }
 
     /// For a head that is invalid after these fields. The error response is the connection's last answer.
@@ -47,17 +45,14 @@ final class Exchange {
         body = RequestBody(.known(0), responder)
     }
 
-    /// Counts the request towards the limit of concurrent requests, once.
-    /// - Returns: the error to respond with if it is not admitted.
-    func acquireSlot(in admission: Admission) -> GatewayError? {
-        guard !hasSlot else { return nil }
-        let refusal = admission.enter(lane)
-        hasSlot = refusal == nil
-        return refusal
+    /// Counts the request towards the limit of concurrent requests, once. False if that is reached.
+    func acquireSlot(in requests: Quota) -> Bool {
+        hasSlot = hasSlot || requests.acquire(isLimited: isLimited)
+        return hasSlot
     }
 
-    func releaseSlot(in admission: Admission) {
-        if hasSlot { admission.leave() }
+    func releaseSlot(in requests: Quota) {
+        if hasSlot { requests.release() }
         hasSlot = false
     }
 
@@ -73,7 +68,7 @@ final class RequestBody {
     private var bytes: [UInt8] = []
     private var waiter: Waiter?
     private let bytesMax: Int
-    private let memory: Allowance
+    private let memory: Quota
 
     fileprivate init(_ length: RequestHead.BodyLength, _ responder: Responder) {
         bytesMax = responder.configuration.bodyBytesMax

@@ -16,6 +16,7 @@ final class GatewayLoop: Sendable {
     private let timeout: Duration
     private let isTraced: Bool
     private let clock: (@Sendable () -> NIODeadline)?
+    private static let batchSize = 32
     private let connections: NIOLoopBoundBox<[ObjectIdentifier: ConnectionHandler]>
     private let batch = Mutex<[NodeCall]>([])
     private let responses: ResponseQueue
@@ -69,19 +70,19 @@ final class GatewayLoop: Sendable {
 
     /// Sends a request to the node, and calls `then` on this loop. Not traced.
     func send(_ request: consuming Request, for caller: OpenRequest, then: @escaping @Sendable (Response) -> Void) {
-        let call = NodeCall(request, timeout: timeout, in: caller.lane, for: caller) { [responses] in
-            responses.add($0, for: then)
-        }
-        enqueue(call)
+        enqueue(NodeCall(request, timeout: caller.timeout, for: caller) { [responses] in responses.add($0, for: then) })
     }
 
     /// - Parameter caller: nil if the request is carried out even if the client disconnects.
-    func perform(_ request: Request, in lane: Lane = .small, for caller: (any RemoteCaller)? = nil) async -> Response {
+    func perform(_ request: Request, for caller: (any RemoteCaller)? = nil, within limit: Duration? = nil) async
+        -> Response
+    {
+        let timeout = limit ?? timeout
         // A span belongs to the task that sends the request.
-        guard !isTraced else { return await backend.perform(request, timeout: timeout, in: lane, for: caller) }
+        guard !isTraced else { return await backend.perform(request, timeout: timeout, for: caller) }
         // The unsafe variant, as `completion` is called exactly once.
         return await withUnsafeContinuation { continuation in
-            enqueue(NodeCall(request, timeout: timeout, in: lane, for: caller) { continuation.resume(returning: $0) })
+            enqueue(NodeCall(request, timeout: timeout, for: caller) { continuation.resume(returning: $0) })
         }
     }
 
@@ -98,7 +99,7 @@ final class GatewayLoop: Sendable {
     /// the first ones should not wait for all of them.
     func runReadyTasks() {
         executor.runReady()
-        if batch.withLock({ $0.count >= NodeCall.perTurn }) { sendBatch() }
+        if batch.withLock({ $0.count >= Self.batchSize }) { sendBatch() }
     }
 
     private func sendBatch() {

@@ -69,10 +69,11 @@ private struct AtomicOperation: Sendable {
         let key = try idempotencyKey(http.fields)
         let wait = try http.number(.flowLimit)
         return try http.withBody { body in
+            try http.open.admission.checkWait()
             let document = try AtomicDocument(json: body)
             let request = document.request
             try admit(document, of: http)
-            if document.isRead { return read(request, for: http) }
+            if document.isRead { return http.open.inTurn(size: request.parts.count, read(request, for: http)) }
             if let kind = http.responder.kinds.knownNames(of: request.kind) {
                 return try Self(request, of: kind, key: key, http).send(waiting: wait)
             }
@@ -129,6 +130,10 @@ private struct AtomicOperation: Sendable {
     }
 
     private func send(waiting seconds: UInt64?) -> AnswerStep {
+        http.open.inTurn(size: request.parts.count, callUnderFinalKey(waiting: seconds))
+    }
+
+    private func callUnderFinalKey(waiting seconds: UInt64?) -> AnswerStep {
         guard let paymentCheck, !paymentCheck.isReservation, paymentCheck.key.id != key else {
             return call(waiting: seconds)
         }

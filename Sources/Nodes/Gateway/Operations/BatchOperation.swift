@@ -46,9 +46,6 @@ struct Batch {
 
     fileprivate init(_ http: APIRequest) { self.http = http }
 
-    private var admission: Admission { http.responder.admission }
-    private var share: Quota.Share { http.open.lane == .bulk ? .bulkBatches : .smallBatches }
-
     fileprivate func answer() async throws -> Answer {
         for name in [RequestFields.Name.idempotencyKey, .ifMatch, .ifNoneMatch] where http.fields.contains(name) {
             throw GatewayError.malformed(
@@ -56,8 +53,7 @@ struct Batch {
         }
         let wait = try http.number(.flowLimit)
         let body = try await http.body()
-        // Parsing is most of the cost of a rejection.
-        try admission.checkRoom(in: share, for: http.open.lane)
+        try http.open.admission.checkWait()
         let items = try Self.items(in: body)
         var refusals: [Int: Answer] = [:]
         var admitted: [Admitted] = []
@@ -81,9 +77,9 @@ struct Batch {
             }
         }
         Self.keepOrder(of: &admitted)
-        let responses = await perform(admitted.map { ($0.request, $0.slot) })
-        // Writing an error for each request of a dropped batch would cost as much as parsing it.
-        if http.open.isGone, case .failed(let dropped)? = responses.last { throw dropped.failure }
+        let sizes = admitted.reduce(into: RequestSizes()) { $0[$1.slot?.shard ?? .unknown, default: 0] += 1 }
+        try await waitForTurn(with: admitted, sizes)
+        let responses = await perform(admitted.map { ($0.request, $0.slot) }, sizes)
         if let wait {
             let deadline = http.responder.beginWait(of: http.open, seconds: wait, commands: admitted.count)
             await waitForFlows(of: &admitted, responses, until: deadline)
@@ -96,7 +92,7 @@ struct Batch {
     private struct Admitted {
         var item: BatchItem
         var request: Request
-        var slot: Quota.Slot
+        var slot: ShardQuota.Slot?
         /// As in the answer to a single command.
         var unfinished: String?
         var ignored: [String] = []
@@ -173,17 +169,23 @@ struct Batch {
 
     /// - Parameter overloaded: entities with a request that found no slot. Their later ones would overtake it.
     private func acquireSlot(for subject: BatchItem.Subject, unless overloaded: inout Set<BatchItem.Subject>)
-        throws(GatewayError) -> Quota.Slot
+        throws(GatewayError) -> ShardQuota.Slot?
     {
         guard overloaded.isEmpty || !overloaded.contains(subject) else {
             let message =
                 "an earlier request for this entity found no room; this attempt had no effect. Send both again later."
-            throw admission.refusing(message)
+            throw http.open.admission.refusing(.overloaded(message))
         }
-        do throws(GatewayError) {
-            return try admission.acquire(share, inShardOf: subject.kind, subject.id, for: http.open.lane)
-        } catch {
+        do throws(GatewayError) { return try http.responder.batched.acquire(subject.kind, subject.id) } catch {
             overloaded.insert(subject)
+            throw http.open.admission.refusing(error)
+        }
+    }
+
+    private func waitForTurn(with admitted: [Admitted], _ sizes: RequestSizes) async throws(GatewayError) {
+        guard !admitted.isEmpty, !http.open.startAtOnce(sizes) else { return }
+        do throws(GatewayError) { try await http.open.waitForTurn(sizes) } catch {
+            for sent in admitted { http.responder.batched.release(sent.slot) }
             throw error
         }
     }
@@ -206,14 +208,19 @@ struct Batch {
     }
 
     /// Hands all requests to the node at once. Each frees its slot as it ends, so a slow shard holds only its own.
-    private func perform(_ admitted: [(request: Request, slot: Quota.Slot?)]) async -> [Response] {
+    /// - Parameter sizes: the room that the requests take in the node's `WorkQueue`.
+    private func perform(_ admitted: [(request: Request, slot: ShardQuota.Slot?)], _ sizes: RequestSizes = [:]) async
+        -> [Response]
+    {
         guard !admitted.isEmpty else { return [] }
-        let admission = admission
+        let quota = http.responder.batched
         return await withCheckedContinuation { continuation in
-            let responses = BatchResponses(count: admitted.count, continuation)
-            let calls = admitted.enumerated().map { [open = http.open, timeout = http.timeout] position, sent in
-                NodeCall(sent.request, timeout: timeout, in: open.lane, for: open) { [slot = sent.slot] response in
-                    admission.release(slot)
+            let responses = BatchResponses(count: admitted.count, sizes, continuation)
+            let calls = admitted.enumerated().map { [open = http.open, timeout = http.open.timeout] position, sent in
+                NodeCall(sent.request, timeout: timeout, for: open) { [slot = sent.slot] response in
+                    quota.release(slot)
+                    let shard = slot?.shard ?? .unknown
+                    if responses.isLast(in: shard) { open.finishPart(in: shard, with: response) }
                     responses.set(response, at: position)
                 }
             }
@@ -438,15 +445,24 @@ private final class BatchResponses: Sendable {
     private struct State {
         var responses: [Response?]
         var open: Int
+        var openByShard: RequestSizes
         var longBytes = 0
     }
 
     private let state: Mutex<State>
     private let continuation: CheckedContinuation<[Response], Never>
 
-    init(count: Int, _ continuation: CheckedContinuation<[Response], Never>) {
-        state = Mutex(State(responses: Array(repeating: nil, count: count), open: count))
+    init(count: Int, _ sizes: RequestSizes, _ continuation: CheckedContinuation<[Response], Never>) {
+        state = Mutex(State(responses: Array(repeating: nil, count: count), open: count, openByShard: sizes))
         self.continuation = continuation
+    }
+
+    /// Counts a response from the shard, and returns whether no other is due from it.
+    func isLast(in shard: ShardKey) -> Bool {
+        state.withLock { state in
+            state.openByShard[shard]? -= 1
+            return state.openByShard[shard] == 0
+        }
     }
 
     func set(_ response: Response, at position: Int) {

@@ -1,148 +1,111 @@
 internal import HoldfastClient
-internal import HoldfastDirectory
-internal import HoldfastEntities
-internal import HoldfastNode
 internal import HoldfastPrimitives
-internal import HoldfastProtocol
 internal import Synchronization
 
-/// Admits or rejects HTTP requests, by the `Quota` and the `Shedder`. Nothing waits here: an admitted request goes
-/// straight to the queue of the thread that it needs.
+/// Runs a gateway's `WorkQueue`: suspends the requests that have to wait, and counts refusals.
 final class Admission: Sendable {
-    private struct State {
-        var quota: Quota
-        var shedder: Shedder
-        /// For each kind, the number of its first shard in the quota. A kind's shards never change while a node runs.
-        var kinds: [String: (first: Int, sharding: Sharding)] = [:]
-        var shardCount = 0
-        var isLookingUp = false
+    typealias Ticket = WorkQueue<Never>.Ticket
+
+    private struct Waiter {
+        var caller: any RemoteCaller
+        /// Gets nil if the request is refused.
+        var continuation: CheckedContinuation<Ticket?, Never>
     }
 
+    private struct State {
+        var queue: WorkQueue<Waiter>
+        var isReviewing = false
+    }
+
+    /// The time limit of a request, including its wait.
+    let timeout: Duration
     private let backend: any GatewayBackend
     private let clock = MonotonicClock()
     private let state: Mutex<State>
 
-    init(_ configuration: GatewayConfiguration, _ backend: any GatewayBackend) {
-        self.backend = backend
-        let quota = Quota(requestsMax: configuration.requestsMax, streamsMax: configuration.streamsMax)
-        state = Mutex(State(quota: quota, shedder: Shedder(timeout: configuration.requestTimeout.span)))
-    }
-
-    /// Counts a new request until `leave`.
-    /// - Parameter lane: nil if the request is never rejected.
-    /// - Returns: the error to respond with if it is not admitted.
-    func enter(_ lane: Lane?) -> GatewayError? {
-        guard let lane else {
-            _ = state.withLock { $0.quota.acquire(Self.request, isLimited: false) }
-            return nil
-        }
-        do throws(GatewayError) {
-            try checkDelay(backend.delay(in: lane), in: lane)
-            try acquire(Self.request, for: lane)
-            return nil
-        } catch {
-            return error
-        }
-    }
-
-    func leave() { release(Self.request) }
-
-    private static let request = Quota.Slot(share: .requests)
-
-    /// Counts a rejection in the node's metric, and returns its error.
-    func refusing(_ message: String) -> GatewayError {
-        backend.countRefusal()
-        return .overloaded(message)
-    }
-
+    private static let reviewInterval = Duration.milliseconds(50)
     /// No log has been consulted here, so the message must not speak for an earlier attempt with the same key.
-    private func refusing(because reason: String) -> GatewayError {
-        refusing("\(reason); this attempt had no effect. Send it again a little later.")
+    static let refusal = GatewayError.overloaded(
+        "the node has more requests than it can finish in time; this attempt had no effect. Send it again later.")
+
+    init(timeout: Duration, _ backend: any GatewayBackend) {
+        self.timeout = timeout
+        self.backend = backend
+        state = Mutex(State(queue: WorkQueue(timeout: timeout.span)))
     }
 
-    // MARK: Delays
+    // MARK: Refusals
 
-    func checkDelay(_ delay: Span, in lane: Lane) throws(GatewayError) {
-        // The usual case needs neither the lock nor the clock.
-        guard delay > Shedder.target,
-            !state.withLock({ $0.shedder.admitsNewcomer(in: lane, delay: delay, now: clock.now) })
-        else { return }
-        throw refusing(because: "the node has more requests than it can finish in time")
+    /// Refuses a request that would wait too long. Call it before the body is parsed, which is most of a refusal's cost.
+    func checkWait() throws(GatewayError) {
+        if state.withLock({ $0.queue.isFull(now: clock.now) }) { throw refusing(Self.refusal) }
     }
 
-    func noteGivingUp(in lane: Lane, after wait: Duration) {
-        state.withLock { $0.shedder.noteGivingUp(in: lane, after: wait.span, now: clock.now) }
+    func noteOverload() { state.withLock { $0.queue.noteOverload(now: clock.now) } }
+
+    /// Records that a request is refused because a limit is reached.
+    func refusing(_ error: GatewayError) -> GatewayError {
+        noteOverload()
+        backend.countRefusal()
+        return error
     }
 
-    func mayRetry(in lane: Lane, after wait: Duration) -> Bool {
-        state.withLock { $0.shedder.mayRetry(in: lane, after: wait.span, now: clock.now) }
-    }
-
-    // MARK: The quota
-
-    func used(_ share: Quota.Share) -> Int { state.withLock { $0.quota.used(share) } }
-
-    func checkRoom(in share: Quota.Share, for lane: Lane) throws(GatewayError) {
-        if state.withLock({ $0.quota.used(share) >= $0.quota.limit(share) }) { throw refusing(full: share, lane) }
-    }
-
-    func acquire(_ slot: Quota.Slot, for lane: Lane) throws(GatewayError) {
-        if state.withLock({ $0.quota.acquire(slot) }) != nil { throw refusing(full: slot.share, lane) }
-    }
-
-    /// Also counts the request among those to its entity's shard, if the kind's shards are known.
-    func acquire(_ share: Quota.Share, count: Int = 1, inShardOf kind: String, _ id: [UInt8], for lane: Lane)
-        throws(GatewayError) -> Quota.Slot
-    {
-        var slot = Quota.Slot(share: share, count: count)
-        var number = 0
-        if let (first, sharding) = shards(of: kind), let entity = try? EntityID(utf8: id) {
-            number = sharding.shard(of: entity.bytes)
-            slot.shard = first + number
-        }
-        switch state.withLock({ $0.quota.acquire(slot) }) {
-        case nil: return slot
-        case .shareIsFull?: throw refusing(full: share, lane)
-        case .shardIsFull?:
-            let shard = ShardID(kind: kind, number: number)
-            throw refusing(because: "too many requests wait for the shard \(shard) already")
+    /// Whether the node retries a request that a shard has refused for overload. It does so only during a burst.
+    func mayRetry(since start: ContinuousClock.Instant, isGone: Bool) -> Bool {
+        let hasWaitedTooLong = isGone || ContinuousClock.now - start > timeout / 2
+        return state.withLock { state in
+            if hasWaitedTooLong { state.queue.noteOverload(now: clock.now) }
+            return !state.queue.isOverloaded(now: clock.now)
         }
     }
 
-    /// For a request that is served in another way if there is no room.
-    func acquireIfFree(_ share: Quota.Share, count: Int) -> Quota.Slot? {
-        let slot = Quota.Slot(share: share, count: count)
-        return state.withLock { $0.quota.acquire(slot) } == nil ? slot : nil
+    // MARK: Turns
+
+    /// Nil if the request has to wait.
+    func startAtOnce(_ sizes: RequestSizes) -> Ticket? {
+        state.withLock { $0.queue.startAtOnce(sizes, now: clock.now) }
     }
 
-    func release(_ slot: Quota.Slot?) {
-        if let slot { state.withLock { $0.quota.release(slot) } }
-    }
-
-    private func refusing(full share: Quota.Share, _ lane: Lane) -> GatewayError {
-        let limit = state.withLock { state in
-            state.shedder.beginDropping(in: lane, now: clock.now)
-            return state.quota.limit(share)
-        }
-        let subject = share == .smallBatches || share == .bulkBatches ? "requests of batches" : "requests"
-        return refusing(because: "the node is already handling \(limit) \(subject)")
-    }
-
-    /// Nil until the cluster has responded, so a kind's first requests are not counted by shard.
-    private func shards(of kind: String) -> (first: Int, sharding: Sharding)? {
-        if let shards = state.withLock({ $0.kinds[kind] }) { return shards }
-        // One look-up at a time, as clients may send any number of unknown kinds.
-        guard !state.withLock({ exchange(&$0.isLookingUp, with: true) }) else { return nil }
-        Task {
-            let map = try? await backend.clusterMap(timeout: .seconds(1))
-            state.withLock { state in
-                for kind in map?.kinds ?? [] where state.kinds[kind.name] == nil {
-                    state.kinds[kind.name] = (state.shardCount, kind.sharding)
-                    state.shardCount += kind.sharding.shards
-                }
-                state.isLookingUp = false
+    /// Returns when the request may start. Its ticket must then be passed to `finish`.
+    func wait(_ sizes: RequestSizes, for caller: any RemoteCaller) async throws(GatewayError) -> Ticket {
+        let ticket = await withCheckedContinuation { continuation in
+            let isReviewing = update { state in
+                state.queue.add(Waiter(caller: caller, continuation: continuation), sizes, now: clock.now)
+                return exchange(&state.isReviewing, with: true)
             }
+            if !isReviewing { Task { await review() } }
         }
-        return nil
+        guard let ticket else { throw refusing(Self.refusal) }
+        return ticket
+    }
+
+    func finish(_ ticket: Ticket, in shard: ShardKey? = nil, wasServed: Bool = true) {
+        update { $0.queue.finish(ticket, in: shard, wasServed: wasServed, now: clock.now) }
+    }
+
+    /// Runs while requests wait.
+    private func review() async {
+        while true {
+            try? await Task.sleep(for: Self.reviewInterval)
+            let (refused, isOver) = update { state in
+                let refused = state.queue.review(now: clock.now) { $0.caller.isGone }
+                state.isReviewing = !state.queue.isEmpty
+                return (refused, state.queue.isEmpty)
+            }
+            for waiter in refused { waiter.continuation.resume(returning: nil) }
+            if isOver { return }
+        }
+    }
+
+    /// Changes the state, and then starts the requests for which there is room.
+    private func update<Value: Sendable>(_ change: (inout State) -> Value) -> Value {
+        var started: [(waiter: Waiter, ticket: Ticket)] = []
+        let value = state.withLock { state in
+            let value = change(&state)
+            while let next = state.queue.next(now: clock.now) { started.append(next) }
+            return value
+        }
+        for (waiter, ticket) in started { waiter.continuation.resume(returning: ticket) }
+        return value
     }
 }

@@ -1,7 +1,5 @@
 internal import HoldfastClient
-internal import HoldfastNode
 internal import HoldfastProtocol
-internal import NIOCore
 internal import Synchronization
 
 /// What remains to be done for a request's answer.
@@ -26,8 +24,11 @@ final class OpenRequest: RemoteCaller {
     struct Routing {
         /// The route in metrics and spans.
         var label = "none"
-        /// Its part of the quota besides the connection's, which `Responder.close` releases.
-        var slot: Quota.Slot?
+        var slot: ShardQuota.Slot?
+        /// See `Responder.beginWait`.
+        var waiterWeight = 0
+        /// Set while a batch or an atomic request counts as running.
+        var ticket: Admission.Ticket?
     }
 
     let head: RequestHead
@@ -39,16 +40,16 @@ final class OpenRequest: RemoteCaller {
     let connection: ConnectionHandler.Bound?
     let begun = ContinuousClock.now
     let routing = Mutex(Routing())
-    let lane: Lane
-    private let admission: Admission
+    let admission: Admission
     private let hasLeft = Atomic(false)
+    private let wasRefused = Atomic(false)
+    private let queuedMilliseconds = Atomic(0)
 
     init(
         _ head: RequestHead, _ body: Body, id: String, on loop: GatewayLoop, from connection: ConnectionHandler.Bound?,
         admission: Admission
     ) {
         self.admission = admission
-        lane = head.lane
         self.connection = connection
         self.head = head
         self.body = body
@@ -66,7 +67,7 @@ final class OpenRequest: RemoteCaller {
         switch step {
         case .answer(let answer): answer
         case .call(let request, let then):
-            try await take(then(await loop.perform(request, in: lane, for: self)))
+            try await take(then(await loop.perform(request, for: self, within: timeout)))
         case .task(let work): try await work()
         }
     }
@@ -82,22 +83,51 @@ final class OpenRequest: RemoteCaller {
 
     func noteDisconnection() { hasLeft.store(true, ordering: .relaxed) }
 
-    func waitsOutOverload() -> Bool { !isGone && admission.mayRetry(in: lane, after: .now - begun) }
-
-    /// Releases the request's slots, and keeps `slot` instead. Call it on the request's event loop.
-    func exchangeSlots(for slot: Quota.Slot) {
-        admission.release(routing.withLock { exchange(&$0.slot, with: slot) })
-        connection?.value.releaseSlot()
+    /// If the request has spent its caller's time in the queue, the requests behind it will meet the same end.
+    func noteGivingUp() {
+        let hasWaited = queuedMilliseconds.load(ordering: .relaxed) > 0
+        if hasWaited, routing.withLock({ $0.ticket != nil }) { admission.noteOverload() }
     }
-}
 
-extension RequestHead {
-    /// A batch with a longer body has about thirty commands or more.
-    private static let bulkBytes = 2_048
+    /// Whether the cluster has kept up with this request so far.
+    var wasServed: Bool { !isGone && !wasRefused.load(ordering: .relaxed) }
 
-    /// A single command is small, however long its body is.
-    var lane: Lane {
-        if case .known(let bytes) = length, bytes <= Self.bulkBytes { return .small }
-        return target.hasPrefix("/v1/batch") || target.hasPrefix("/v1/atomic") ? .bulk : .small
+    func waitsOutOverload() -> Bool {
+        wasRefused.store(true, ordering: .relaxed)
+        return admission.mayRetry(since: begun, isGone: isGone)
+    }
+
+    /// The time for each call to the node, which is shorter if the request has waited for its turn.
+    var timeout: Duration { admission.timeout - .milliseconds(queuedMilliseconds.load(ordering: .relaxed)) }
+
+    /// Takes the step once the node has room for this number of commands and queries. It needs no task if it need not
+    /// wait.
+    func inTurn(size: Int, _ step: AnswerStep) -> AnswerStep {
+        let sizes = [routing.withLock { $0.slot?.shard } ?? .unknown: size]
+        if startAtOnce(sizes) { return step }
+        return .task { [self] in
+            try await waitForTurn(sizes)
+            return try await take(step)
+        }
+    }
+
+    func startAtOnce(_ sizes: RequestSizes) -> Bool {
+        guard let ticket = admission.startAtOnce(sizes) else { return false }
+        routing.withLock { $0.ticket = ticket }
+        return true
+    }
+
+    func waitForTurn(_ sizes: RequestSizes) async throws(GatewayError) {
+        let start = ContinuousClock.now
+        let ticket = try await admission.wait(sizes, for: self)
+        routing.withLock { $0.ticket = ticket }
+        queuedMilliseconds.store(Int((ContinuousClock.now - start) / .milliseconds(1)), ordering: .relaxed)
+    }
+
+    /// Frees the room of a batch's requests to one shard, the last of which has got this response.
+    func finishPart(in shard: ShardKey, with response: Response) {
+        guard let ticket = routing.withLock({ $0.ticket }) else { return }
+        let hasResponded = if case .failed(let failure) = response { failure.outcome == .invalid } else { true }
+        admission.finish(ticket, in: shard, wasServed: wasServed && hasResponded)
     }
 }

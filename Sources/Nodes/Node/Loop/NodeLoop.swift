@@ -26,8 +26,6 @@ final class NodeLoop {
     private var outputs = EngineOutputs()
     private var isFlushScheduled = false
     private var isProceedingSoon = false
-    /// When `beginCalls` last passed a call to the engine.
-    private var lastCallBegun = Instant.zero
     private var isCommitTurnScheduled = false
     /// New requests are accepted until then.
     private var turnEnd = Instant.zero
@@ -122,7 +120,6 @@ final class NodeLoop {
         flush()
         logLeaderships()
         reads.tick()
-        node?.inbox.noteDelays(lists: engine.listDelay, events: reads.eventDelay())
         guard !isReady else { return }
         isReady = engine.isReady
         if isReady { ready.open() } else { askSeeds() }
@@ -171,13 +168,11 @@ final class NodeLoop {
         }
     }
 
-    /// Work resumes after this delay, as the loop reads its sockets only when no task is due at once.
-    private static let yieldTime = TimeAmount.microseconds(50)
-
+    /// With a delay, as the loop reads its sockets only when no task is due at once.
     private func proceedSoon() {
         guard engine.hasBacklog, !isProceedingSoon else { return }
         isProceedingSoon = true
-        loop.assumeIsolated().scheduleTask(in: Self.yieldTime) { [self] in
+        loop.assumeIsolated().scheduleTask(in: .microseconds(50)) { [self] in
             isProceedingSoon = false
             guard !hasStopped else { return }
             beginTurn()
@@ -186,35 +181,6 @@ final class NodeLoop {
             flush()
         }
     }
-
-    /// Begins a few of a gateway's calls, and then lets the loop attend to the work that has already begun.
-    func beginCalls(from inbox: Inbox) {
-        var now = clock.now
-        beginTurn()
-        // While earlier calls are in the engine's backlog, the others wait in the inbox, where dropping them is cheap.
-        let isEngineBusy = !hasStopped && engine.hasBacklog && engine.backlogDelay >= now - lastCallBegun
-        let end = isEngineBusy ? now : now + Self.proceedingMax
-        var begun = 0
-        while now < end, begun < NodeCall.perTurn {
-            guard let (call, since) = inbox.next() else { return }
-            let timeLeft = since + call.timeout.span - now
-            if timeLeft > .zero, call.caller?.isGone != true {
-                calls.begin(call.request, timeout: timeLeft, remoteCaller: call.caller, completion: call.completion)
-                begun += 1
-            } else {
-                node?.countRefusal()
-                call.completion(.failed(Self.dropped))
-            }
-            now = clock.now
-            lastCallBegun = now
-        }
-        flush()
-        loop.assumeIsolated().scheduleTask(in: Self.yieldTime) { [self] in beginCalls(from: inbox) }
-    }
-
-    private static let dropped = RequestFailure(
-        .notCommitted, .overloaded,
-        "the node had no time to begin the request; this attempt had no effect. Send it again a little later.")
 
     // MARK: Outputs
 
