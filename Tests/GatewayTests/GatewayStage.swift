@@ -9,6 +9,7 @@ import HoldfastShards
 import Logging
 import NIOCore
 import ServiceLifecycle
+import Synchronization
 import TestSupport
 import Testing
 
@@ -196,6 +197,8 @@ final class ScriptedBackend: GatewayBackend {
     let reasons: [String]
     let told: [String]
     let isAlive: Bool
+    /// The scrapes of metrics, which wait while `isHeld`.
+    let scrapes = Mutex((count: 0, isHeld: false))
 
     init(
         reasons: [String] = [], concerns: [String] = [], isAlive: Bool = true,
@@ -221,6 +224,10 @@ final class ScriptedBackend: GatewayBackend {
     func obstacles(to scope: ReadinessScope) async -> [String] { scope == .all ? reasons : [] }
     func concerns() async -> [String] { told }
     func runningKinds() async -> [KindRuntime] { [KindRuntime(Counter.self)] }
-    func measurements() async -> NodeMeasurements? { nil }
+    func measurements() async -> NodeMeasurements? {
+        scrapes.withLock { $0.count += 1 }
+        try? await wait("the scrape's release") { !self.scrapes.withLock { $0.isHeld } }
+        return nil
+    }
     func watch(_ entity: WatchedEntity, _ body: @escaping @Sendable () -> Void) async -> @Sendable () -> Void { {} }
 }

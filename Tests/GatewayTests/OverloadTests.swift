@@ -329,6 +329,33 @@ import Testing
         #expect(!admission.mayRetry(since: .now, isGone: true))
     }
 
+    @Test func `concurrent readers share one scrape of the metrics, and a later one gets its own`() async throws {
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable)) }
+        backend.scrapes.withLock { $0.isHeld = true }
+        try await GatewayStage.serve(backend, change: { _ in }) { gateway, address in
+            async let first = HTTPAnswer.to("GET", "/metrics", at: address)
+            async let second = HTTPAnswer.to("GET", "/metrics", at: address)
+            try await wait("both requests") { gateway.responder.requests.used == 2 }
+            // This waits for the end of the turns in which the requests were read.
+            try await gateway.mapConnections { _ in true }
+            backend.scrapes.withLock { $0.isHeld = false }
+            let bodies = try await [first.body, second.body]
+            #expect(bodies[0] == bodies[1] && backend.scrapes.withLock { $0.count } == 1)
+            #expect(try await HTTPAnswer.to("GET", "/metrics", at: address).body != bodies[0])
+        }
+    }
+
+    @Test func `the description of the API is built once`() async throws {
+        try await GatewayStage.serve(
+            ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable)) }, change: { _ in }
+        ) { gateway, address in
+            let first = try await HTTPAnswer.to("GET", "/openapi.json", at: address)
+            #expect(first.body.contains("counter"))
+            gateway.responder.descriptions.withLock { $0 = $0.mapValues { _ in Array("{}".utf8) } }
+            #expect(try await HTTPAnswer.to("GET", "/openapi.json", at: address).body == "{}")
+        }
+    }
+
     @Test func `the gateway's refusals count in the node's metric`() async throws {
         try await GatewayStage.runNode(change: { $0.requestsMax = 0 }) { address in
             let refused = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)

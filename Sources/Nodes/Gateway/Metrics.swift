@@ -48,8 +48,20 @@ extension Metric {
         ) { $0.http.durations.samples },
     ]
 
+    /// Concurrent readers share one scrape, which runs outside the event loops, so that they do not delay commands.
     static func scrape(_ request: APIRequest) async -> Answer {
-        let scrape = Scrape(node: await request.backend.measurements(), http: request.responder)
+        let responder = request.responder
+        let shared = responder.scrape.withLock { current in
+            let task = current ?? Task { await Self.text(of: responder) }
+            current = task
+            return task
+        }
+        return Answer(type: Exposition.contentType, await shared.value)
+    }
+
+    private static func text(of responder: Responder) async -> [UInt8] {
+        defer { responder.scrape.withLock { $0 = nil } }
+        let scrape = Scrape(node: await responder.backend.measurements(), http: responder)
         var exposition = Exposition()
         for metric in all {
             guard let samples = metric.samples(scrape) else { continue }
@@ -64,8 +76,8 @@ extension Metric {
                 }
             }
         }
-        request.responder.configuration.telemetry?.write(to: &exposition)
-        return Answer(type: Exposition.contentType, Array(exposition.text.utf8))
+        responder.configuration.telemetry?.write(to: &exposition)
+        return Array(exposition.text.utf8)
     }
 
     /// Resident memory in bytes; nil on systems that do not report it.

@@ -36,6 +36,10 @@ final class Responder: Sendable {
     let streams: StreamTable
     let durations = RequestDurations()
     let date = DateField()
+    /// The bytes of `/openapi.json`, for each part of the API that a token can see.
+    let descriptions = Mutex<[DescribedAPI: [UInt8]]>([:])
+    /// The scrape of `/metrics` that is in progress.
+    let scrape = Mutex<Task<[UInt8], Never>?>(nil)
     private let shards: ShardQuota
     private let browsers: BrowserPolicy
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"

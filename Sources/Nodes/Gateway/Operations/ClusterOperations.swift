@@ -8,6 +8,7 @@ internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
 internal import HoldfastTransport
+internal import Synchronization
 
 extension HTTPOperation {
     /// The cluster's members, shards and format.
@@ -143,12 +144,23 @@ private func readiness(_ request: APIRequest) async -> Answer {
     return Answer(reasons.isEmpty ? .ok : .serviceUnavailable, json: health)
 }
 
+/// What the description of the API depends on. A process never replaces the code of a kind.
+struct DescribedAPI: Hashable {
+    var kinds: [String]
+    var hasAllRoutes: Bool
+}
+
 private func describeAPI(_ request: APIRequest) async -> Answer {
     let kinds = await request.backend.runningKinds().filter {
         !StableName.isReserved($0.name) && request.limits.allows(kind: $0.name)
     }
-    let routes = request.responder.application.operations.filter { $0.role == nil || request.limits.isEmpty }
-    return Answer(type: "application/json", APIDescription(kinds: kinds, application: routes).json.serialized())
+    let subject = DescribedAPI(kinds: kinds.map(\.name), hasAllRoutes: request.limits.isEmpty)
+    let responder = request.responder
+    if let bytes = responder.descriptions.withLock({ $0[subject] }) { return Answer(type: "application/json", bytes) }
+    let routes = responder.application.operations.filter { $0.role == nil || subject.hasAllRoutes }
+    let bytes = APIDescription(kinds: kinds, application: routes).json.serialized()
+    responder.descriptions.withLock { $0[subject] = bytes }
+    return Answer(type: "application/json", bytes)
 }
 
 /// The page has no data and no external resources. It asks the user for a token.
