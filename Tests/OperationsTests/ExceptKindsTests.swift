@@ -88,6 +88,10 @@ import Testing
         #expect(withoutTime?.kind == .usage)
         let unknown = #expect(throws: OperationFailure.self) { try restore(until: moment, except: ["counters"]) }
         #expect(unknown?.kind == .noSuchThing)
+        let all = #expect(throws: OperationFailure.self) { try restore(until: moment, except: ["counter", "ledger"]) }
+        #expect(all?.kind == .usage)
+        let rest = #expect(throws: OperationFailure.self) { try restore(until: moment, except: ["ledger"]) }
+        #expect(rest?.code == "too-early" && rest?.message.contains("--except-kinds") == false)
 
         let times = try #require(try restore(until: moment, except: ["counter"]).kindsAsOf)
         #expect(

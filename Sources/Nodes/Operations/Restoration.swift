@@ -91,6 +91,11 @@ package struct Restoration {
             if let imported { imported } else { try SourceFacts(of: source, old, sorted, isPartial: isPartial) }
         if !facts.isOneMoment { try cutBack(&sorted, facts) }
         try chooseEnds(of: sorted, at: time)
+        if let caveat = erasures?.caveat(forCopyOf: old.cluster) {
+            note(
+                "\(caveat) Before the restored cluster serves anybody, repeat your erasures on it, such as "
+                    + "`entity erase --tag TAG` for each erased customer.")
+        }
     }
 
     /// Shortens the logs that have half of a message.
@@ -164,6 +169,12 @@ package struct Restoration {
         let directory = try source.replayDirectory()
         _ = try directory.kinds(multiplying: options.shards)
         for name in options.exceptKinds.sorted() { _ = try directory.position(ofKindToChange: name) }
+        let others = directory.kinds.map(\.name).filter { !options.exceptKinds.contains($0) }
+        if !options.exceptKinds.isEmpty, others.allSatisfy({ StableName.isReserved($0) }) {
+            throw OperationFailure.usage(
+                "--except-kinds names every kind, so --until would take nothing back. Nothing was made. To take "
+                    + "trimmed kinds back, restore an earlier backup or an archive.")
+        }
     }
 
     /// Gives these kinds tags in the new cluster.

@@ -32,8 +32,9 @@ struct RestoreTime {
             .filter { $0.start > until }
         guard let latest = late.max(by: { $0.start < $1.start }) else { return points }
         let kinds = exceptKinds.union(late.map(\.replica.kindName)).sorted()
+        let others = replicas.compactMap { ShardID($0.shard)?.kind }.filter { !kinds.contains($0) }
         let alternative =
-            kinds.contains(where: { StableName.isReserved($0) })
+            kinds.contains(where: { StableName.isReserved($0) }) || others.allSatisfy({ StableName.isReserved($0) })
             ? "" : ", or pass --except-kinds \(kinds.joined(separator: ",")) to take only the other kinds back"
         throw OperationFailure(
             .refused, "too-early",
@@ -41,7 +42,7 @@ struct RestoreTime {
                 + "checkpoint: the states of earlier moments are gone, even where their events are kept. The oldest "
                 + "moment that this journal can be restored to is "
                 + "\(Timestamp.iso8601(milliseconds: latest.start.milliseconds)). Nothing was made; restore an earlier "
-                + "backup\(alternative).")
+                + "backup or an archive\(alternative).")
     }
 
     /// Moves the ends forward until they split no message.

@@ -44,7 +44,8 @@ extension Archive {
         try options.requireCluster(cluster, of: address)
         guard options.exceptKinds.isEmpty else {
             throw OperationFailure.usage(
-                "--except-kinds is only for backups; an archive takes trimmed kinds back too. Nothing was made.")
+                "--except-kinds is only for backups. An archive takes all kinds back, to the times that `holdfast archive "
+                    + "status` shows; for an earlier time, restore a backup. Nothing was made.")
         }
         let target = try NewFolder(folder, for: "restore", onDraft: options.onDraft)
         defer { target.discard() }

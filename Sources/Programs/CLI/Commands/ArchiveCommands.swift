@@ -277,6 +277,11 @@ struct ArchiveErase: AsyncParsableCommand {
         let list = try ErasureList(file: erasures)
         let archive = try await Archive.open(store.location(from).open())
         let erased = try await output.withBytesRead { try await archive.erase(list, progress: $0) }
+        if let caveat = list.caveat(forCopyOf: archive.cluster) {
+            StandardError.note(
+                "\(caveat) Look for such IDs with `archive fetch`. Send any command to each in the running cluster, "
+                    + "erase it there, and run this command again with a new list.", asJSON: output.json)
+        }
         output.show(
             erased,
             text: "\(from): \(counted(erased.entities, "entity", "entities")) newly erased, "
