@@ -90,6 +90,39 @@ import Testing
         #expect(throws: (any Error).self) { try EntityErase.parse(words + ["--yes"]) }
     }
 
+    @Test func `a statement for a period fails if trimmed events may be in it`() throws {
+        func isAccepted(_ words: [String], trimmed: UInt64? = 7, next: Int64?) throws -> Bool {
+            let statement = try LedgerStatement.parse(["credit"] + words)
+            return (try? statement.requireWholePeriod(trimmedThrough: trimmed, nextTime: next)) != nil
+        }
+        let (time, start) = ("2020-01-01T00:00:00Z", Int64(1_577_836_800_000))
+        #expect(try isAccepted([], next: start))
+        #expect(try isAccepted(["--since", time], trimmed: nil, next: start))
+        #expect(try isAccepted(["--since", time], next: start - 1))
+        #expect(try !isAccepted(["--since", time], next: start))
+        #expect(try !isAccepted(["--since", time], next: nil))
+        #expect(try !isAccepted(["--until", time], next: start - 1))
+    }
+
+    @Test func `a list of erasures is neither lost nor trusted across a restore`() async throws {
+        try await withShop(tagged: ["counter", "ledger"]) { shop in
+            let folder = FileManager.default.temporaryDirectory.appendingPathComponent("lists-\(UUID())").path
+            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+            defer { try? FileManager.default.removeItem(atPath: folder) }
+            try await shop.erase("--tag @acme --yes")
+            let (old, path) = (try await shop.node.erasures(), "\(folder)/list")
+            for _ in 0..<2 { #expect(try old.save(to: path) == nil) }
+
+            let restored = UniqueID.random()
+            var new = old
+            (new.cluster, new.shards) = (restored.description, [])
+            let kept = try #require(try new.save(to: path))
+            #expect(try new.save(to: path) == nil)
+            #expect(try [kept, path].map { try ErasureList(file: $0).count } == [3, 0])
+            #expect(new.caveat(forCopyOf: restored) == nil && old.caveat(forCopyOf: restored) != nil)
+        }
+    }
+
     @Test func `a statement names a call by its key once it is settled`() throws {
         func settled(_ hold: String, key: String) throws -> EntityEvent {
             let event = Ledger.Event.settled(

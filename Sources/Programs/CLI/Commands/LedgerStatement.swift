@@ -59,6 +59,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
                 // The times of an entity's events never go back.
                 if !isLast, page.last?.recordedAt ?? .min <= period.upperBound {
                     (next, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
+                    try requireWholePeriod(trimmedThrough: reader.skippedThrough, nextTime: next.first?.recordedAt)
                 } else {
                     isLast = true
                 }
@@ -66,6 +67,17 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
                 (previous, page) = (page, next)
             } while !isLast || !page.isEmpty
         }
+    }
+
+    /// Trimmed events are known to be outside the period only if a later event precedes it too.
+    /// - Parameter nextTime: the time of the first event after the trimmed ones; nil if there is none.
+    func requireWholePeriod(trimmedThrough revision: UInt64?, nextTime: Int64?) throws(Failure) {
+        guard let revision, since != nil || until != nil else { return }
+        if let since, let nextTime, nextTime < since.milliseconds { return }
+        throw Failure(
+            .historyTrimmed,
+            "the statement may be incomplete, because the events up to revision \(revision) are trimmed and may be in "
+                + "the period. Get them with `archive fetch`, or pass --after \(revision) for the remaining ones")
     }
 
     /// - Parameter neighbours: the events in which to look for the calls' keys.

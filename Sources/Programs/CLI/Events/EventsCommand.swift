@@ -52,6 +52,8 @@ struct EventReader {
     let entity: [UInt8]
     /// The revision of the last event that was read.
     private(set) var after: UInt64
+    /// The last of the trimmed revisions just before the latest page; nil if that page follows without a gap.
+    private(set) var skippedThrough: UInt64?
     private var from = LogIndex.zero
     private var isFirst = true
     private let output: OutputOptions
@@ -79,7 +81,9 @@ struct EventReader {
             page = try await cluster.perform(.history(history), timeout: timeout).decoded()
             goneThrough = page.events.first.map { max($0.revision, 1) - 1 }
         }
+        skippedThrough = nil
         if let goneThrough, goneThrough > after {
+            skippedThrough = goneThrough
             StandardError.note("revisions \(after + 1) to \(goneThrough) are trimmed.", asJSON: output.json)
             after = goneThrough
         }
