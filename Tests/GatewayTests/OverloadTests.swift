@@ -330,7 +330,7 @@ import Testing
     }
 
     @Test func `concurrent readers share one scrape of the metrics, and a later one gets its own`() async throws {
-        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable)) }
+        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "unused")) }
         backend.scrapes.withLock { $0.isHeld = true }
         try await GatewayStage.serve(backend, change: { _ in }) { gateway, address in
             async let first = HTTPAnswer.to("GET", "/metrics", at: address)
@@ -347,7 +347,7 @@ import Testing
 
     @Test func `the description of the API is built once`() async throws {
         try await GatewayStage.serve(
-            ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable)) }, change: { _ in }
+            ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "unused")) }, change: { _ in }
         ) { gateway, address in
             let first = try await HTTPAnswer.to("GET", "/openapi.json", at: address)
             #expect(first.body.contains("counter"))
