@@ -39,6 +39,7 @@ struct Rental: Entity {
         var until = Date(timeIntervalSince1970: 0)
         var stage = Stage.draft
         var status = Status.open
+        var zip = "10115"
     }
 
     /// The initial state has no `Seal`, so nothing can be learnt about the fields after it.
@@ -95,6 +96,8 @@ struct Rental: Entity {
     var size = Size.small
     var labels: Set<String> = []
     var rates: [String: Decimal] = [:]
+    var byStatus: [Status: Int] = [.paid: 3]
+    var byYear = [2026: 3]
     var terms: Terms?
     var history: [Terms] = []
     var deposit: Deposit?

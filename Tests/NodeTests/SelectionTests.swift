@@ -205,7 +205,11 @@ private struct ConditionMaker {
                 ("id != \(ids)", "after IN"), ("name != \(ids)", "after IN"), ("id NOT IN (\(ids), 'r3')", "after IN"),
                 ("id NOT IN \([ids])", "after IN"), ("id NOT LIKE \(ids)", "after IN"),
                 ("instr(\(ids), id) = 0", "after IN"), ("lower(name) != ifnull(\(ids), '')", "after IN"),
-                ("\(field) != \("Ann")", "“name”"),
+                ("\(field) != \("Ann")", "“name”"), ("due < \("30d")", "is a date"), ("due < \("90")", "is a date"),
+                ("date(due) < \("3600s")", "is a date"), ("due < 'x'", "is a date"),
+                ("due < '2026-31-01'", "is a date"),
+                ("terms->>'zip' != 10115", "is a string"), ("terms->>'zip' IN \([10115])", "is a string"),
+                ("ifnull(level, count) < \("5")", "is a number"), ("state->>'$.byStatus.paid' IS NULL", "an array"),
             ]
             for (condition, advice) in cases {
                 await stored.expectRejection(saying: advice) { try await stored.list(condition) }
@@ -240,6 +244,12 @@ private struct ConditionMaker {
                 ("datetime(due) >= '2027-01-01 06'", { $0.due.timeIntervalSince1970 >= 1_798_783_200 }),
                 ("date(due) <= '2026-12-32'", { $0.due.timeIntervalSince1970 < 1_798_761_600 }),
                 ("date(due) || ':' >= date(due)", { _ in true }), ("'all' IN ('all', date(due))", { _ in true }),
+                ("due > '2026' AND due >= '2026-12' AND due < '2027-13' AND due < '2027~'", { _ in true }),
+                ("terms->>'zip' IN (10115, '10115')", { $0.terms != nil }), ("byYear->>'$.2026' = 3", { _ in true }),
+                ("byStatus->>1 = 3", { _ in true }), ("ifnull(level, '') = ''", { $0.level == nil }),
+                ("\("") = '' OR status != \("")", { _ in true }), ("price IS DISTINCT FROM 25", { $0.price != 25 }),
+                ("price IS NOT NULL AND Price > 50", { $0.price > 50 }), ("+price > 50", { $0.price > 50 }),
+                ("25 IN (SELECT DISTINCT value FROM json_each(rates))", { $0.rates["eur"] == 25 }),
             ]
             for (index, (expression, holds)) in cases.enumerated() {
                 await stored.check(Condition(expression: expression, text: "case \(index)", holds: holds))
@@ -251,7 +261,8 @@ private struct ConditionMaker {
         try await store { (stored) async throws in
             let cases: [(EntityExpression, String)] = [
                 ("status != \("payed")", "'open', 'paid'"), ("NOT status IN \(["open", "payed"]) OR 1 = 1", "'paid'"),
-                ("state->>'paidOn' IS NULL", "“paidOn”"),
+                ("state->>'paidOn' IS NULL", "“paidOn”"), ("status != \("")", "'open', 'paid'"),
+                ("status != 'None'", "'open', 'paid'"), ("stage != \("None")", "'draft'"), ("due > \("")", "is a date"),
             ]
             for (condition, advice) in cases {
                 #expect(try await stored.list(condition).count == stored.states.count)
@@ -272,6 +283,11 @@ private struct ConditionMaker {
                 let selected = try await rentals.list(select: "(\(field))", as: Key.self, where: "id = 'r1'")
                 #expect(selected.items.map(\.state) == [key(states[1])], "\(field)")
             }
+            let discount = try #require(states.compactMap(\.discount).first)
+            let groups = try await rentals.groups(by: "ifnull(discount, \(discount))", as: Decimal.self)
+            let discounts = states.map { $0.discount ?? discount }
+            #expect(groups.flatMap { Array(repeating: $0.key, count: $0.count) } == discounts.sorted())
+            #expect(groups.count == Set(discounts).count)
             try await check("stage") { $0.stage }
             try await check("isSold") { $0.isSold }
             try await check("terms") { $0.terms }

@@ -58,9 +58,9 @@ struct ExpressionTree {
                 case "and": betweens.remove(closers.count) == nil ? .and : .comparison
                 case "or": .or
                 case "not": previous <= .not ? .not : .comparison
-                case "from": previous == .comparison ? .comparison : .list
+                case "from", "distinct": previous == .comparison ? .comparison : .list
                 case ",", "when", "then", "else", "as", "select", "where": .list
-                case "=", "==", "!=", "<>", "<", "<=", ">", ">=", "between", "in", "is", "distinct", "isnull",
+                case "=", "==", "!=", "<>", "<", "<=", ">", ">=", "between", "in", "is", "isnull",
                     "notnull", "like", "glob", "escape":
                     .comparison
                 case "+", "-", "*", "/", "%", "&", "|", "<<", ">>": .arithmetic

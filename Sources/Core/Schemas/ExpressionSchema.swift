@@ -13,7 +13,7 @@ extension Schema {
     ///   cannot be described then makes the whole schema `{}`.
     package static func forExpressions<E: Entity>(_: E.Type, isThorough: Bool = true) -> JSONValue {
         var derivation = Derivation(describesAllDictionaries: true)
-        derivation.marksUUIDs = true
+        derivation.isForExpressions = true
         if isThorough { derivation.standIns = StandIns(in: E()) }
         return derivation.schema(of: E.self)
     }

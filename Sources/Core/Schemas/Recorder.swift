@@ -332,7 +332,11 @@ extension Dictionary: PlainSchema where Key: Decodable, Value: Decodable {
                 "keys": derivation.schema(of: Key.self), "values": derivation.schema(of: Value.self),
             ]
         }
-        return ["type": "object", "additionalProperties": derivation.schema(of: Value.self)]
+        // A path with a key finds nothing in an array. Stored forms always say "object", and must not change.
+        let isArray = derivation.isForExpressions && !(Key.self is any CodingKeyRepresentable.Type)
+        return [
+            "type": .string(isArray ? "array" : "object"), "additionalProperties": derivation.schema(of: Value.self),
+        ]
     }
     static var neutral: [Key: Value] { [:] }
 }

@@ -104,7 +104,7 @@ struct Derivation {
     /// See `Schema.forExamples`.
     var isForExamples = false
     /// See `Schema.forExpressions`.
-    var marksUUIDs = false
+    var isForExpressions = false
     /// If set, types are described as far as possible; see `describe`.
     var standIns: StandIns?
 
@@ -162,7 +162,7 @@ struct Derivation {
                 if recorder.hasUsedText { continue }
                 break
             }
-            if marksUUIDs, Self.isUUID(type) { return ([value], Self.uuid) }
+            if isForExpressions, Self.isUUID(type) { return ([value], Self.uuid) }
             guard recorder.caseCount > 0 else { return ([value], recorder.schema) }
             // One case after the other: each has its own members.
             var values = [value]

@@ -85,8 +85,8 @@ struct ExpressionCheck {
         let fields = partners.filter { $0.constant == nil }
         let cases = fields.compactMap { scope.field(of: $0)?.rawValues }
         guard let field = fields.first, cases.count == fields.count else { return }
-        // The strings test for a missing value.
-        let allowed = Array(cases.joined()) + partners.compactMap(\.constant) + ["", "null", "NULL", "none", "None"]
+        let missing = use.missingValues(isOrder: false).map(JSONValue.string)
+        let allowed = Array(cases.joined()) + partners.compactMap(\.constant) + missing
         // A bound value often comes from a user, whose search then finds nothing. It must not widen an erasure.
         let allowsBound = use != .erasure || narrowing.contains { $0 == node.range }
         for side in tested where !(allowsBound && side.tokens.first?.isBound == true) {

@@ -69,11 +69,21 @@ package struct PageMerge: Sendable {
         orders?.converted(aggregate) { $0.value(of: $1) } ?? aggregate
     }
 
-    /// The groups in the order of their keys, with null last.
+    /// The groups in the order of their keys, with null last. Keys of equal value, such as the default in
+    /// `ifnull(discount, 0)` and a stored `"0"`, make one group.
     package func result(_ grouping: Grouping) -> [Grouping.Group] {
-        let groups = grouping.sorted.map { Grouping.Group(key: $0.key, aggregate: result($0.aggregate)) }
-        guard let order = orders?.groups else { return groups }
-        let keyed = groups.filter { !$0.key.isNull }.map { (key: order.sortable($0.key), group: $0) }
-        return keyed.sorted { $0.key.sorts(before: $1.key) }.map(\.group) + groups.filter(\.key.isNull)
+        var groups = grouping.sorted
+        if let order = orders?.groups {
+            let keyed = groups.filter { !$0.key.isNull }.map { (key: order.sortable($0.key), group: $0) }
+            var merged: [(key: JSONValue, group: Grouping.Group)] = []
+            for var next in keyed.sorted(by: { $0.key.sorts(before: $1.key) }) {
+                if merged.last?.key.sorts(before: next.key) == false {
+                    next.group.aggregate.add(merged.removeLast().group.aggregate)
+                }
+                merged.append(next)
+            }
+            groups = merged.map(\.group) + groups.filter(\.key.isNull)
+        }
+        return groups.map { Grouping.Group(key: $0.key, aggregate: result($0.aggregate)) }
     }
 }

@@ -127,8 +127,11 @@ struct FieldScope {
         if node.parts.isEmpty, node.tokens.first?.form == .name {
             let name = node.spelling.lowercased()
             if let column = columns[name] { return column }
-            return name == "state" ? state : ExpressionText.columns.contains(name) ? nil : state.property(node.spelling)
+            if ExpressionText.columns.contains(name) { return name == "state" ? state : nil }
+            // SQLite ignores the case of a column's name.
+            return state.property(node.spelling) ?? state.properties.first { $0.name.lowercased() == name }?.field
         }
+        if node.operators == ["+"], node.parts.count == 1 { return field(of: node.parts[0]) }
         let isArrow = node.level == .concatenation && node.operators.allSatisfy { $0.hasPrefix("->") }
         guard isArrow || (node.operators == ["json_extract"] && node.parts.count == 2) else { return nil }
         var found = field(following: node.parts)

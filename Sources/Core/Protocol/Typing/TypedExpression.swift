@@ -21,6 +21,12 @@ package struct TypedExpression: Sendable {
         case shown
         /// The condition of an erasure.
         case erasure
+
+        /// The strings that test for a missing value, as in `stage != ''`. An erasure has none, because an unset
+        /// variable gives the same strings, and would select everything.
+        func missingValues(isOrder: Bool) -> [String] {
+            self == .erasure ? [] : isOrder ? [""] : ["", "null", "NULL", "none", "None"]
+        }
     }
 
     package private(set) var sql: String
@@ -35,7 +41,7 @@ package struct TypedExpression: Sendable {
     package init(_ text: String, schema: JSONValue?, for use: Use = .value) throws(Mistake) {
         sql = text
         let state = StateField(schema ?? [:])
-        var rewriter = Rewriter(bytes: Array(text.utf8), fieldNames: state.properties.map(\.name))
+        var rewriter = Rewriter(bytes: Array(text.utf8), fieldNames: state.properties.map(\.name), use: use)
         let tokens = ExpressionToken.all(in: rewriter.bytes)
         guard schema != nil || tokens.contains(where: { $0.isBound || $0.syntax.hasPrefix("date") }) else { return }
         let tree = ExpressionTree(tokens.map(Self.markingClause))
@@ -75,6 +81,7 @@ private enum Conversion: Equatable {
 private struct Rewriter {
     let bytes: [UInt8]
     let fieldNames: [String]
+    let use: TypedExpression.Use
     /// Edits at one position apply in the order in which they were made.
     private(set) var edits: [(range: Range<Int>, text: String)] = []
     private(set) var mistake: String?
@@ -84,9 +91,10 @@ private struct Rewriter {
     /// waits for a value, because a custom encoder may write another type than the schema shows.
     private var rejections: [Int: (end: Int, function: TypedFunction, reason: String)] = [:]
 
-    init(bytes: [UInt8], fieldNames: [String]) {
+    init(bytes: [UInt8], fieldNames: [String], use: TypedExpression.Use) {
         self.bytes = bytes
         self.fieldNames = fieldNames
+        self.use = use
     }
 
     var result: String {
@@ -200,13 +208,16 @@ private struct Rewriter {
                 return isName ? .function(.caseName) : nil
             }
         }
-        let others = sides.withoutMissingValues(isOrder: isOrder)
+        let others = sides.without(use.missingValues(isOrder: isOrder))
         let strings = others.compactMap(string(in:))
         let hasNumber = others.contains { $0.type == .number || scope.field(of: $0)?.type == .number }
         func rejectValue(by function: TypedFunction, _ reason: String) {
-            guard !isSwitchedOff, !node.isSubquery else { return }
-            rejections[node.tokens.startIndex] = (node.tokens.endIndex, function, reason)
+            for other in fields where other.type == type && !isSwitchedOff && !other.node.isSubquery {
+                rejections[other.node.tokens.startIndex] = (other.node.tokens.endIndex, function, reason)
+            }
         }
+        // `RowCondition.checkNames` compares a single field of the state itself with numbers and strings.
+        let needsCheck = field.depth > 1 || (fields.count > 1 && fields.allSatisfy { $0.type == type })
         switch type {
         case .decimal:
             if let text = strings.first(where: { ValueOrder.decimal.sortKey(of: .string($0)) == nil }) {
@@ -244,12 +255,13 @@ private struct Rewriter {
                 rejectValue(by: .rejectNumber, "“\(name)” is a boolean. Compare it with true or false, without quotes")
             }
             return .truth
-        // `RowCondition.checkNames` compares the state's own fields with numbers and strings.
-        case .number where field.depth > 1 && !strings.isEmpty && others.count == strings.count + 1:
+        case .number where needsCheck && !strings.isEmpty && others.count == strings.count + 1:
             rejectValue(by: .rejectNumber, "“\(name)” is a number. Compare it with a number, not with a string")
             return nil
-        case .string where field.depth > 1 && hasNumber && isOrder:
-            rejectValue(by: .rejectString, "“\(name)” is a string. Compare it with a string, or use CAST")
+        case .string where needsCheck && hasNumber && (isOrder || strings.isEmpty):
+            // A list may search for a number among words, and rightly finds none.
+            let function: TypedFunction = isOrder || use == .erasure ? .rejectString : .rejectAmbiguous
+            rejectValue(by: function, "“\(name)” is a string. Compare it with a string, or use CAST")
             return nil
         case .unknown:
             guard isOrder || hasNumber || !strings.allSatisfy(\.looksLikeCollection) else { return nil }
@@ -271,7 +283,7 @@ private struct Rewriter {
         guard let range = outcomes.first(where: isDate)?.range,
             outcomes.allSatisfy({ isDate($0) || isConstant($0) || ($0.isSubquery && !isOrder) })
         else { return nil }
-        var strings = sides.withoutMissingValues(isOrder: isOrder).compactMap(string(in:))
+        var strings = sides.without(use.missingValues(isOrder: isOrder)).compactMap(string(in:))
         if !isOrder, let text = sides.first.flatMap(string(in:)) {
             // In an optional filter such as `'all' IN ('all', date(due))`, the list's constants never meet the date.
             strings = strings.filter { $0 == text }
@@ -326,8 +338,8 @@ private struct Rewriter {
 extension [ExpressionTree] {
     /// The sides of a comparison, without those that test for a missing value, as in `stage != ''` or
     /// `ifnull(price, 'unknown') = 'unknown'`.
-    fileprivate func withoutMissingValues(isOrder: Bool) -> [ExpressionTree] {
-        let exempt = flatMap(\.defaults).map(\.spelling) + (isOrder ? [""] : ["", "null", "NULL", "none", "None"])
+    fileprivate func without(_ missingValues: [String]) -> [ExpressionTree] {
+        let exempt = flatMap(\.defaults).map(\.spelling) + missingValues
         return filter { !exempt.contains($0.spelling) }
     }
 }
@@ -342,9 +354,15 @@ extension FieldScope {
 extension String {
     /// The string as the beginning of a stored time, such as `2026-03`; nil if it is none. A last character that sorts
     /// after `T`, such as `Z` or `~`, makes it an upper bound. `datetime()` writes a space in place of the `T`.
+    ///
+    /// It needs a whole year without a unit, so `30d` and `3600s` are none. A day after the end of its month is a
+    /// common bound, but a month above 12 before a day means that the two are swapped.
     fileprivate var asBeginningOfTime: String? {
         let spelling = String(map { $0 == " " ? "T" : $0 })
         let text = (utf8.last ?? 0) > UInt8(ascii: "T") ? spelling.dropLast() : spelling[...]
+        let hasUnit = text.count == 4 && last?.isLetter == true && last?.lowercased() != "z"
+        let isSwapped = text.count > 8 && text.dropFirst(5).prefix(2) > "12"
+        guard text.count >= 4, !hasUnit, !isSwapped else { return nil }
         let pattern = "0000-00-00T00:00:00." + String(repeating: "0", count: text.count)
         return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 } ? spelling : nil
     }
