@@ -245,6 +245,7 @@ private struct ConditionMaker {
                 ("date(due) <= '2026-12-32'", { $0.due.timeIntervalSince1970 < 1_798_761_600 }),
                 ("date(due) || ':' >= date(due)", { _ in true }), ("'all' IN ('all', date(due))", { _ in true }),
                 ("due > '2026' AND due >= '2026-12' AND due < '2027-13' AND due < '2027~'", { _ in true }),
+                ("due > '0'", { _ in true }),
                 ("terms->>'zip' IN (10115, '10115')", { $0.terms != nil }), ("byYear->>'$.2026' = 3", { _ in true }),
                 ("byStatus->>1 = 3", { _ in true }), ("ifnull(level, '') = ''", { $0.level == nil }),
                 ("\("") = '' OR status != \("")", { _ in true }), ("price IS DISTINCT FROM 25", { $0.price != 25 }),

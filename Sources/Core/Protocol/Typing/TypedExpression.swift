@@ -355,14 +355,14 @@ extension String {
     /// The string as the beginning of a stored time, such as `2026-03`; nil if it is none. A last character that sorts
     /// after `T`, such as `Z` or `~`, makes it an upper bound. `datetime()` writes a space in place of the `T`.
     ///
-    /// It needs a whole year without a unit, so `30d` and `3600s` are none. A day after the end of its month is a
-    /// common bound, but a month above 12 before a day means that the two are swapped.
+    /// It needs a whole year without a unit, so `30d` and `3600s` are none. `0` and a day after the end of its month
+    /// are common bounds, but a month above 12 before a day means that the two are swapped.
     fileprivate var asBeginningOfTime: String? {
         let spelling = String(map { $0 == " " ? "T" : $0 })
         let text = (utf8.last ?? 0) > UInt8(ascii: "T") ? spelling.dropLast() : spelling[...]
         let hasUnit = text.count == 4 && last?.isLetter == true && last?.lowercased() != "z"
         let isSwapped = text.count > 8 && text.dropFirst(5).prefix(2) > "12"
-        guard text.count >= 4, !hasUnit, !isSwapped else { return nil }
+        guard text.count >= 4 || self == "0", !hasUnit, !isSwapped else { return nil }
         let pattern = "0000-00-00T00:00:00." + String(repeating: "0", count: text.count)
         return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 } ? spelling : nil
     }
