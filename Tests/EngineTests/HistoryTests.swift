@@ -53,6 +53,23 @@ import Testing
         #expect(running().count == 1)
     }
 
+    @Test func `pages of lists wait in order, and one is dropped if its caller has left`() throws {
+        let node = try LoneNode()
+        let pages = (0..<JournalReads.listsMax + 2).map { _ in
+            node.ask(.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(EntitySelection(limit: 1)))))
+        }
+        let (gone, last) = (pages[JournalReads.listsMax], pages[JournalReads.listsMax + 1])
+        node.engine.isAwaited = { $0 != gone }
+        node.turn(after: .milliseconds(100)) { _ in }
+        #expect(node.engine.listDelay >= .milliseconds(100))
+        for _ in 0...JournalReads.listsMax {
+            let oldest = try #require(node.engine.reads.tokens(where: \.isList).first)
+            node.turn { $0.readEnded(oldest, .document([])) }
+        }
+        #expect(node.responses[last] == .document([]) && node.responses[gone] == .failed(.overloaded))
+        #expect(node.engine.listDelay == .zero)
+    }
+
     @Test func `a read ends when its client disconnects, and when it times out`() throws {
         let node = try LoneNode()
         var writer = ByteWriter()

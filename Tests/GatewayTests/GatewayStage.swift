@@ -197,6 +197,7 @@ final class ScriptedBackend: GatewayBackend {
     let reasons: [String]
     let told: [String]
     let isAlive: Bool
+    let delays = Mutex(ReadDelays())
     /// The scrapes of metrics, which wait while `isHeld`.
     let scrapes = Mutex((count: 0, isHeld: false))
 
@@ -217,6 +218,8 @@ final class ScriptedBackend: GatewayBackend {
     func perform(together calls: [NodeCall]) {
         for call in calls { Task { call.completion(await answer(call.request)) } }
     }
+    var readDelays: ReadDelays { delays.withLock { $0 } }
+    var flushTime: Span { .zero }
     func countRefusal() {}
     func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
         throw Failure(.unavailable, "there are no entities here")

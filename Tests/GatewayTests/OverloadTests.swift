@@ -34,9 +34,11 @@ import Testing
                     #expect(try await reader.read(until: "HTTP/1.1 "))
                     try await HTTPConnection.with(address) { _, writer in
                         try await writer.send(Self.increment)
-                        try await wait("the second request") { gateway.responder.requests.used == 2 }
+                        try await wait("the second request") { gateway.responder.admission.used(.requests) == 2 }
                     }
-                    try await wait("the end of the second connection") { gateway.responder.requests.used == 1 }
+                    try await wait("the end of the second connection") {
+                        gateway.responder.admission.used(.requests) == 1
+                    }
                     _ = try await node.entities(Counter.self, shards: 1)
                     try await reader.readToEnd()
                     let answer = try HTTPAnswer(reader.received)
@@ -48,62 +50,62 @@ import Testing
         }
     }
 
-    @Test func `a batch that waits for its turn is never sent if its client leaves`() async throws {
-        let sent = Mutex<Set<[UInt8]>>([])
-        let backend = ScriptedBackend { request in
-            guard let entity = request.subject?.entity else { return .document([]) }
-            _ = sent.withLock { $0.insert(entity) }
-            return .failed(RequestFailure(.notCommitted, .unavailable, "at last"))
-        }
-        @Sendable func batch(of count: Int, to id: String) -> String {
-            let items = Array(repeating: #"{"kind":"counter","id":"\#(id)","query":"balance"}"#, count: count)
-            let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
-            return "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
-                + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
-        }
-        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
-            // Running work that never counts as stalled during the test.
-            let ticket = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
-            try await HTTPConnection.with(address) { reader, writer in
-                try await writer.send(batch(of: 3, to: "patient"))
-                try await wait("the first batch's arrival") { gateway.responder.requests.used == 1 }
-                try await HTTPConnection.with(address) { _, writer in
-                    try await writer.send(batch(of: 3, to: "gone"))
-                    try await wait("the second batch's arrival") { gateway.responder.requests.used == 2 }
-                }
-                try await wait("the second batch's end") { gateway.responder.connections.count == 1 }
-                gateway.responder.admission.finish(ticket)
-                #expect(try await reader.read(until: "at last"))
-            }
-            #expect(sent.withLock { $0 } == [Array("patient".utf8)])
+    private static func batch(of count: Int) -> String {
+        let items = Array(repeating: #"{"kind":"counter","id":"a","query":"balance"}"#, count: count)
+        let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
+        return "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\nConnection: close\r\n"
+            + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
+    }
+
+    private static func get(_ path: String) -> String {
+        "GET \(path) HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n"
+    }
+
+    private static func answer(to request: String, at address: String) async throws -> HTTPAnswer {
+        try await HTTPConnection.with(address) { reader, writer in
+            try await writer.send(request)
+            try await reader.readToEnd()
+            return try HTTPAnswer(reader.received)
         }
     }
 
-    @Test(arguments: ["/v1/aggregates/counter", "/v1/entities/counter"])
-    func `a scan waits for its turn, and is dropped if its client leaves`(path: String)
+    private static let arrived = Response.failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
+
+    @Test(arguments: [Lane.lists, .events])
+    func `a thread's long delay rejects the newcomers of its own lane, and only while it lasts`(delayed: Lane)
         async throws
     {
-        let scans = Atomic(0)
-        let backend = ScriptedBackend { request in
-            if case .cluster(.shardMap) = request { scans.add(1, ordering: .relaxed) }
-            return .failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
-        }
-        let scan = "GET \(path) HTTP/1.1\r\nHost: h\r\n\r\n"
-        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
-            let ticket = try #require(gateway.responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
-            try await HTTPConnection.with(address) { reader, writer in
-                try await writer.send(scan)
-                try await wait("the first scan's arrival") { gateway.responder.scans.slots.used == 1 }
-                try await HTTPConnection.with(address) { _, writer in
-                    try await writer.send(scan)
-                    try await wait("the second scan's arrival") { gateway.responder.scans.slots.used == 2 }
+        let backend = ScriptedBackend { _ in Self.arrived }
+        let requests: [Lane: String] = [
+            .small: Self.batch(of: 2), .bulk: Self.batch(of: 100), .events: Self.get("/v1/events/counter"),
+            .lists: Self.get("/v1/aggregates/counter"),
+        ]
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { _, address in
+            for isDelayed in [true, false] {
+                let delay = isDelayed ? Span.seconds(hangLimit.components.seconds) : .zero
+                backend.delays.withLock {
+                    $0 = delayed == .lists ? ReadDelays(lists: delay) : ReadDelays(events: delay)
                 }
-                try await wait("the second scan's end") { gateway.responder.connections.count == 1 }
-                #expect(scans.load(ordering: .relaxed) == 0)
-                gateway.responder.scans.admission.finish(ticket)
-                #expect(try await reader.read(until: "it arrived"))
-                #expect(scans.load(ordering: .relaxed) == 1)
+                for (lane, request) in requests {
+                    let answer = try await Self.answer(to: request, at: address)
+                    if isDelayed, lane == delayed {
+                        #expect(answer.errorCode == "overloaded" && answer.fields["retry-after"] == "1", "\(answer)")
+                    } else {
+                        #expect(answer.body.contains("it arrived"), "\(lane): \(answer)")
+                    }
+                }
+                #expect(try await HTTPAnswer.to("GET", "/healthz", at: address).status == 200)
             }
+        }
+    }
+
+    @Test(arguments: [(Quota.Share.bulkBatches, 8_192), (.bulkRequests, 512)])
+    func `large batches that fill their share leave room for small ones`(share: Quota.Share, count: Int) async throws {
+        try await GatewayStage.serve(ScriptedBackend { _ in Self.arrived }, change: { _ in }) { gateway, address in
+            try gateway.responder.admission.acquire(Quota.Slot(share: share, count: count), for: .bulk)
+            let large = try await Self.answer(to: Self.batch(of: 100), at: address)
+            #expect(large.body.contains("overloaded") && !large.body.contains("it arrived"))
+            #expect(try await Self.answer(to: Self.batch(of: 2), at: address).body.contains("it arrived"))
         }
     }
 
@@ -127,23 +129,24 @@ import Testing
                     try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
                     try await wait("the first pages") { pages.load(ordering: .relaxed) > 1 }
                 }
-                // Two scans fill the smallest window.
-                let admission = gateway.responder.scans.admission
-                _ = try #require(admission.startAtOnce([.unknown: WorkQueue<Never>.sizeMin - 1]))
-                try await wait("the scan's end") { admission.startAtOnce([.unknown: 1]) != nil }
+                try await wait("the scan's end") { gateway.responder.admission.used(.lists) == 0 }
             }
         }
     }
 
     @Test func `scans that fill their request slots leave those of other requests free`() async throws {
-        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
+        let isHeld = Atomic(true)
+        let backend = ScriptedBackend { request in
+            if case .cluster = request { try? await wait("the release") { !isHeld.load(ordering: .relaxed) } }
+            return Self.arrived
+        }
         try await GatewayStage.serve(backend, change: { ($0.requestTimeout, $0.requestsMax) = (hangLimit, 1) }) {
             gateway, address in
-            let responder = gateway.responder
-            _ = try #require(responder.scans.admission.startAtOnce([.unknown: 1 << 30]))
+            defer { isHeld.store(false, ordering: .relaxed) }
+            let admission = gateway.responder.admission
             try await HTTPConnection.with(address) { _, writer in
                 try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
-                try await wait("the scan's wait") { responder.scans.slots.used == 1 && responder.requests.used == 0 }
+                try await wait("the scan's start") { admission.used(.lists) == 1 && admission.used(.requests) == 0 }
                 let scan = try await HTTPAnswer.to("GET", "/v1/aggregates/counter", at: address)
                 #expect(scan.errorCode == "overloaded" && scan.fields["retry-after"] == "1", "\(scan)")
                 let read = try await HTTPAnswer.to("GET", "/v1/entities/counter/a", at: address)
@@ -200,76 +203,55 @@ import Testing
         #expect(threads.wereLoops.withLock { $0 } == (isStream ? [false, false] : [false]))
     }
 
-    @Test func `only a few reads of one kind's feed run at a time, and all finish`() async throws {
-        final class Reads: Sendable { let state = Mutex((begun: 0, mayEnd: false)) }
-        let feeds = Feeds(GatewayConfiguration(address: "127.0.0.1:0"), ScriptedBackend { _ in .document([]) })
-        let reads = Reads()
-        let tasks = (0..<3 * Feeds.runningMax).map { _ in
-            Task {
-                try await feeds.run(about: WatchedEntity(kind: "counter", entity: [])) {
-                    reads.state.withLock { $0.begun += 1 }
-                    try await wait("the end of the first reads") { reads.state.withLock { $0.mayEnd } }
-                }
-            }
+    @Test func `reads of one entity's events do not wait for each other`() async throws {
+        let readers = 40
+        let begun = Atomic(0)
+        // No read ends before all have begun, as if they waited for the same flush.
+        let backend = ScriptedBackend { request in
+            guard case .history = request else { return Self.arrived }
+            begun.add(1, ordering: .relaxed)
+            try? await wait("all reads") { begun.load(ordering: .relaxed) >= readers }
+            return Self.arrived
         }
-        try await wait("the first reads") { reads.state.withLock { $0.begun } >= Feeds.runningMax }
-        let other = WatchedEntity(kind: "cart", entity: [])
-        #expect(try await feeds.run(about: other) { reads.state.withLock { $0.begun } } == Feeds.runningMax)
-        reads.state.withLock { $0.mayEnd = true }
-        for task in tasks { try await task.value }
-        #expect(reads.state.withLock { $0.begun } == tasks.count)
-    }
-
-    @Test func `a long scan pauses while two others run, and then finishes`() async throws {
-        let folder = FileManager.default.temporaryDirectory.appendingPathComponent("gateway-\(UUID().uuidString)").path
-        defer { try? FileManager.default.removeItem(atPath: folder) }
-        try await withNode(GatewayStage.configuration("a", folder), kinds: [Counter.self]) { node in
-            try await node.waitUntilReady()
-            _ = try await node.entities(Counter.self, shards: 1)
-            let pages = Atomic(0)
-            let backend = ScriptedBackend { request in
-                guard case .shard = request else { return await node.perform(request, timeout: hangLimit) }
-                let number = pages.add(1, ordering: .relaxed).newValue
-                if number == 1 { try? await Task.sleep(for: Scans.shortMax.time) }
-                var page = EntityPage(entities: [], next: number < 40 ? "a" : nil)
-                page.aggregate = Aggregate()
-                return .json(page)
-            }
-            try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
-                let scans = gateway.responder.scans
-                for other in [-1, -2] { _ = scans.long.withLock { $0.turn(of: other) } }
-                try await HTTPConnection.with(address) { reader, writer in
-                    try await writer.send("GET /v1/aggregates/counter HTTP/1.1\r\nHost: h\r\n\r\n")
-                    try await wait("the scan's pause") { scans.long.withLock { !$0.paused.isEmpty } }
-                    #expect(pages.load(ordering: .relaxed) == Scans.shortMax.requests - 1)
-                    scans.long.withLock { $0.end(-1) }
-                    #expect(try await reader.read(until: "HTTP/1.1 200"))
-                    #expect(pages.load(ordering: .relaxed) == 40)
-                    #expect(scans.long.withLock { $0.turn(of: -3) } == .running)
+        try await GatewayStage.run(backend, change: { $0.requestTimeout = hangLimit }) { address in
+            try await withThrowingTaskGroup(of: HTTPAnswer.self) { group in
+                for _ in 0..<readers {
+                    group.addTask { try await HTTPAnswer.to("GET", "/v1/entities/counter/a/events", at: address) }
                 }
+                for try await answer in group { #expect(answer.body.contains("it arrived"), "\(answer)") }
             }
         }
     }
 
-    @Test func `large batches and small requests do not wait for each other`() async throws {
-        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
-        let items = Array(repeating: #"{"kind":"counter","id":"a","query":"balance"}"#, count: 100)
-        let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
-        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
-            _ = try #require(gateway.responder.admission.startAtOnce([.unknown: 1 << 30]))
-            try await HTTPConnection.with(address) { reader, writer in
-                try await writer.send(
-                    "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\n"
-                        + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
-                #expect(try await reader.read(until: "it arrived"))
-            }
+    @Test func `concurrent readers share one scrape of the metrics, and a later one gets its own`() async throws {
+        let backend = ScriptedBackend { _ in Self.arrived }
+        backend.scrapes.withLock { $0.isHeld = true }
+        try await GatewayStage.serve(backend, change: { _ in }) { gateway, address in
+            async let first = HTTPAnswer.to("GET", "/metrics", at: address)
+            async let second = HTTPAnswer.to("GET", "/metrics", at: address)
+            try await wait("both requests") { gateway.responder.admission.used(.requests) == 2 }
+            // This waits for the end of the turns in which the requests were read.
+            try await gateway.mapConnections { _ in true }
+            backend.scrapes.withLock { $0.isHeld = false }
+            let bodies = try await [first.body, second.body]
+            #expect(bodies[0] == bodies[1] && backend.scrapes.withLock { $0.count } == 1)
+            #expect(try await HTTPAnswer.to("GET", "/metrics", at: address).body != bodies[0])
+        }
+    }
+
+    @Test func `the description of the API is built once`() async throws {
+        try await GatewayStage.serve(ScriptedBackend { _ in Self.arrived }, change: { _ in }) { gateway, address in
+            let first = try await HTTPAnswer.to("GET", "/openapi.json", at: address)
+            #expect(first.body.contains("counter"))
+            gateway.responder.descriptions.withLock { $0 = $0.mapValues { _ in Array("{}".utf8) } }
+            #expect(try await HTTPAnswer.to("GET", "/openapi.json", at: address).body == "{}")
         }
     }
 
     #if os(Linux)
         @Test(arguments: [false, true])
-        func `a request that has waited to be accepted is refused during an overload, and served in a burst`(
-            isOverloaded: Bool
+        func `a request that has waited to be accepted is served, even if another caller has given up`(
+            isShortened: Bool
         ) async throws {
             let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "it arrived")) }
             try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
@@ -290,7 +272,7 @@ import Testing
                     loop.execute {
                         blockedLoops.add(1, ordering: .relaxed)
                         while isBlocked.load(ordering: .relaxed) { usleep(1_000) }
-                        if isOverloaded { queue.shorten() }
+                        if isShortened { queue.shorten() }
                     }
                 }
                 defer { isBlocked.store(false, ordering: .relaxed) }
@@ -303,11 +285,11 @@ import Testing
                     isBlocked.store(false, ordering: .relaxed)
                     try await reader.readToEnd()
                     let answer = try HTTPAnswer(reader.received)
-                    #expect(answer.errorCode == (isOverloaded ? "overloaded" : "unavailable"), "\(answer)")
+                    #expect(answer.body.contains("it arrived"), "\(answer)")
                 }
                 try await wait("the connection's end") { gateway.responder.connections.count == 0 }
                 // A connection that ends after its response is no sign of an overload.
-                if !isOverloaded { #expect(!queue.isShortened) }
+                if !isShortened { #expect(queue.length == AcceptQueue.lengths.upperBound) }
             }
         }
     #endif
@@ -320,40 +302,6 @@ import Testing
             return queue.length
         }
         #expect(lengths == [256, 512, 1_024, 1_024])
-    }
-
-    @Test func `a shard's refusal is retried during a burst, and goes to the caller during an overload`() {
-        let admission = Admission(timeout: hangLimit, ScriptedBackend { _ in .document([]) })
-        #expect(admission.mayRetry(since: .now, isGone: false))
-        #expect(!admission.mayRetry(since: .now - hangLimit, isGone: false))
-        #expect(!admission.mayRetry(since: .now, isGone: true))
-    }
-
-    @Test func `concurrent readers share one scrape of the metrics, and a later one gets its own`() async throws {
-        let backend = ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "unused")) }
-        backend.scrapes.withLock { $0.isHeld = true }
-        try await GatewayStage.serve(backend, change: { _ in }) { gateway, address in
-            async let first = HTTPAnswer.to("GET", "/metrics", at: address)
-            async let second = HTTPAnswer.to("GET", "/metrics", at: address)
-            try await wait("both requests") { gateway.responder.requests.used == 2 }
-            // This waits for the end of the turns in which the requests were read.
-            try await gateway.mapConnections { _ in true }
-            backend.scrapes.withLock { $0.isHeld = false }
-            let bodies = try await [first.body, second.body]
-            #expect(bodies[0] == bodies[1] && backend.scrapes.withLock { $0.count } == 1)
-            #expect(try await HTTPAnswer.to("GET", "/metrics", at: address).body != bodies[0])
-        }
-    }
-
-    @Test func `the description of the API is built once`() async throws {
-        try await GatewayStage.serve(
-            ScriptedBackend { _ in .failed(RequestFailure(.notCommitted, .unavailable, "unused")) }, change: { _ in }
-        ) { gateway, address in
-            let first = try await HTTPAnswer.to("GET", "/openapi.json", at: address)
-            #expect(first.body.contains("counter"))
-            gateway.responder.descriptions.withLock { $0 = $0.mapValues { _ in Array("{}".utf8) } }
-            #expect(try await HTTPAnswer.to("GET", "/openapi.json", at: address).body == "{}")
-        }
     }
 
     @Test func `the gateway's refusals count in the node's metric`() async throws {

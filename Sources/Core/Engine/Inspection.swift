@@ -104,7 +104,7 @@ extension Engine {
                     "group \(replica.group): a response confirmed in term \(answer.term) waits in term \(replica.raft.term)"
             }
         }
-        for (pending, _) in admission.backlog { add(pending.origin) }
+        for pending in admission.backlog.elements { add(pending.origin) }
         var loads: [NodeID: ForwardLoad] = [:]
         for item in forwarded.items.values {
             add(item.origin)

@@ -105,10 +105,6 @@ struct GatewayError: Error, Sendable {
         GatewayError(.serviceUnavailable, Failure.Code.overloaded.rawValue, message, fields: [.retryAfter: "1"])
     }
 
-    static func tooManyRequests(_ limit: Int) -> GatewayError {
-        .overloaded("the node is already handling \(limit) requests; nothing happened. Send it again a little later.")
-    }
-
     static func bodyTooLarge(_ bytesMax: Int) -> GatewayError {
         GatewayError(.contentTooLarge, "too-large", "the body has more than \(bytesMax) bytes").closingConnection()
     }

@@ -60,11 +60,11 @@ public final class EntityRoutes: Sendable {
     public func answer(to request: HTTPRequest, body: [UInt8] = []) async -> Response {
         let head = RequestHead(request)
         let bytesMax = responder.configuration.bodyBytesMax
-        guard responder.requests.acquire(isLimited: responder.isLimited(head.method, head.target)) else {
-            let refusal = responder.refusal(responder.refusingOneTooMany(), of: head.fields)
-            return Response(refusal, to: request)
+        let lane = responder.limitedLane(of: head)
+        if let error = responder.admission.enter(lane) {
+            return Response(responder.refusal(error, of: head.fields), to: request)
         }
-        defer { responder.requests.release() }
+        defer { responder.admission.leave(lane) }
         let body: OpenRequest.Body =
             body.count <= bytesMax
             ? .arrived(body) : .awaited { () throws(GatewayError) in throw .bodyTooLarge(bytesMax) }

@@ -88,7 +88,9 @@ final class EventStream: Sendable {
                 written = .now
             }
             if checks.isDue {
-                let isBehind = await request.responder.feeds.ask { [events] in await events.isBehind() }
+                let isBehind = try await request.responder.admission.feedThread.run { [events] in
+                    await events.isBehind()
+                }
                 checks.restart()
                 if wantsFailover, isBehind == nil, await !request.backend.obstacles(to: .all).isEmpty { return }
                 isFresh = isBehind == true
@@ -104,7 +106,7 @@ final class EventStream: Sendable {
     private func readNext(_ events: inout any StreamedEvents, isFresh: Bool) async throws -> (
         text: [UInt8], hasMore: Bool
     )? {
-        let (advanced, result) = try await request.responder.feeds.run(about: events.watched) { [events] in
+        let (advanced, result) = try await request.responder.admission.feedThread.run { [events] in
             var events = events
             let result = await events.next(isFresh: isFresh)
             return (events, result)

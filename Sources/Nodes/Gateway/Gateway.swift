@@ -1,4 +1,5 @@
 public import HoldfastNode
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import HoldfastShards
 internal import HoldfastTransport
@@ -129,6 +130,9 @@ protocol GatewayBackend: ClusterAccess {
     func perform(together calls: [NodeCall])
     /// Sends one request within the current task's span.
     func perform(_ request: Request, timeout: Duration, for caller: (any RemoteCaller)?) async -> Response
+    var readDelays: ReadDelays { get }
+    /// How long the node's disk currently needs for a flush.
+    var flushTime: Span { get }
     /// Adds to the node's count of requests that were refused for overload.
     func countRefusal()
     /// Why the node should get no requests now; empty if it serves.

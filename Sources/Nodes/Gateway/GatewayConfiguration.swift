@@ -31,8 +31,10 @@ public struct GatewayConfiguration: Sendable {
     public var headerFieldsMax = 100
     /// Open connections per listening address (`localhost` has two). Others wait to be accepted.
     public var connectionsMax = 12_288
-    /// Concurrent requests, without event streams. Beyond it, the answer is 503. This limits how long requests wait
-    /// under overload. A batch counts once; the commands and queries in all batches may be 16 times as many.
+    /// Concurrent requests, without event streams. Beyond it, the answer is 503. This limits the memory that
+    /// requests use. Batches and atomic requests of more than 2 KiB have a separate limit of the same size. A batch
+    /// counts once; the commands and queries in all small batches may be 16 times as many, and so may those in all
+    /// large ones.
     public var requestsMax = 512
     /// Concurrent event streams. Beyond it, the answer is 503.
     public var streamsMax = 1_024

@@ -38,7 +38,7 @@ extension Metric {
             concern: "If it keeps growing, raise the limit on open files."
         ) { $0.http.accepting.pauses },
         Metric("holdfast_http_requests_under_way", .gauge, "HTTP requests in flight.") {
-            $0.http.requests.used
+            $0.http.admission.used(.requests) + $0.http.admission.used(.bulkRequests)
         },
         Metric("holdfast_http_streams", .gauge, "Open event streams.") { $0.http.streams.count },
         Metric(

@@ -1,6 +1,7 @@
 internal import HTTPTypes
 internal import HoldfastClient
 internal import HoldfastEntities
+internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastTransport
 internal import NIOCore
@@ -23,16 +24,9 @@ final class Responder: Sendable {
     /// Watches whether this process can accept more connections.
     let accepting = AcceptWatch()
     let acceptQueue = AcceptQueue()
-    let requests: Quota
-    let batched: BatchQuota
     let admission: Admission
-    /// For requests with long bodies. In one queue, a single waiting batch would shut out many small requests.
-    private let bulkAdmission: Admission
-    let scans: Scans
-    /// Requests that wait for the end of their commands' messages and effects.
-    private let waiters: Quota
     /// The memory of bodies being received: a single one may be large, but not all at once.
-    let arrivingBytes: Quota
+    let arrivingBytes: Allowance
     let streams: StreamTable
     let durations = RequestDurations()
     let date = DateField()
@@ -40,11 +34,9 @@ final class Responder: Sendable {
     let descriptions = Mutex<[DescribedAPI: [UInt8]]>([:])
     /// The scrape of `/metrics` that is in progress.
     let scrape = Mutex<Task<[UInt8], Never>?>(nil)
-    private let shards: ShardQuota
     private let browsers: BrowserPolicy
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)
-    let feeds: Feeds
 
     /// - Parameter isLoopbackOnly: whether only the loopback address protects it, without tokens or client certificates.
     init(
@@ -58,23 +50,13 @@ final class Responder: Sendable {
         self.security = security
         kinds = KindNames(backend)
         clocks = ShardClocks(backend)
-        requests = Quota(configuration.requestsMax)
-        batched = BatchQuota(requestsMax: configuration.requestsMax, backend)
-        admission = Admission(timeout: configuration.requestTimeout, backend)
-        bulkAdmission = Admission(timeout: configuration.requestTimeout, backend)
-        scans = Scans(timeout: configuration.requestTimeout, requestsMax: configuration.requestsMax, backend)
-        feeds = Feeds(configuration, backend)
-        waiters = Quota(min(configuration.requestsMax, Int(Int32.max)) * 8)
-        arrivingBytes = Quota(configuration.arrivingBytesMax)
+        admission = Admission(configuration, backend)
+        arrivingBytes = Allowance(configuration.arrivingBytesMax)
         streams = StreamTable(limit: configuration.streamsMax)
-        shards = ShardQuota(configuration.requestsMax, backend)
         browsers = BrowserPolicy(
             origins: configuration.origins, methods: (HTTPOperation.all + application.operations).allowedMethods,
             checksHost: isLoopbackOnly)
     }
-
-    /// A batch with a longer body has about thirty commands or more.
-    private static let bulkBytes = 2_048
 
     /// How often the file of tokens is checked. A revoked token works for at most five seconds.
     private static let tokensSeconds = 4
@@ -91,29 +73,24 @@ final class Responder: Sendable {
         }
     }
 
-    /// Whether a request is refused beyond `requestsMax`. Operators and probes must get through, and so must preflight
+    /// Nil if the request is never rejected for overload. Operators and probes must get through, and so must preflight
     /// requests, as a page cannot see why its browser's preflight failed.
-    func isLimited(_ method: HTTPRequest.Method, _ target: String) -> Bool {
-        guard method != .options else { return false }
-        let isOfEntities = target.withBytes { path in
+    func limitedLane(of head: RequestHead) -> Lane? {
+        guard head.method != .options else { return nil }
+        let isOfEntities = head.target.withBytes { path in
             path.starts(with: "/v1/entities/".utf8) || path.starts(with: "/v1/batch".utf8)
-                || path.starts(with: "/v1/aggregates/".utf8)
+                || path.starts(with: "/v1/atomic".utf8) || path.starts(with: "/v1/aggregates/".utf8)
         }
-        return isOfEntities || application.serves(target)
+        return isOfEntities || application.serves(head.target) ? head.lane : nil
     }
 
     /// Counts the request among those to its entity's shard, until it is closed.
     func acquireSlot(of kind: String, _ id: [UInt8], for request: OpenRequest) throws(GatewayError) {
-        do throws(GatewayError) {
-            let slot = try shards.acquire(kind, id)
-            request.routing.withLock { $0.slot = slot }
-        } catch {
-            throw request.admission.refusing(error)
-        }
+        // Its connection has already counted it in the total.
+        let lane = request.lane
+        let slot = try admission.acquire(.init(ofRequestsIn: lane), count: 0, inShardOf: kind, id, for: lane)
+        request.routing.withLock { $0.slot = slot }
     }
-
-    /// The refusal of a request beyond `requestsMax`.
-    func refusingOneTooMany() -> GatewayError { admission.refusing(.tooManyRequests(requests.limit)) }
 
     // MARK: Answers
 
@@ -122,10 +99,7 @@ final class Responder: Sendable {
         _ head: RequestHead, _ body: OpenRequest.Body, on loop: GatewayLoop,
         from connection: ConnectionHandler.Bound? = nil
     ) -> OpenRequest {
-        let isBulk = if case .known(let bytes) = head.length { bytes > Self.bulkBytes } else { true }
-        return OpenRequest(
-            head, body, id: requestID(head.fields), on: loop, from: connection,
-            admission: isBulk ? bulkAdmission : admission)
+        OpenRequest(head, body, id: requestID(head.fields), on: loop, from: connection, admission: admission)
     }
 
     func firstStep(of request: OpenRequest) -> AnswerStep {
@@ -144,28 +118,18 @@ final class Responder: Sendable {
     /// its wait may last as long as a receiver is away.
     /// - Returns: when the wait ends; now, if there are too many waiters.
     func beginWait(of request: OpenRequest, seconds: UInt64, commands: Int = 1) -> ContinuousClock.Instant {
-        if let ticket = request.routing.withLock({ $0.ticket.take() }) {
-            request.admission.finish(ticket, wasServed: request.wasServed)
-        }
+        request.endTurn()
         // A batch keeps all its results in memory.
-        let weight = 1 + commands / 100
-        guard waiters.acquire(weight) else { return .now }
-        request.routing.withLock { routing in
-            shards.release(routing.slot.take())
-            routing.waiterWeight = weight
-        }
-        request.connection?.value.releaseSlot()
+        guard let slot = admission.acquireIfFree(.waiters, count: 1 + commands / 100) else { return .now }
+        request.exchangeSlots(for: slot, in: request.lane)
         return .now + .seconds(seconds)
     }
 
     /// Counts the request as answered, and completes its answer.
     func close(_ request: OpenRequest, with answer: consuming Answer) -> Answer {
         let routing = request.routing.withLock { $0 }
-        shards.release(routing.slot)
-        if let ticket = routing.ticket {
-            request.admission.finish(ticket, wasServed: request.wasServed && answer.status.kind != .serverError)
-        }
-        if routing.waiterWeight > 0 { waiters.release(routing.waiterWeight) }
+        admission.release(routing.slot)
+        if routing.ticket != nil { request.endTurn(hasFailed: answer.status.kind == .serverError) }
         durations.record(routing.label, answer.status, .now - request.begun)
         return complete(answer, request.id, request.head.fields)
     }

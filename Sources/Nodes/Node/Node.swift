@@ -51,6 +51,7 @@ public final class Node: ClusterAccess, Service {
     private let ended: Latch
     private let watchdog: Watchdog
     private let gatewayRefusals = Atomic<UInt64>(0)
+    private let currentReadDelays = Mutex(ReadDelays())
     private let stopping = Mutex<Task<Void, Never>?>(nil)
     private let handOverBegan = Mutex<ContinuousClock.Instant?>(nil)
 
@@ -375,6 +376,14 @@ public final class Node: ClusterAccess, Service {
                 }
             }
         }
+    }
+
+    package var flushTime: Span { journal.flushTime }
+
+    /// The event loop updates them at each tick.
+    package var readDelays: ReadDelays {
+        get { currentReadDelays.withLock { $0 } }
+        set { currentReadDelays.withLock { $0 = newValue } }
     }
 
     /// Counts a request that a gateway has refused for overload, and that the engine has therefore never seen.

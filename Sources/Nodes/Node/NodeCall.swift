@@ -1,4 +1,5 @@
 package import HoldfastClient
+package import HoldfastPrimitives
 package import HoldfastProtocol
 
 /// A request that a gateway passes to its node.
@@ -18,5 +19,16 @@ package struct NodeCall: Sendable {
         self.timeout = timeout
         self.caller = caller
         self.completion = completion
+    }
+}
+
+/// How long reads currently wait for the journal's threads, so that a gateway can reject new ones early.
+package struct ReadDelays: Sendable {
+    package var lists: Span
+    package var events: Span
+
+    package init(lists: Span = .zero, events: Span = .zero) {
+        self.lists = lists
+        self.events = events
     }
 }

@@ -249,6 +249,9 @@ public final class Journal: Sendable {
     /// The disk's state as of the last write or idle moment. Cheap, and safe on any thread.
     public var health: JournalHealth { writer.health }
 
+    /// How long the disk currently needs for a flush. Safe on any thread.
+    package var flushTime: Span { .milliseconds(writer.flushMilliseconds.load(ordering: .relaxed)) }
+
     /// Writes what waits, copies the WAL into the database, closes the file and unlocks the folder. Blocks until done,
     /// so never call it from a completion.
     /// - Returns: why some of the data may not be on the disk; nil if all of it is.

@@ -16,6 +16,8 @@ final class Writer: @unchecked Sendable {
 
     private let waiting = Mutex<[Waiting]>([])
     private let lastHealth = Mutex(JournalHealth())
+    /// As in `JournalFile`, for other threads.
+    let flushMilliseconds = Atomic<Int64>(0)
     private let isClosing = Mutex(false)
     private let hop: Journal.Hop
     private let logger: Logger
@@ -100,6 +102,7 @@ final class Writer: @unchecked Sendable {
         if case .failure(let error) = result { report(error) }
         // Before the completions, as the engine must not take an earlier state for one that includes these batches.
         publishProgress()
+        flushMilliseconds.store(file.flushMilliseconds, ordering: .relaxed)
         for waiting in due { hop { [completion = waiting.completion] in completion(result) } }
         guard case .success = result else { return }
         if due.contains(where: \.batch.needsFlush) {

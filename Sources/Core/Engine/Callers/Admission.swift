@@ -1,6 +1,5 @@
-internal import DequeModule
 internal import HoldfastEntities
-internal import HoldfastPrimitives
+package import HoldfastPrimitives
 public import HoldfastProtocol
 internal import HoldfastShards
 
@@ -14,8 +13,8 @@ struct Admission {
     /// Requests accepted and not yet answered, and their bytes, with those of finished answers that are not sent yet.
     private(set) var count = 0
     private(set) var bytes = 0
-    /// Requests that arrived when the node had no time for them, each with its arrival time.
-    private(set) var backlog: Deque<(pending: OpenRequest, since: Instant)> = []
+    /// Requests that arrived when the node had no time for them.
+    private(set) var backlog = WaitQueue<OpenRequest>()
     /// Requests from the backlog that were begun since `measuredSince`.
     private var begun = 0
     private var measuredSince = Instant.zero
@@ -49,10 +48,10 @@ struct Admission {
             begun = 0
             measuredSince = now
         }
-        backlog.append((pending, now))
+        backlog.append(pending, now: now)
     }
 
-    fileprivate mutating func next() -> (pending: OpenRequest, since: Instant)? { backlog.popFirst() }
+    fileprivate mutating func next() -> (element: OpenRequest, since: Instant)? { backlog.popOldest() }
 
     fileprivate mutating func noteBegun(now: Instant) {
         begun += 1
@@ -75,6 +74,9 @@ extension Engine {
     public func request(_ request: Request, token: UInt64) {
         admit(OpenRequest(request: request, origin: .local(token), arrived: now))
     }
+
+    /// How long the oldest page of a list has waited for the list threads.
+    package var listDelay: Span { reads.listDelay(now: now) }
 
     /// Refuses early, while nothing has happened, rather than queue without bound.
     func admit(_ pending: consuming OpenRequest) {
@@ -107,13 +109,13 @@ extension Engine {
     /// Begins the requests that have waited for a leader, or for the end of a backup's fence.
     func beginQueue(of replica: Replica) {
         for pending in replica.callers.takeQueue() {
-            if isAbandoned(pending) { reject(pending, .noOwner) } else { begin(pending) }
+            if isAbandoned(pending.origin) { reject(pending, .noOwner) } else { begin(pending) }
         }
     }
 
     /// Whether the caller of a request has left while the request was waiting.
-    private func isAbandoned(_ pending: OpenRequest) -> Bool {
-        switch pending.origin.caller {
+    func isAbandoned(_ origin: Origin) -> Bool {
+        switch origin.caller {
         case .client(let client, _): !clients.isConnected(client)
         case .peer(let peer, _): peers[peer]?.isConnected != true
         case .local(let token): !isAwaited(token)
@@ -125,7 +127,7 @@ extension Engine {
     public func proceed() {
         repeat {
             guard let (pending, since) = admission.next() else { return }
-            if isAbandoned(pending) {
+            if isAbandoned(pending.origin) {
                 reject(pending, .overloaded)
                 continue
             }

@@ -1,4 +1,3 @@
-internal import DequeModule
 package import HoldfastEntities
 public import HoldfastPrimitives
 public import HoldfastProtocol
@@ -59,8 +58,8 @@ struct JournalReads {
     private var byToken: [UInt64: OpenRead] = [:]
     private var next: UInt64 = 1
     private var runningLists = 0
-    /// In the order of their arrival. Some may have ended already.
-    private var waitingLists: Deque<(token: UInt64, list: WaitingList)> = []
+    /// Some may have ended already.
+    private var waitingLists = WaitQueue<(token: UInt64, list: WaitingList)>()
 
     var isEmpty: Bool { byToken.isEmpty }
     var all: some Collection<OpenRead> { byToken.values }
@@ -81,12 +80,14 @@ struct JournalReads {
 
     mutating func postpone(_ list: WaitingList, for origin: Origin, of group: GroupID, now: Instant) {
         let token = begin(for: origin, of: group, now: now)
-        waitingLists.append((token, list))
+        waitingLists.append((token, list), now: now)
     }
 
-    /// Ends the wait of the oldest page whose caller is still there, if it can begin.
+    func listDelay(now: Instant) -> Span { waitingLists.delay(now: now) }
+
+    /// Ends the wait of the oldest page that has not expired, if it can begin.
     mutating func takeWaitingList() -> (list: WaitingList, read: OpenRead)? {
-        while hasRoomForList, let (token, list) = waitingLists.popFirst() {
+        while hasRoomForList, let (token, list) = waitingLists.popOldest()?.element {
             if let read = end(token) { return (list, read) }
         }
         return nil
@@ -207,6 +208,10 @@ extension Engine {
 
     private func beginWaitingLists() {
         while let (list, read) = reads.takeWaitingList() {
+            guard !isAbandoned(read.origin) else {
+                respond(to: read.origin, .failed(.overloaded))
+                continue
+            }
             guard let replica = replica(read.group), replica.raft.term == list.term else {
                 respond(to: read.origin, .failed(.notLeader))
                 continue

@@ -107,7 +107,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             current?.noteGivingUp()
             if isLate { responder.acceptQueue.shorten() }
         }
-        exchange.releaseSlot(in: responder.requests)
+        exchange.releaseSlot(in: responder.admission)
         exchange.body.fail(.incomplete)
         exchange.closeStream()
     }
@@ -196,7 +196,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         case .head(let head):
             isNew = false
             exchange = Exchange(head, responder)
-            if let error = refusalIfLate(head) ?? acquireSlot() { refuse(error) }
+            if let error = acquireSlot() { refuse(error) }
         case .body(let part): exchange?.body.append(part)
         case .end:
             if case .answered = exchange?.stage ?? .answered { return finishExchange() }
@@ -231,22 +231,10 @@ final class ConnectionHandler: ChannelDuplexHandler {
         advance()
     }
 
-    /// The system's queue of new connections is part of the load. Callers that time out reconnect, so that queue can
-    /// fill with requests that nobody waits for. If the node executed them all, it would never reach the others.
-    private func refusalIfLate(_ head: RequestHead) -> GatewayError? {
-        guard isLate, responder.acceptQueue.isShortened,
-            responder.isLimited(head.method, head.target) || head.target.hasPrefix("/v1/atomic")
-        else { return nil }
-        responder.acceptQueue.shorten()
-        return responder.admission.refusing(Admission.refusal)
-    }
+    /// Returns the error to respond with if the request is not admitted.
+    private func acquireSlot() -> GatewayError? { exchange?.acquireSlot(in: responder.admission) }
 
-    /// The error to answer with if there are too many requests.
-    private func acquireSlot() -> GatewayError? {
-        exchange?.acquireSlot(in: responder.requests) == false ? responder.refusingOneTooMany() : nil
-    }
-
-    func releaseSlot() { exchange?.releaseSlot(in: responder.requests) }
+    func releaseSlot() { exchange?.releaseSlot(in: responder.admission) }
 
     /// Answers with an error without starting any work.
     private func refuse(_ error: GatewayError) {
@@ -381,7 +369,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
             connection: isLast ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
         head.write(to: &buffer)
         if exchange.isProbed { buffer.moveReaderIndex(forwardBy: AnswerHead.start.utf8CodeUnitCount) }
-        exchange.releaseSlot(in: responder.requests)
+        exchange.releaseSlot(in: responder.admission)
         exchange.keepsAlive = !isLast
         return buffer
     }

@@ -24,7 +24,8 @@ final class Exchange {
     var hasArrived = false
     /// Whether `AnswerHead.start` has been sent ahead of the rest of the answer.
     var isProbed = false
-    private var isLimited = false
+    /// Nil if the request is never rejected for overload.
+    private var lane: Lane?
     private var hasSlot = false
 
     init(_ head: RequestHead, _ responder: Responder) {
@@ -35,7 +36,7 @@ final class Exchange {
         isHTTP10 = head.isHTTP10
         keepsAlive = head.keepsAlive
         expectsContinue = head.expectsContinue
-        isLimited = responder.isLimited(head.method, head.target)
+        lane = responder.limitedLane(of: head)
     }
 
     /// For a head that is invalid after these fields. The error response is the connection's last answer.
@@ -45,14 +46,17 @@ final class Exchange {
         body = RequestBody(.known(0), responder)
     }
 
-    /// Counts the request towards the limit of concurrent requests, once. False if that is reached.
-    func acquireSlot(in requests: Quota) -> Bool {
-        hasSlot = hasSlot || requests.acquire(isLimited: isLimited)
-        return hasSlot
+    /// Counts the request towards the limit of concurrent requests, once.
+    /// - Returns: the error to respond with if it is not admitted.
+    func acquireSlot(in admission: Admission) -> GatewayError? {
+        guard !hasSlot else { return nil }
+        let refusal = admission.enter(lane)
+        hasSlot = refusal == nil
+        return refusal
     }
 
-    func releaseSlot(in requests: Quota) {
-        if hasSlot { requests.release() }
+    func releaseSlot(in admission: Admission) {
+        if hasSlot { admission.leave(lane) }
         hasSlot = false
     }
 
@@ -68,7 +72,7 @@ final class RequestBody {
     private var bytes: [UInt8] = []
     private var waiter: Waiter?
     private let bytesMax: Int
-    private let memory: Quota
+    private let memory: Allowance
 
     fileprivate init(_ length: RequestHead.BodyLength, _ responder: Responder) {
         bytesMax = responder.configuration.bodyBytesMax

@@ -69,7 +69,7 @@ private struct AtomicOperation: Sendable {
         let key = try idempotencyKey(http.fields)
         let wait = try http.number(.flowLimit)
         return try http.withBody { body in
-            try http.open.admission.checkWait()
+            try http.responder.admission.checkDelay(in: http.open.lane)
             let document = try AtomicDocument(json: body)
             let request = document.request
             try admit(document, of: http)

@@ -46,6 +46,9 @@ struct Batch {
 
     fileprivate init(_ http: APIRequest) { self.http = http }
 
+    private var admission: Admission { http.responder.admission }
+    private var share: Quota.Share { http.open.lane == .bulk ? .bulkBatches : .smallBatches }
+
     fileprivate func answer() async throws -> Answer {
         for name in [RequestFields.Name.idempotencyKey, .ifMatch, .ifNoneMatch] where http.fields.contains(name) {
             throw GatewayError.malformed(
@@ -53,7 +56,7 @@ struct Batch {
         }
         let wait = try http.number(.flowLimit)
         let body = try await http.body()
-        try http.open.admission.checkWait()
+        try admission.checkDelay(in: http.open.lane)
         let items = try Self.items(in: body)
         var refusals: [Int: Answer] = [:]
         var admitted: [Admitted] = []
@@ -77,7 +80,7 @@ struct Batch {
             }
         }
         Self.keepOrder(of: &admitted)
-        let sizes = admitted.reduce(into: RequestSizes()) { $0[$1.slot?.shard ?? .unknown, default: 0] += 1 }
+        let sizes = admitted.reduce(into: Window.Sizes()) { $0[$1.slot.shard, default: 0] += 1 }
         try await waitForTurn(with: admitted, sizes)
         let responses = await perform(admitted.map { ($0.request, $0.slot) }, sizes)
         if let wait {
@@ -92,7 +95,7 @@ struct Batch {
     private struct Admitted {
         var item: BatchItem
         var request: Request
-        var slot: ShardQuota.Slot?
+        var slot: Quota.Slot
         /// As in the answer to a single command.
         var unfinished: String?
         var ignored: [String] = []
@@ -169,23 +172,25 @@ struct Batch {
 
     /// - Parameter overloaded: entities with a request that found no slot. Their later ones would overtake it.
     private func acquireSlot(for subject: BatchItem.Subject, unless overloaded: inout Set<BatchItem.Subject>)
-        throws(GatewayError) -> ShardQuota.Slot?
+        throws(GatewayError) -> Quota.Slot
     {
         guard overloaded.isEmpty || !overloaded.contains(subject) else {
             let message =
                 "an earlier request for this entity found no room; this attempt had no effect. Send both again later."
-            throw http.open.admission.refusing(.overloaded(message))
+            throw admission.refusing(message)
         }
-        do throws(GatewayError) { return try http.responder.batched.acquire(subject.kind, subject.id) } catch {
+        do throws(GatewayError) {
+            return try admission.acquire(share, inShardOf: subject.kind, subject.id, for: http.open.lane)
+        } catch {
             overloaded.insert(subject)
-            throw http.open.admission.refusing(error)
+            throw error
         }
     }
 
-    private func waitForTurn(with admitted: [Admitted], _ sizes: RequestSizes) async throws(GatewayError) {
-        guard !admitted.isEmpty, !http.open.startAtOnce(sizes) else { return }
+    private func waitForTurn(with admitted: [Admitted], _ sizes: Window.Sizes) async throws(GatewayError) {
+        guard !admitted.isEmpty else { return }
         do throws(GatewayError) { try await http.open.waitForTurn(sizes) } catch {
-            for sent in admitted { http.responder.batched.release(sent.slot) }
+            for sent in admitted { admission.release(sent.slot) }
             throw error
         }
     }
@@ -207,20 +212,19 @@ struct Batch {
         }
     }
 
-    /// Hands all requests to the node at once. Each frees its slot as it ends, so a slow shard holds only its own.
-    /// - Parameter sizes: the room that the requests take in the node's `WorkQueue`.
-    private func perform(_ admitted: [(request: Request, slot: ShardQuota.Slot?)], _ sizes: RequestSizes = [:]) async
+    /// Hands all requests to the node at once. Each frees its room as it ends, so a slow shard holds only its own.
+    /// - Parameter sizes: the room that the requests take in the window.
+    private func perform(_ admitted: [(request: Request, slot: Quota.Slot?)], _ sizes: Window.Sizes = [:]) async
         -> [Response]
     {
         guard !admitted.isEmpty else { return [] }
-        let quota = http.responder.batched
+        let admission = admission
         return await withCheckedContinuation { continuation in
             let responses = BatchResponses(count: admitted.count, sizes, continuation)
             let calls = admitted.enumerated().map { [open = http.open, timeout = http.open.timeout] position, sent in
                 NodeCall(sent.request, timeout: timeout, for: open) { [slot = sent.slot] response in
-                    quota.release(slot)
-                    let shard = slot?.shard ?? .unknown
-                    if responses.isLast(in: shard) { open.finishPart(in: shard, with: response) }
+                    admission.release(slot)
+                    if responses.isLast(in: slot?.shard) { open.endTurn(in: slot?.shard, with: response) }
                     responses.set(response, at: position)
                 }
             }
@@ -445,20 +449,20 @@ private final class BatchResponses: Sendable {
     private struct State {
         var responses: [Response?]
         var open: Int
-        var openByShard: RequestSizes
+        var openByShard: Window.Sizes
         var longBytes = 0
     }
 
     private let state: Mutex<State>
     private let continuation: CheckedContinuation<[Response], Never>
 
-    init(count: Int, _ sizes: RequestSizes, _ continuation: CheckedContinuation<[Response], Never>) {
+    init(count: Int, _ sizes: Window.Sizes, _ continuation: CheckedContinuation<[Response], Never>) {
         state = Mutex(State(responses: Array(repeating: nil, count: count), open: count, openByShard: sizes))
         self.continuation = continuation
     }
 
     /// Counts a response from the shard, and returns whether no other is due from it.
-    func isLast(in shard: ShardKey) -> Bool {
+    func isLast(in shard: Int?) -> Bool {
         state.withLock { state in
             state.openByShard[shard]? -= 1
             return state.openByShard[shard] == 0

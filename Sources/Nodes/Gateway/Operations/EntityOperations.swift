@@ -210,7 +210,7 @@ private func isListed(_ tag: String, in list: String, orWeakly: Bool = false) ->
 }
 
 /// A client that disconnects is only noticed when its answer is written, so replays are limited in number and time.
-private let replays = Quota(4)
+private let replays = Allowance(4)
 private let replayTimeout = Duration.seconds(10)
 
 /// The caller must release `replays`.

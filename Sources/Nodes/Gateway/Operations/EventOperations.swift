@@ -14,10 +14,7 @@ extension HTTPOperation {
             role: .read, scope: .entities, label: "events", parameters: [.consistency, .after, .limit],
             responses: .read(.record(["events": .list(of: eventSchema), "more": .flag]))
                 .adding(409, "The entity has no such revision, for example after a restore")
-        ) { request in
-            let feed = WatchedEntity(kind: request.target.kind, entity: request.target.id)
-            return try await request.responder.feeds.answer(request.open, about: feed) { try await listEvents(request) }
-        }
+        ) { request in try await request.readEvents { try await listEvents(request) } }
     ]
 }
 

@@ -68,13 +68,12 @@ private func feed(_ query: FeedQuery, _ request: APIRequest) async throws -> Ans
         let runtime = await request.backend.runningKinds().first { $0.name == request.target.kind }
         try EventSelection.check(types: query.types, against: runtime?.eventNames ?? [])
     }
-    let feed = WatchedEntity(kind: request.target.kind, entity: [])
-    return try await request.responder.feeds.answer(request.open, about: feed) { try await firstPage(query, request) }
+    return try await request.readEvents { try await firstPage(query, request) }
 }
 
 private func firstPage(_ query: FeedQuery, _ request: APIRequest) async throws -> Answer {
     let questions = try await KindQuestions(request.target.kind) { [open = request.open] question in
-        open.isGone ? .failed(Feeds.abandoned) : await open.loop.perform(question)
+        open.isGone ? .failed(.abandoned) : await open.loop.perform(question)
     }
     let after = request.lastEventID ?? query.after
     let start: FeedStart = try after.map { $0 == "now" ? .now : .after(try FeedPosition($0)) } ?? .oldest

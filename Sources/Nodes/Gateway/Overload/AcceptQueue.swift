@@ -32,9 +32,6 @@ final class AcceptQueue: Sendable {
 
     var length: Int { state.withLock { $0.length } }
 
-    /// Whether late requests are refused, because their callers have probably left.
-    var isShortened: Bool { length < Self.lengths.upperBound }
-
     func watch(_ listeners: [any Channel]) { state.withLock { $0.listeners = listeners } }
 
     /// Call it on the event loop of a connection that has just been accepted.
@@ -48,7 +45,7 @@ final class AcceptQueue: Sendable {
         return delay > Self.delayMax
     }
 
-    /// Call it when the caller of a late request has given up, and when such a request is refused.
+    /// Call it when the caller of a late request has given up.
     func shorten() { state.withLock { Self.set(Self.lengths.lowerBound, &$0) } }
 
     /// Doubles the length if twice the delay would not be late either. Call it once a second.

@@ -1,12 +1,88 @@
-internal import HoldfastDirectory
-internal import HoldfastEntities
-internal import HoldfastNode
-internal import HoldfastPrimitives
-internal import HoldfastProtocol
 internal import Synchronization
 
-/// Counts how much of a limited resource is in use.
-final class Quota: Sendable {
+/// Bounds the memory of the HTTP requests in progress. It is a value, which `Admission` shares between threads.
+///
+/// Each class of request has a share of its own, so that a flood of one class leaves room for the others. Requests to a
+/// shard that does not respond pile up, so one shard can use at most four fifths of what the other shards leave.
+struct Quota {
+    enum Share: Int, CaseIterable {
+        /// Every request counts once in one of these, until it moves to `lists`, `events` or `waiters`.
+        case requests, bulkRequests
+        /// The commands and queries in batches.
+        case smallBatches, bulkBatches
+        /// Lists and aggregates.
+        case lists
+        /// Pages of events, and streams until they have read their first page.
+        case events
+        /// Requests that wait for the messages and effects of their commands.
+        case waiters
+
+        /// The share in which a new request counts. Those that are never rejected have no lane.
+        init(ofRequestsIn lane: Lane?) { self = lane == .bulk ? .bulkRequests : .requests }
+    }
+
+    struct Slot {
+        var share: Share
+        var count = 1
+        /// A small number that identifies the shard, or nil if it is not known.
+        var shard: Int?
+    }
+
+    enum Refusal { case shareIsFull, shardIsFull }
+
+    private struct Use {
+        let limit: Int
+        var total = 0
+        /// The slots of each shard, and their sum.
+        var byShard: [Int] = []
+        var inShards = 0
+    }
+
+    private var uses: [Use]
+
+    init(requestsMax: Int, streamsMax: Int) {
+        let requests = min(requestsMax, Int(Int32.max))
+        uses = Share.allCases.map { share in
+            switch share {
+            case .requests, .bulkRequests, .lists: Use(limit: requests)
+            case .smallBatches, .bulkBatches: Use(limit: 16 * requests)
+            // All streams may connect at once, as after a restart, and a browser does not retry one that was rejected.
+            case .events: Use(limit: requests + min(streamsMax, Int(Int32.max)))
+            case .waiters: Use(limit: 8 * requests)
+            }
+        }
+    }
+
+    func limit(_ share: Share) -> Int { uses[share.rawValue].limit }
+    func used(_ share: Share) -> Int { uses[share.rawValue].total }
+
+    /// - Parameter isLimited: false to count the slot even if there is no room.
+    /// - Returns: nil if the slot is counted, and must be released later.
+    mutating func acquire(_ slot: Slot, isLimited: Bool = true) -> Refusal? {
+        let share = slot.share.rawValue
+        if isLimited, slot.count > 0, uses[share].total + slot.count > uses[share].limit { return .shareIsFull }
+        if let shard = slot.shard {
+            while uses[share].byShard.count <= shard { uses[share].byShard.append(0) }
+            let free = uses[share].limit - uses[share].inShards
+            if isLimited, uses[share].byShard[shard] >= max(1, 4 * free) { return .shardIsFull }
+        }
+        add(slot, times: 1)
+        return nil
+    }
+
+    mutating func release(_ slot: Slot) { add(slot, times: -1) }
+
+    private mutating func add(_ slot: Slot, times: Int) {
+        let share = slot.share.rawValue
+        uses[share].total += times * slot.count
+        guard let shard = slot.shard else { return }
+        uses[share].byShard[shard] += times
+        uses[share].inShards += times
+    }
+}
+
+/// Counts how much of a resource other than requests is in use, such as the bytes of arriving bodies.
+final class Allowance: Sendable {
     let limit: Int
     private let count = Atomic(0)
 
@@ -15,127 +91,11 @@ final class Quota: Sendable {
     var used: Int { count.load(ordering: .relaxed) }
 
     /// False if that much more would exceed the limit.
-    /// - Parameter isLimited: false to count it even then.
-    func acquire(_ amount: Int = 1, isLimited: Bool = true) -> Bool {
-        if count.wrappingAdd(amount, ordering: .relaxed).newValue <= limit || !isLimited { return true }
+    func acquire(_ amount: Int = 1) -> Bool {
+        if count.wrappingAdd(amount, ordering: .relaxed).newValue <= limit { return true }
         release(amount)
         return false
     }
 
     func release(_ amount: Int = 1) { count.wrappingSubtract(amount, ordering: .relaxed) }
-}
-
-/// Tells shards apart. A collision would only make two of them share their room.
-struct ShardKey: Hashable, Sendable {
-    var value: Int
-
-    /// For the requests whose shard is not known yet.
-    static let unknown = ShardKey(value: 0)
-}
-
-/// Limits each shard's concurrent requests. Those to a shard that does not answer pile up, and must leave room for
-/// those to other shards.
-///
-/// One shard can use at most four fifths of the request slots that the other shards leave.
-final class ShardQuota: Sendable {
-    struct Slot: Sendable {
-        fileprivate var position: Int
-        var shard: ShardKey
-    }
-
-    private struct State {
-        var all = 0
-        /// The requests of each shard.
-        var counts: [Int] = []
-        /// Where each kind's shards begin in `counts`. Their number never changes.
-        var shards: [String: (first: Int, hash: Int, sharding: Sharding)] = [:]
-        var isLookingUp = false
-
-        mutating func add(_ kind: String, _ sharding: Sharding) {
-            guard shards[kind] == nil else { return }
-            shards[kind] = (counts.count, kind.hashValue, sharding)
-            counts += repeatElement(0, count: sharding.shards)
-        }
-    }
-
-    private let slots: Int
-    private let backend: any GatewayBackend
-    private let state = Mutex(State())
-
-    init(_ slots: Int, _ backend: any GatewayBackend, shards: [String: Int] = [:]) {
-        self.slots = slots
-        self.backend = backend
-        state.withLock { for (kind, count) in shards { $0.add(kind, Sharding(shards: count, isTagged: false)) } }
-    }
-
-    /// Nil if the shard is not known, so that the request is not counted.
-    func acquire(_ kind: String, _ id: [UInt8]) throws(GatewayError) -> Slot? {
-        guard let shards = shards(of: kind), let entity = try? EntityID(utf8: id) else { return nil }
-        let shard = ShardID(kind: kind, number: shards.sharding.shard(of: entity.bytes))
-        let position = shards.first + shard.number
-        let isAdmitted = state.withLock { state in
-            guard state.counts[position] < max(1, 4 * (slots - state.all)) else { return false }
-            state.all += 1
-            state.counts[position] += 1
-            return true
-        }
-        guard isAdmitted else {
-            throw .overloaded(
-                "too many requests wait for the shard \(shard) already; this attempt had no effect. Send it again later."
-            )
-        }
-        return Slot(position: position, shard: ShardKey(value: shards.hash &+ shard.number))
-    }
-
-    func release(_ slot: Slot?) {
-        guard let slot else { return }
-        state.withLock { state in
-            state.all -= 1
-            state.counts[slot.position] -= 1
-        }
-    }
-
-    /// Nil until the cluster has answered. A kind's first requests are therefore not counted.
-    private func shards(of kind: String) -> (first: Int, hash: Int, sharding: Sharding)? {
-        if let shards = state.withLock({ $0.shards[kind] }) { return shards }
-        // One look-up at a time, as clients may send any number of unknown kinds.
-        guard !state.withLock({ exchange(&$0.isLookingUp, with: true) }) else { return nil }
-        Task {
-            let map = try? await backend.clusterMap(timeout: .seconds(1))
-            state.withLock { state in
-                for kind in map?.kinds ?? [] { state.add(kind.name, kind.sharding) }
-                state.isLookingUp = false
-            }
-        }
-        return nil
-    }
-}
-
-/// Limits the commands and queries of all batches under way, in total and for each shard.
-///
-/// They have slots of their own: one full batch would otherwise leave none for single requests.
-final class BatchQuota: Sendable {
-    private static let slotsPerRequest = 16
-
-    private let all: Quota
-    private let shards: ShardQuota
-
-    init(requestsMax: Int, _ backend: any GatewayBackend) {
-        all = Quota(min(requestsMax, Int(Int32.max)) * Self.slotsPerRequest)
-        shards = ShardQuota(all.limit, backend)
-    }
-
-    func acquire(_ kind: String, _ id: [UInt8]) throws(GatewayError) -> ShardQuota.Slot? {
-        let slot = try shards.acquire(kind, id)
-        if all.acquire() { return slot }
-        shards.release(slot)
-        throw .overloaded(
-            "the node is already handling \(all.limit) requests of batches; this attempt had no effect. "
-                + "Send it again a little later.")
-    }
-
-    func release(_ slot: ShardQuota.Slot?) {
-        shards.release(slot)
-        all.release()
-    }
 }

@@ -34,11 +34,6 @@ final class APIRequest: Sendable {
         try await KindQuestions(kind) { [loop] in await loop.perform($0) }
     }
 
-    /// Reads many entities of the route's kind, in turn with other scans, and only while the client waits.
-    func scan<Value>(_ body: (KindQuestions) async throws -> Value) async throws -> Value {
-        try await responder.scans.run(of: target.kind, for: open, body)
-    }
-
     // MARK: Query parameters
 
     func text(_ parameter: Parameter) -> String? { target.query.first { $0.name == parameter.name }?.value }

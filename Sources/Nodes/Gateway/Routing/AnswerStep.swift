@@ -1,5 +1,6 @@
 internal import HoldfastClient
 internal import HoldfastProtocol
+internal import NIOCore
 internal import Synchronization
 
 /// What remains to be done for a request's answer.
@@ -24,11 +25,12 @@ final class OpenRequest: RemoteCaller {
     struct Routing {
         /// The route in metrics and spans.
         var label = "none"
-        var slot: ShardQuota.Slot?
-        /// See `Responder.beginWait`.
-        var waiterWeight = 0
-        /// Set while a batch or an atomic request counts as running.
-        var ticket: Admission.Ticket?
+        /// Its part of the quota besides the connection's, which `Responder.close` releases.
+        var slot: Quota.Slot?
+        /// A read moves to another lane once its route is known.
+        var lane: Lane
+        /// Set while it has room in its lane's window.
+        var ticket: Window.Ticket?
     }
 
     let head: RequestHead
@@ -39,8 +41,8 @@ final class OpenRequest: RemoteCaller {
     /// Nil in an application's own server.
     let connection: ConnectionHandler.Bound?
     let begun = ContinuousClock.now
-    let routing = Mutex(Routing())
-    let admission: Admission
+    let routing: Mutex<Routing>
+    private let admission: Admission
     private let hasLeft = Atomic(false)
     private let wasRefused = Atomic(false)
     private let queuedMilliseconds = Atomic(0)
@@ -50,6 +52,7 @@ final class OpenRequest: RemoteCaller {
         admission: Admission
     ) {
         self.admission = admission
+        routing = Mutex(Routing(lane: head.lane))
         self.connection = connection
         self.head = head
         self.body = body
@@ -83,27 +86,33 @@ final class OpenRequest: RemoteCaller {
 
     func noteDisconnection() { hasLeft.store(true, ordering: .relaxed) }
 
-    /// If the request has spent its caller's time in the queue, the requests behind it will meet the same end.
-    func noteGivingUp() {
-        let hasWaited = queuedMilliseconds.load(ordering: .relaxed) > 0
-        if hasWaited, routing.withLock({ $0.ticket != nil }) { admission.noteOverload() }
-    }
+    var lane: Lane { routing.withLock { $0.lane } }
 
-    /// Whether the cluster has kept up with this request so far.
-    var wasServed: Bool { !isGone && !wasRefused.load(ordering: .relaxed) }
+    /// Call it when the client disconnects before it has a response. That is evidence of load only if the request has
+    /// depended on a queue, which the others of its lane may still be in.
+    func noteGivingUp() {
+        let (lane, hasTicket) = routing.withLock { ($0.lane, $0.ticket != nil) }
+        if hasTicket || lane == .events { admission.noteGivingUp(in: lane) }
+    }
 
     func waitsOutOverload() -> Bool {
         wasRefused.store(true, ordering: .relaxed)
-        return admission.mayRetry(since: begun, isGone: isGone)
+        return admission.mayRetry(in: lane, after: .now - begun, isGone: isGone)
+    }
+
+    /// Releases the request's slots, and keeps `slot` instead. Call it on the request's event loop.
+    func exchangeSlots(for slot: Quota.Slot, in lane: Lane) {
+        routing.withLock { $0.lane = lane }
+        admission.release(routing.withLock { exchange(&$0.slot, with: slot) })
+        connection?.value.releaseSlot()
     }
 
     /// The time for each call to the node, which is shorter if the request has waited for its turn.
     var timeout: Duration { admission.timeout - .milliseconds(queuedMilliseconds.load(ordering: .relaxed)) }
 
-    /// Takes the step once the node has room for this number of commands and queries. It needs no task if it need not
-    /// wait.
+    /// Takes the step once the window has room for this number of commands. It needs no task if it need not wait.
     func inTurn(size: Int, _ step: AnswerStep) -> AnswerStep {
-        let sizes = [routing.withLock { $0.slot?.shard } ?? .unknown: size]
+        let sizes: Window.Sizes = [routing.withLock { $0.slot?.shard }: size]
         if startAtOnce(sizes) { return step }
         return .task { [self] in
             try await waitForTurn(sizes)
@@ -111,23 +120,43 @@ final class OpenRequest: RemoteCaller {
         }
     }
 
-    func startAtOnce(_ sizes: RequestSizes) -> Bool {
-        guard let ticket = admission.startAtOnce(sizes) else { return false }
+    private func startAtOnce(_ sizes: Window.Sizes) -> Bool {
+        guard let ticket = admission.startAtOnce(sizes, in: lane) else { return false }
         routing.withLock { $0.ticket = ticket }
         return true
     }
 
-    func waitForTurn(_ sizes: RequestSizes) async throws(GatewayError) {
+    func waitForTurn(_ sizes: Window.Sizes) async throws(GatewayError) {
+        if startAtOnce(sizes) { return }
         let start = ContinuousClock.now
-        let ticket = try await admission.wait(sizes, for: self)
+        let ticket = try await admission.wait(sizes, in: lane, for: self)
         routing.withLock { $0.ticket = ticket }
         queuedMilliseconds.store(Int((ContinuousClock.now - start) / .milliseconds(1)), ordering: .relaxed)
     }
 
+    private var wasServed: Bool { !isGone && !wasRefused.load(ordering: .relaxed) }
+
+    /// Frees its room in the window.
+    func endTurn(hasFailed: Bool = false) {
+        guard let ticket = routing.withLock({ $0.ticket.take() }) else { return }
+        admission.finish(ticket, in: lane, wasServed: wasServed && !hasFailed)
+    }
+
     /// Frees the room of a batch's requests to one shard, the last of which has got this response.
-    func finishPart(in shard: ShardKey, with response: Response) {
+    func endTurn(in shard: Int?, with response: Response) {
         guard let ticket = routing.withLock({ $0.ticket }) else { return }
         let hasResponded = if case .failed(let failure) = response { failure.outcome == .invalid } else { true }
-        admission.finish(ticket, in: shard, wasServed: wasServed && hasResponded)
+        admission.finish(ticket, in: lane, shards: [shard], wasServed: wasServed && hasResponded)
+    }
+}
+
+extension RequestHead {
+    /// A batch with a longer body has about thirty commands or more.
+    private static let bulkBytes = 2_048
+
+    /// A single command is small, however long its body is.
+    var lane: Lane {
+        if case .known(let bytes) = length, bytes <= Self.bulkBytes { return .small }
+        return target.hasPrefix("/v1/batch") || target.hasPrefix("/v1/atomic") ? .bulk : .small
     }
 }

@@ -16,6 +16,8 @@ final class CallerReads {
     private let loop: any EventLoop
     private let clock = MonotonicClock()
     private var tickets: [UInt64: ReadTicket] = [:]
+    /// The tokens of the reads of events that were passed to the journal's threads.
+    private var eventReads = WaitQueue<UInt64>()
     /// A checkpoint is read and encoded once, and kept while a tool fetches its pieces.
     private var kept: [GroupID: (checkpoint: CheckpointFile, until: Instant)] = [:]
     /// Reading millions of keys takes longer than one attempt of a request, so later attempts join the read.
@@ -47,10 +49,13 @@ final class CallerReads {
                 })
         }
         switch read.subject {
-        case .history(let history): events(history, of: read, ticket, completion)
+        case .history(let history):
+            eventReads.append(read.token, now: clock.now)
+            events(history, of: read, ticket, completion)
         case .erasures(let first):
             journal.erasures(group, from: first, stale: read.stale) { answer($0.map(Response.json)) }
         case .feed(let selection):
+            eventReads.append(read.token, now: clock.now)
             journal.feed(
                 group, selection, through: through, as: read.form, stale: read.stale, isWanted: ticket.isWanted
             ) { answer($0.map(Response.document)) }
@@ -102,6 +107,12 @@ final class CallerReads {
 
     /// The read is answered, or nobody waits for it any more.
     func end(_ token: UInt64) { tickets.removeValue(forKey: token)?.cancel() }
+
+    /// How long the oldest open read of events has waited for the journal's threads.
+    func eventDelay() -> Span {
+        _ = eventReads.remove { tickets[$0] == nil }
+        return eventReads.delay(now: clock.now)
+    }
 
     /// The tool that fetched a checkpoint may be gone.
     func tick() { if !kept.isEmpty { kept = kept.filter { $0.value.until >= clock.now } } }

@@ -120,6 +120,7 @@ final class NodeLoop {
         flush()
         logLeaderships()
         reads.tick()
+        node?.readDelays = ReadDelays(lists: engine.listDelay, events: reads.eventDelay())
         guard !isReady else { return }
         isReady = engine.isReady
         if isReady { ready.open() } else { askSeeds() }

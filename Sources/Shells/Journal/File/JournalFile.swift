@@ -53,6 +53,9 @@ public final class JournalFile {
     var outdatedBounds: Set<GroupID> = []
     /// When the last transaction ended.
     private(set) var writtenAt = monotonicMilliseconds()
+    /// How long the last commit took to flush. A slow one fades over the next few, as the commands that it has delayed
+    /// may need those too.
+    private(set) var flushMilliseconds: Int64 = 0
 
     /// Only a node's journal has one.
     var copier: WALCopier?
@@ -237,7 +240,9 @@ public final class JournalFile {
             try row.write(statements.replaceFile)
         }
         KillPoint.pass(.beforeCommit)
+        let flushStart = monotonicMilliseconds()
         try statements.commit.run()
+        flushMilliseconds = max(monotonicMilliseconds() - flushStart, flushMilliseconds / 2)
         KillPoint.pass(.committed)
         try requireFolder()
         noteWAL()
