@@ -111,9 +111,54 @@ extension EndToEnd {
             }
         }
 
-        @Test
-        func
-            `a handler that crashes the process can be paused after the restart, and its effect is done once it is repaired`()
+        @Test func `a consumer whose handler traps is paused, and the restarted nodes keep serving`() async throws {
+            try await Stage.run { stage in
+                var nodes = try await startThree(stage, "enable=no", consumers: "mailer")
+                let cluster = try await Cluster.connect(to: nodes.map(\.address))
+                var entities = try await cluster.entities(Fragile.self, shards: 3)
+                entities.timeout = hangLimit
+                let cup = entities["cup"]
+                for number in [1, 13, 2] { try await cup.send(Fragile.Add(number)) }
+                #expect(await waitUntil(within: hangLimit) { !crashed(nodes).isEmpty })
+                try await wait("the problem") {
+                    for index in nodes.indices where nodes[index].process.exit != nil {
+                        nodes[index] = try await stage.start(nodes[index].launch)
+                    }
+                    let status = try await stage.run(["cluster", "status"], at: nodes[0])
+                    return status.output.contains("“mailer” is paused: its handler has crashed at revision 2 of “cup”")
+                }
+                #expect(try await cup.send(Fragile.Add(4)).reply == 20)
+
+                for command in [["skip", "mailer", "cup", "2"], ["resume", "mailer"]] {
+                    let result = try await stage.run(["consumer"] + command, at: nodes[0])
+                    #expect(result.exit == .code(0), "\(result)")
+                }
+                try await wait("the consumer's end") {
+                    // The entries of elections are acknowledged only with a later event.
+                    try await cup.send(Fragile.Add(0))
+                    let list = try await stage.run(["consumer", "list", "--json"], at: nodes[0])
+                    return list.output.contains(#""behind":0"#)
+                }
+                #expect(crashed(nodes).isEmpty)
+                let acts = try await stage.run(["cluster", "log"], at: nodes[0]).output
+                #expect(acts.contains("skip") && acts.contains("for consumer mailer") && !acts.contains("cup"))
+                await cluster.close()
+            }
+        }
+
+        @Test func `a consumer is not paused for the trap of another handler`() async throws {
+            try await Stage.run { stage in
+                let node = try await stage.start(launch(stage, "alone", "enable=no", consumers: "mailer,auditor"))
+                _ = try await stage.run(["entity", "send", "fragile", "cup", "add", #"{"number":13}"#], at: node)
+                #expect(await waitUntil(within: hangLimit) { node.process.exit != nil })
+                let back = try await stage.start(node.launch)
+                try await wait("the pause") { back.endOfLog(lines: 400).contains("so the consumer is paused") }
+                let list = try await stage.run(["consumer", "list"], at: back).output.split(separator: "\n")
+                #expect(list.filter { $0.contains("paused") }.map { $0.prefix(6) } == ["mailer"], "\(list)")
+            }
+        }
+
+        @Test func `an effect's handler that traps is paused at the restart, and runs once it is repaired`()
             async throws
         {
             try await Stage.run { stage in
@@ -128,8 +173,7 @@ extension EndToEnd {
                 #expect(node.endOfLog(lines: 400).contains("Program crashed"), "\(node.endOfLog(lines: 400))")
 
                 let back = try await stage.start(launch)
-                let pause = try await stage.run(["effects", "pause", "bell"], at: back)
-                #expect(pause.exit == .code(0), "\(pause)")
+                try await wait("the pause") { back.endOfLog(lines: 400).contains("so the handler is paused") }
                 back.kill()
                 _ = await back.waitForExit()
 
@@ -220,10 +264,12 @@ extension EndToEnd {
         private func crashed(_ nodes: [ChildNode]) -> [ChildNode] { nodes.filter { $0.process.exit != nil } }
 
         private func launch(
-            _ stage: Stage, _ name: String, _ backtrace: String, seeds: [String] = [], memory: Int? = nil
+            _ stage: Stage, _ name: String, _ backtrace: String, seeds: [String] = [], memory: Int? = nil,
+            consumers: String = ""
         ) throws -> ChildNode.Launch {
             var launch = try stage.launch(name, seeds: seeds)
             launch.environment["SWIFT_BACKTRACE"] = backtrace
+            launch.environment["FRAGILE_CONSUMERS"] = consumers
             launch.executable = (Stage.executable as NSString).deletingLastPathComponent + "/FragileNode"
             // Limits the process's memory, as a container would.
             if let memory {
@@ -234,12 +280,15 @@ extension EndToEnd {
             return launch
         }
 
-        private func startThree(_ stage: Stage, _ backtrace: String, memory: Int? = nil) async throws -> [ChildNode] {
-            let first = try await stage.start(launch(stage, "node1", backtrace, memory: memory))
+        private func startThree(_ stage: Stage, _ backtrace: String, memory: Int? = nil, consumers: String = "")
+            async throws -> [ChildNode]
+        {
+            let first = try await stage.start(launch(stage, "node1", backtrace, memory: memory, consumers: consumers))
             var nodes = [first]
             for name in ["node2", "node3"] {
                 nodes.append(
-                    try await stage.start(launch(stage, name, backtrace, seeds: [first.address], memory: memory)))
+                    try await stage.start(
+                        launch(stage, name, backtrace, seeds: [first.address], memory: memory, consumers: consumers)))
             }
             let wait = try await stage.run(
                 ["cluster", "wait", "3", "--settled", "--timeout", hangLimit.argument], at: first)

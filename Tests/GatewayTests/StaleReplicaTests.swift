@@ -1,3 +1,4 @@
+import HoldfastClient
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastNode
@@ -7,10 +8,9 @@ import Synchronization
 import TestSupport
 import Testing
 
-@testable import HoldfastClient
 @testable import HoldfastGateway
 
-/// Readers of events do not rely on a replica that has stopped receiving them.
+/// Streams of events do not rely on a replica that has stopped receiving them.
 @Suite(.queued, .endsIfHung) struct StaleReplicaTests {
     /// Stands between the readers and a real node.
     private final class Fault: Sendable {
@@ -94,20 +94,6 @@ import Testing
                     #expect(try await reader.read(until: "\r\n0\r\n\r\n"))
                 }
             }
-        }
-    }
-
-    @Test func `a feed in Swift gets the events that its replica lacks`() async throws {
-        try await GatewayStage.runNodeAlone { node in
-            let fault = Fault()
-            let questions = try await KindQuestions(Counter.kind, ask: fault.backend(node).answer)
-            var batches = FeedBatches(questions, from: .after(try await questions.end()), types: [], limit: 10)
-            fault.state.withLock { $0 = .stalled }
-            try await node.entities(Counter.self, shards: 4)["a"].send(Counter.Increment(by: 77))
-            batches.checks = LeaderChecks(interval: hangLimit)
-            #expect(try await batches.next().events.isEmpty)
-            batches.checks = LeaderChecks(interval: .zero)
-            #expect(try await batches.next().events.count == 1)
         }
     }
 }

@@ -41,7 +41,8 @@ import Testing
             for id in ["a", "b"] { try await orders[id].send(Order.Place()) }
             try await points["all"].send(Points.Award(points: 10), requestID: "loyalty-a-1")
 
-            let loyalty = ConsumerService(orders.changes(as: "loyalty", types: ["placed"])) { change in
+            let placed = orders.changes(as: "loyalty", types: ["placed"])
+            let loyalty = ConsumerService(placed, acknowledging: .inBatches) { change in
                 let key = "loyalty-\(change.id)-\(change.revision)"
                 try await points["all"].matchingKeyOnly().send(Points.Award(points: 1), requestID: key)
             }

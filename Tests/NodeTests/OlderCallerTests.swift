@@ -159,7 +159,9 @@ import Testing
             change in seen.withLock { $0.append(change.revision) }
         }
         let task = Task { try await service.run() }
-        try await wait("the service's end") { !log.entries.isEmpty || seen.withLock { $0.contains(last) } }
+        try await wait("the service's end") {
+            log.entries.contains { $0.level == .error } || seen.withLock { $0.contains(last) }
+        }
         task.cancel()
         _ = await task.result
         return seen.withLock { $0 }

@@ -226,6 +226,13 @@ groups:
         annotations:
           summary: 'messages, timers or effects are parked, which means that they are not retried until you intervene'
           runbook: 'Run `holdfast outbox list --parked --kind KIND` to see why they were parked. Fix the cause and run `holdfast outbox retry --kind KIND`. Do not drop a message that carries an amount, such as a ledger''s charge, because the amount would be lost.'
+      - alert: HoldfastConsumerFailing
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="consumer-failing"})'
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'a consumer''s handler has crashed its process, or keeps throwing at one event'
+          runbook: 'Deploy a repaired handler, or pass over the event with `holdfast consumer skip NAME ID REVISION`. A crash pauses the consumer, so run `holdfast consumer resume NAME` afterwards.'
       - alert: HoldfastConsumerBehind
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="consumer-behind"})'
         for: 2m
@@ -304,7 +311,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Do not stop any other node until this one is stable.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 36 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|tokens-unusable|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 36)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 37 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|tokens-unusable|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-failing|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 37)'
         for: 30m
         labels: {severity: warning}
         annotations:

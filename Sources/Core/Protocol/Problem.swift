@@ -85,6 +85,7 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case quarantine
     case workFailing = "work-failing"
     case workParked = "work-parked"
+    case consumerFailing = "consumer-failing"
     case consumerBehind = "consumer-behind"
     case consumerStopped = "consumer-stopped"
     case readModelBehind = "read-model-behind"
@@ -387,6 +388,14 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 Run `holdfast outbox list --parked --kind KIND` to see why they were parked. Fix the cause and run \
                 `holdfast outbox retry --kind KIND`. Do not drop a message that carries an amount, such as a \
                 ledger's charge, because the amount would be lost.
+                """
+            )
+        case .consumerFailing:
+            (
+                "a consumer's handler has crashed its process, or keeps throwing at one event",
+                """
+                Deploy a repaired handler, or pass over the event with `holdfast consumer skip NAME ID REVISION`. \
+                A crash pauses the consumer, so run `holdfast consumer resume NAME` afterwards.
                 """
             )
         case .consumerBehind:

@@ -27,7 +27,7 @@ package final class ArchiveLease: Sendable {
     private let archiver: ArchiverIdentity
     private let logger: Logger
     private let state: Mutex<State>
-    private let backoff: Backoff
+    private let backoff: FailurePauses
 
     /// Between renewals, and between the claims of an archiver that waits.
     fileprivate static let interval = Duration.milliseconds(500)
@@ -36,7 +36,7 @@ package final class ArchiveLease: Sendable {
     private static let taken = Failure(.conflict, "another archiver has taken over")
 
     fileprivate init(
-        _ answer: ArchiveAnswer, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ backoff: Backoff,
+        _ answer: ArchiveAnswer, of archiver: ArchiverIdentity, _ cluster: any ClusterAccess, _ backoff: FailurePauses,
         _ log: Logger
     ) {
         self.backoff = backoff
@@ -99,7 +99,7 @@ package final class ArchiveLease: Sendable {
         try Task.checkCancellation()
         note((error as? Failure)?.message ?? "\(error)", nil)
         let next = backoff.failed()
-        try await Task.sleep(for: Backoff.pauseMin)
+        try await Task.sleep(for: FailurePauses.pauseMin)
         try await pause(until: next)
     }
 
@@ -177,7 +177,7 @@ package final class ArchiveLease: Sendable {
 }
 
 /// The pauses of an archiver that fails. They outlast its leases, which failing archivers take from each other.
-private final class Backoff: Sendable {
+private final class FailurePauses: Sendable {
     private let failing = Mutex<(since: ContinuousClock.Instant, next: ContinuousClock.Instant)?>(nil)
     static let pauseMin = Duration.seconds(1)
     private static let pauseMax = Duration.seconds(60)
@@ -218,7 +218,7 @@ extension ClusterAccess {
     ) async throws {
         let name = name ?? "process \(getpid()) on \(localHostName())"
         let archiver = ArchiverIdentity(id: .random(), name: name, location: location)
-        let backoff = Backoff()
+        let backoff = FailurePauses()
         var isDone = false
         while !isDone {
             try await backoff.wait()

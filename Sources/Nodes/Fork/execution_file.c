@@ -38,6 +38,21 @@ void holdfast_unregister_page(const void *page) {
 
 const unsigned char *holdfast_newest_page(void) { return newest; }
 
+static const void *(*_Atomic running_handler)(void);
+static _Atomic int handler_bytes;
+
+void holdfast_record_handlers(const void *(*running)(void), int count) {
+  handler_bytes = count;
+  running_handler = running;
+}
+
+void holdfast_record_trapped_handler(void) {
+  unsigned char *page = (unsigned char *)newest;
+  const void *(*running)(void) = running_handler;
+  const void *call = page && running ? running() : 0;
+  if (call) memcpy(page + HOLDFAST_PAGE_HANDLER, call, (size_t)handler_bytes);
+}
+
 unsigned char holdfast_execution_step(const void *page) { return __atomic_load_n((const unsigned char *)page, __ATOMIC_ACQUIRE); }
 
 uint64_t holdfast_execution_count(const void *page) { return __atomic_load_n((const uint64_t *)page + 1, __ATOMIC_RELAXED); }

@@ -120,6 +120,8 @@ static void trapped(int number, siginfo_t *info, void *context) {
     errno = error;
     return;
   }
+  // The program's own handler may recover from the signal.
+  if (!is_programs[number]) holdfast_record_trapped_handler();
   int is_in_host = !owns_process && !pthread_getspecific(node_thread);
   if ((is_in_host || is_programs[number]) && pass_on(number, info, context)) {
     errno = error;

@@ -8,9 +8,9 @@ internal import Synchronization
 /// The node's own replicas announce new events. The stream also looks once a second, for shards without a replica on
 /// this node. A client that does not read only delays its own stream, for which nothing is buffered.
 ///
-/// Every few seconds it asks the leaders whether it is behind, and then reads from them. If they cannot be reached and
-/// this node is not ready, the stream ends for a client that has asked for failover. Other streams stay open, because a
-/// browser's `EventSource` stops for good if its next request gets an error status.
+/// If its `Follower` cannot reach the leaders and this node is not ready, the stream ends for a client that has asked
+/// for failover. Other streams stay open, because a browser's `EventSource` stops for good if its next request gets an
+/// error status.
 final class EventStream: Sendable {
     static let fields: HTTPFields = [
         .contentType: "text/event-stream", .cacheControl: "no-store", .init("X-Accel-Buffering")!: "no",
@@ -74,43 +74,49 @@ final class EventStream: Sendable {
             close()
         }
         let interval = Duration.seconds(request.responder.configuration.heartbeatSeconds)
-        var events = events
         var wakes = wakes.makeAsyncIterator()
         try await send(Array("retry: \(Self.retryMilliseconds)\n\n".utf8))
         var written = ContinuousClock.now
-        var checks = LeaderChecks(interval: min(max(interval, .seconds(1)), LeaderChecks.defaultInterval))
-        var isFresh = false
+        var follower = Follower(
+            QueuedEvents(unread: events, feeds: request.responder.feeds), pauses: nil, readsAhead: false,
+            checkInterval: min(max(interval, .seconds(1)), Follower<QueuedEvents>.checkInterval))
         let wantsFailover = Self.isFailoverRequested(by: request.fields[.accept])
-        while let (text, hasMore) = try await readNext(&events, isFresh: isFresh), request.isStillAuthorized {
+        while true {
+            let text: [UInt8]
+            do { text = try await follower.next() ?? [] } catch { return }
+            guard request.isStillAuthorized else { return }
             // A heartbeat also while there are commits, as a filter may hide all of them.
             if !text.isEmpty || ContinuousClock.now - written >= interval {
-                try await send(text.isEmpty ? events.heartbeat : text)
+                try await send(text.isEmpty ? follower.events.unread.heartbeat : text)
                 written = .now
             }
-            if checks.isDue {
-                let isBehind = await request.responder.feeds.ask { [events] in await events.isBehind() }
-                checks.restart()
-                if wantsFailover, isBehind == nil, await !request.backend.obstacles(to: .all).isEmpty { return }
-                isFresh = isBehind == true
-                if isFresh { continue }
-            }
-            if hasMore { continue }
-            isFresh = false
+            if wantsFailover, follower.isCutOff, await !request.backend.obstacles(to: .all).isEmpty { return }
+            if follower.hasMore { continue }
             if await wakes.next() == nil { return }
             if let time = events.gatheringTime, (try? await Task.sleep(for: time)) == nil { return }
         }
     }
+}
 
-    private func readNext(_ events: inout any StreamedEvents, isFresh: Bool) async throws -> (
-        text: [UInt8], hasMore: Bool
-    )? {
-        let (advanced, result) = try await request.responder.feeds.run(about: events.watched) { [events] in
-            var events = events
-            let result = await events.next(isFresh: isFresh)
-            return (events, result)
+/// A stream's events, whose reads take turns with those of other readers.
+private struct QueuedEvents: FollowedEvents {
+    var unread: any StreamedEvents
+    let feeds: Feeds
+
+    mutating func read(isFresh: Bool) async throws -> (page: [UInt8], isEmpty: Bool, hasMore: Bool) {
+        let (rest, read) = try await feeds.run(about: unread.watched) { [unread] in
+            var rest = unread
+            let read = try await rest.next(isFresh: isFresh)
+            return (rest, read)
         }
-        events = advanced
-        return result
+        unread = rest
+        return (read.text, read.text.isEmpty, read.hasMore)
+    }
+
+    func isBehind() async throws -> Bool {
+        try await feeds.ask { [unread] () -> Result<Bool, any Error> in
+            do { return .success(try await unread.isBehind()) } catch { return .failure(error) }
+        }.get()
     }
 }
 
@@ -140,11 +146,11 @@ protocol StreamedEvents: Sendable {
     var heartbeat: [UInt8] { get }
     /// How long to wait for further events after a commit.
     var gatheringTime: Duration? { get }
-    /// The next events as text: empty if there are none or they cannot be read now, nil if they never can.
+    /// The next events as text: empty if there are none.
     /// - Parameter isFresh: whether to ask the leaders instead of the nearest replicas.
-    mutating func next(isFresh: Bool) async -> (text: [UInt8], hasMore: Bool)?
-    /// Whether the leaders have more than the stream has read; nil if they cannot be asked now.
-    func isBehind() async -> Bool?
+    mutating func next(isFresh: Bool) async throws -> (text: [UInt8], hasMore: Bool)
+    /// Whether the leaders have more than the stream has read.
+    func isBehind() async throws -> Bool
 }
 
 /// The open event streams: wakes, counts and ends them.

@@ -183,8 +183,11 @@ final class Monitor: Sendable {
                 && core.engine.directory?.kinds.contains { $0.name == ConsumerRecord.kind } == true
         }
         if hasConsumers == true {
-            let consumers = try? await node.consumers(timeout: .seconds(2)).recorded().map {
-                ReaderLag(isConsumer: true, name: $0.name, kind: $0.feed, position: $0.position)
+            let table = node.consumers(timeout: .seconds(2))
+            let consumers = try? await table.addingControls(to: table.recorded()).map {
+                ReaderLag(
+                    isConsumer: true, name: $0.name, kind: $0.feed, position: $0.position, pause: $0.pause,
+                    failing: $0.failing)
             }
             readers += consumers ?? last.filter(\.isConsumer)
         }
@@ -218,10 +221,13 @@ package struct ReaderLag: Sendable {
     var shards = 0
     /// Why the feed cannot be read from its position.
     var error: String?
+    var pause: ConsumerControl.Pause?
+    var failing: [FailingEvent] = []
 
     fileprivate func measured(to end: FeedPosition, _ questions: KindQuestions) async throws -> ReaderLag {
         var lag = ReaderLag(
-            isConsumer: isConsumer, name: name, kind: kind, position: position, shards: questions.shards)
+            isConsumer: isConsumer, name: name, kind: kind, position: position, shards: questions.shards, pause: pause,
+            failing: failing)
         let now = MonotonicClock().wall
         do throws(FeedError) {
             // The next event of each shard.
@@ -246,9 +252,19 @@ package struct ReaderLag: Sendable {
             let type: ProblemType = isConsumer ? .consumerStopped : .readModelStopped
             return Problem(type, nodes: nodes, subject: name, "\(reader) has stopped: \(error)")
         }
+        if !failing.isEmpty || pause == .afterCrash {
+            let events = failing.map {
+                ($0.isCrash ? "has crashed at " : "keeps throwing at ") + $0.description(in: kind)
+            }
+            let message =
+                reader + (pause == nil ? " is blocked" : " is paused") + ": its handler "
+                + (events.isEmpty ? "has crashed, and the consumer waits to be resumed" : Problem.list(events))
+            return Problem(.consumerFailing, nodes: nodes, subject: name, message)
+        }
         guard seconds >= 900 || (seconds >= 5 && entries >= 1_000) else { return nil }
         return Problem(
             isConsumer ? .consumerBehind : .readModelBehind, nodes: nodes, subject: name, since: oldest,
-            "\(reader) is \(counted(entries, "entry", "entries")) and \(seconds) s behind the events of “\(kind)”")
+            "\(reader) is \(counted(entries, "entry", "entries")) and \(seconds) s behind the events of “\(kind)”"
+                + (pause == nil ? "" : ", and is paused"))
     }
 }

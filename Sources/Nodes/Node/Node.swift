@@ -76,6 +76,7 @@ public final class Node: ClusterAccess, Service {
         self.certificates = certificates
         loop.execute { [self] in core.value.node = self }
         runUntilClosed { await $0.monitor.run($0) }
+        runUntilClosed { await $0.pauseCrashedHandler() }
         runUntilClosed { await $0.watchArchive() }
         runUntilClosed { await $0.reportIneffectiveTags() }
         if configuration.engine.trimsAnyKind { runUntilClosed { await $0.watchConsumers() } }

@@ -81,9 +81,14 @@ public struct Backoff: Sendable, Hashable {
 
     /// The next pause: evenly drawn from the upper half of a span that doubles from call to call, up to the longest.
     public mutating func next(using generator: inout RandomGenerator) -> Span {
-        let longest = pause
-        pause = pause < limits.longest / 2 ? pause * 2 : limits.longest
+        let longest = nextWithoutJitter()
         return generator.span(in: longest / 2..<longest) + Span(nanoseconds: 1)
+    }
+
+    /// The whole span, for callers that do not fail together.
+    package mutating func nextWithoutJitter() -> Span {
+        defer { pause = pause < limits.longest / 2 ? pause * 2 : limits.longest }
+        return pause
     }
 
     /// After success: the next failure starts from the first pause again.

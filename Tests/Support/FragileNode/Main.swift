@@ -2,6 +2,7 @@ import Foundation
 import Fragile
 import Holdfast
 import Logging
+import Synchronization
 
 /// A node with an entity that has bugs, for tests. Takes the options --data, --listen and --seed of `holdfast node`.
 @main struct FragileNode {
@@ -20,8 +21,29 @@ import Logging
         }
         let node = try await Node.start(configuration, kinds: [Fragile.self])
         try await node.waitUntilReady()
-        _ = try await node.entities(Fragile.self, shards: 3)
+        let entities = try await node.entities(Fragile.self, shards: 3)
+        let consumers = ProcessInfo.processInfo.environment["FRAGILE_CONSUMERS"] ?? ""
+        for name in consumers.split(separator: ",").map(String.init) {
+            let service = ConsumerService(entities.changes(as: name), acknowledging: .inBatches) { change in
+                guard case .added(13) = change.event else { return }
+                try await handleUnluckyEvent(as: name, hasAuditor: consumers.contains("auditor"))
+            }
+            Task { try await service.run() }
+        }
         FileHandle.standardOutput.write(Data("ready\n".utf8))
         try await node.run()
+    }
+
+    private static let isAuditing = Atomic(false)
+
+    /// The auditor never returns. Any other consumer traps, while the auditor is in its handler.
+    private static func handleUnluckyEvent(as name: String, hasAuditor: Bool) async throws {
+        if name == "auditor" {
+            isAuditing.store(true, ordering: .relaxed)
+            FileHandle.standardError.write(Data("auditing\n".utf8))
+            return try await Task.sleep(for: .seconds(86_400))
+        }
+        while hasAuditor, !isAuditing.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(10)) }
+        fatalError("a bug in the handler of a consumer")
     }
 }

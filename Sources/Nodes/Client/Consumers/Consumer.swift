@@ -26,9 +26,9 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
 
     /// The name under which the cluster stores the position.
     public let name: String
-    private let entities: EntityCollection<E>
+    let entities: EntityCollection<E>
     private let start: FeedStart
-    private let wanted: WantedEvents<E>
+    let wanted: WantedEvents<E>
     private let isShared: Bool
     private let newest = NewestReader()
 
@@ -64,25 +64,35 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
         private let consumer: Consumer<E>
         private var changes: Changes<E>.AsyncIterator?
         private var assigned: AssignedChanges<E>?
+        private var gate: ConsumerGate
 
-        init(consumer: Consumer<E>) { self.consumer = consumer }
+        init(consumer: Consumer<E>) {
+            self.consumer = consumer
+            gate = ConsumerGate(consumer.table, name: consumer.name)
+        }
 
-        /// The next change; nil after the task was cancelled.
+        /// The next change; nil after the task was cancelled. Waits while the consumer is paused.
         public mutating func next() async throws -> Change<E>? {
             do {
-                if consumer.isShared {
-                    if assigned == nil { assigned = try await consumer.join() }
-                    return try await assigned?.next()
-                }
-                if changes == nil { changes = try await consumer.open() }
-                return try await changes?.next()
+                guard let change = try await read() else { return nil }
+                try await gate.waitWhilePaused()
+                return change
             } catch _ where Task.isCancelled { return nil } catch let error as FeedError {
                 throw consumer.newest.acknowledgements?.claim.explaining(error) ?? error
             }
         }
+
+        private mutating func read() async throws -> Change<E>? {
+            if consumer.isShared {
+                if assigned == nil { assigned = try await consumer.join() }
+                return try await assigned?.next()
+            }
+            if changes == nil { changes = try await consumer.open() }
+            return try await changes?.next()
+        }
     }
 
-    private var table: ConsumerTable { entities.channel.consumers(timeout: entities.timeout) }
+    var table: ConsumerTable { entities.channel.consumers(timeout: entities.timeout) }
 
     private func open() async throws -> Changes<E>.AsyncIterator {
         try wanted.checkNames()
@@ -130,18 +140,6 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     }
 }
 
-/// Retries until `body` succeeds or fails permanently.
-func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
-    var pause = Duration.milliseconds(50)
-    while true {
-        do { return try await body() } catch let error as Failure {
-            guard error.isTemporary else { throw error }
-        }
-        try await Task.sleep(for: pause)
-        pause = min(pause * 2, .seconds(1))
-    }
-}
-
 /// Connects a consumer to its newest iterator, which has the right to acknowledge.
 private final class NewestReader: Sendable {
     private let value = Mutex<Acknowledgements?>(nil)
@@ -149,78 +147,6 @@ private final class NewestReader: Sendable {
     var acknowledgements: Acknowledgements? {
         get { value.withLock { $0 } }
         set { value.withLock { $0 = newValue } }
-    }
-}
-
-/// Reads the shards that are currently assigned to this reader.
-struct AssignedChanges<E: Entity> {
-    let acknowledgements: Acknowledgements
-    private let membership: ConsumerMembership
-    /// Ends with the iterator, so that a reader that has stopped loses its shards.
-    private let presence: ConsumerPresence
-    private let questions: KindQuestions
-    private let wanted: WantedEvents<E>
-    private var batches: FeedBatches?
-    private var batch: [Change<E>] = []
-    /// The number of changes of the batch that were returned.
-    private var count = 0
-    /// The position before the batch.
-    private var position: FeedPosition?
-    /// The last change that was returned, from this batch or an earlier one.
-    private var delivered: Change<E>?
-    private var failure: Failure?
-
-    init(_ membership: ConsumerMembership, _ questions: KindQuestions, _ wanted: WantedEvents<E>) {
-        self.membership = membership
-        self.questions = questions
-        self.wanted = wanted
-        acknowledgements = Acknowledgements(membership)
-        presence = membership.presence()
-    }
-
-    /// Whether the last two changes were parts of one split event. A batch has all parts of an event or none.
-    var isAtLaterPart: Bool {
-        count > 1 && batch[count - 2].revision == batch[count - 1].revision
-            && batch[count - 2].id == batch[count - 1].id
-    }
-
-    mutating func next() async throws -> Change<E>? {
-        var pause = Duration.milliseconds(5)
-        while !Task.isCancelled {
-            if membership.isDue {
-                let given = count > 0 ? batch[count - 1].position : position
-                if let start = try await retrying({ [membership] in try await membership.renew(behind: given) }) {
-                    // Drops changes of shards that another reader has now.
-                    batch = []
-                    count = 0
-                    position = start
-                    failure = nil
-                    batches = FeedBatches(
-                        questions, from: .after(start), types: wanted.stored, limit: 4_096, resting: membership.resting)
-                }
-            }
-            if count < batch.count {
-                delivered = batch[count]
-                count += 1
-                return delivered
-            }
-            if let failure { throw failure }
-            do {
-                if let read = try await batches?.next() {
-                    (batch, failure) = Change<E>.read(read, wanted)
-                    count = 0
-                    position = read.events.isEmpty ? read.position : read.start
-                    if wanted.isFiltered, batch.isEmpty, failure == nil {
-                        await acknowledgements.acknowledgeSkipped(after: delivered?.position, through: read.position)
-                    }
-                    if !batch.isEmpty || read.hasMore { continue }
-                }
-            } catch let error as FeedError where error.failure.isTemporary {
-            }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, questions.longestPause)
-        }
-        return nil
     }
 }
 

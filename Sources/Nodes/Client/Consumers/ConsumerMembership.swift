@@ -13,6 +13,7 @@ package final class ConsumerMembership: ConsumerClaim {
     private let table: ConsumerTable
     private let part: Mutex<ReaderShare>
     private let id: String
+    private let idle = Atomic(false)
 
     init(table: ConsumerTable, name: String, part: ReaderShare) {
         self.table = table
@@ -27,7 +28,29 @@ package final class ConsumerMembership: ConsumerClaim {
 
     /// Renews the lease as long as the returned object exists. Keep it while reading.
     package func presence() -> ConsumerPresence {
-        ConsumerPresence(of: self, every: part.withLock(\.interval), on: MultiThreadedEventLoopGroup.singleton.next())
+        ConsumerPresence(of: self, every: interval, on: MultiThreadedEventLoopGroup.singleton.next())
+    }
+
+    var interval: Duration { part.withLock(\.interval) }
+
+    /// Whether the lease may lapse; see `IdleWatch`.
+    var isIdle: Bool {
+        get { idle.load(ordering: .relaxed) }
+        set { idle.store(newValue, ordering: .relaxed) }
+    }
+
+    /// The consumer's position if a renewal would only extend this reader's lease; otherwise nil.
+    func settledPosition() async -> FeedPosition? {
+        guard let record = try? await table.record(name) else { return nil }
+        return part.withLock { $0.settledPosition(in: record) }
+    }
+
+    /// After an idle time, the first reader to renew gets the shards of all others. It gives them a moment to return
+    /// before it accepts those, because it could not release any during a long change.
+    func rejoin() async {
+        guard isDue, part.withLock(\.exclusiveLease) == nil else { return }
+        try? await renewLease()
+        if isDue { try? await Task.sleep(for: ReaderShare.unsettledInterval) }
     }
 
     /// Whether to call `renew` before returning more changes.
@@ -111,7 +134,7 @@ struct ReaderShare: Sendable {
     /// How often to ask. Much shorter than `ConsumerRecord.Share.length`.
     let interval: Duration
     /// How often to ask while shards are moving.
-    private static let unsettledInterval = Duration.milliseconds(500)
+    static let unsettledInterval = Duration.milliseconds(500)
 
     init(
         feed: String, reader: String, member: String, origin: FeedPosition, start: FeedPosition?,
@@ -134,12 +157,28 @@ struct ReaderShare: Sendable {
         Attempt, ConsumerRecord.Share
     ) {
         newest += 1
-        let command = ConsumerRecord.Share(
+        return (Attempt(number: newest, sent: now), renewal(acknowledging: position))
+    }
+
+    private func renewal(acknowledging position: FeedPosition?) -> ConsumerRecord.Share {
+        ConsumerRecord.Share(
             feed: feed, reader: reader, member: member, lease: lease,
             shardCount: isExclusive ? 1 : origin.cursors.count,
             shards: isExclusive && !shards.isEmpty ? [0] : shards.sorted(),
             position: position.map { "\($0)" }, start: start.map { "\($0)" })
-        return (Attempt(number: newest, sent: now), command)
+    }
+
+    /// The record's position if a renewal would only extend this reader's lease; otherwise nil.
+    func settledPosition(in record: ConsumerRecord) -> FeedPosition? {
+        let command = renewal(acknowledging: nil)
+        // The leases of idle readers lapse, so this asks as of a time when none had.
+        let context = Context(id: "", now: Moment(milliseconds: 0))
+        guard hasJoined, record.members?.first(where: { $0.id == member })?.shards == command.shards,
+            let assignment = try? command.decide(record, in: context).reply,
+            assignment.isSettled, assignment.shards == command.shards
+        else { return nil }
+        guard let text = record.position else { return origin }
+        return try? FeedPosition(text)
     }
 
     /// - Parameter given: the position after the last change that was returned.
@@ -206,7 +245,7 @@ package final class ConsumerPresence: Sendable {
         let executor = LoopExecutor(loop)
         let interval = TimeAmount.nanoseconds(interval.span.nanoseconds)
         task = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak membership] _ in
-            guard let membership, membership.isDue else { return }
+            guard let membership, membership.isDue, !membership.isIdle else { return }
             // A reader that has lost the name gets the error from its next request.
             executor.run { try? await membership.renewLease() }
         }

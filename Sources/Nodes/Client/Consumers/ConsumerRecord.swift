@@ -5,7 +5,7 @@ internal import HoldfastProtocol
 
 /// Entity kinds that the cluster itself uses. Every node runs them; the first use registers them.
 package enum SystemKinds {
-    package static let all: [any Entity.Type] = [ConsumerRecord.self, LoadRecord.self]
+    package static let all: [any Entity.Type] = [ConsumerRecord.self, ConsumerControl.self, LoadRecord.self]
 }
 
 /// A consumer's feed, position and current reader. An ordinary entity, so it is replicated, recovered and backed up

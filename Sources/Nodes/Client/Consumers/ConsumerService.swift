@@ -1,4 +1,5 @@
 public import HoldfastEntities
+internal import HoldfastTransport
 public import Logging
 public import ServiceLifecycle
 
@@ -13,10 +14,13 @@ public import ServiceLifecycle
 /// shut down, and within 35 seconds after it has crashed or lost its connection. If the consumer is `shared`, all
 /// processes read, and divide the shards among themselves.
 ///
-/// A change is acknowledged when the handler returns, and is delivered at least once. If the handler throws or the
-/// feed fails, the service logs the error, gives up the name, and tries again after a pause. It never skips a change.
-/// A graceful shutdown cancels the handler. The changes of one command are acknowledged together, so they are repeated
-/// together.
+/// A change is delivered at least once. If the handler throws or the feed fails, the service logs the error, gives up
+/// the name, and tries again after a pause. A graceful shutdown cancels the handler. The changes of one command are
+/// acknowledged together, so they are repeated together.
+///
+/// If the handler traps in a node's process, that node pauses the consumer at its next start, so that the event does
+/// not end the other nodes too. `cluster status` names that event, and one at which the handler keeps throwing. Only
+/// `consumer skip` makes the service pass over it.
 ///
 /// The service stops at an event of a newer version of the kind, or one that its code cannot decode, and leaves it to a
 /// process with newer code. That also holds if `types` does not name the event, so the service receives all events of
@@ -25,16 +29,26 @@ public import ServiceLifecycle
 /// If the handler sends a command, give it a `requestID` and use ``EntityReference/matchingKeyOnly()``. It then takes
 /// effect once, even if another version of the handler gets the change again.
 public struct ConsumerService<E: Entity>: Service {
+    /// When a service acknowledges the changes that its handler has processed.
+    public struct Acknowledging: Hashable, Sendable {
+        fileprivate let isBatched: Bool
+
+        /// After each change. The service waits for that commit, and a crash repeats only one command's changes.
+        public static var eachChange: Self { Self(isBatched: false) }
+        /// After each batch that the service has read, and at least once a second. This is much faster, but a crash
+        /// repeats the changes of up to a second.
+        public static var inBatches: Self { Self(isBatched: true) }
+    }
+
     private let consumer: Consumer<E>
+    private let acknowledging: Acknowledging
     private let logger: Logger
     private let handler: @Sendable (Change<E>) async throws -> Void
     private let splitWarning = FirstTime()
     /// How long a reader that is not a service keeps the name without an acknowledgement.
     var silence = ConsumerRecord.Share.length
 
-    /// The pause after an error. It doubles until the consumer's position has moved.
-    private static var pauses: ClosedRange<Duration> { .milliseconds(500)...(.seconds(30)) }
-
+    /// Creates a service that acknowledges each change when the handler returns.
     /// - Parameters:
     ///   - consumer: the result of `changes(as:from:types:shared:)`.
     ///   - logger: gets the errors after which the service tries again.
@@ -43,64 +57,143 @@ public struct ConsumerService<E: Entity>: Service {
         _ consumer: Consumer<E>, logger: Logger = Logger(label: "holdfast.consumer"),
         handler: @escaping @Sendable (Change<E>) async throws -> Void
     ) {
+        self.init(consumer, acknowledging: .eachChange, logger: logger, handler: handler)
+    }
+
+    /// Creates a service that acknowledges changes as `acknowledging` says.
+    public init(
+        _ consumer: Consumer<E>, acknowledging: Acknowledging, logger: Logger = Logger(label: "holdfast.consumer"),
+        handler: @escaping @Sendable (Change<E>) async throws -> Void
+    ) {
         self.consumer = consumer.readingAll
+        self.acknowledging = acknowledging
         self.logger = logger
         self.handler = handler
     }
 
     /// Runs until a graceful shutdown, or until its task is cancelled.
-    /// - Throws: `.malformed` for an invalid name, or an event type that is misspelt or has been split; `.closed` if
-    ///   the node or client is shut down.
+    /// - Throws: `.malformed` for an invalid name, an event type that is misspelt or has been split, or other `types`
+    ///   than a running service with the same name on this node or client; `.closed` if that is shut down.
     public func run() async throws {
+        let key = try RunningServices.add(consumer.name, types: types, on: consumer.entities.channel)
+        defer { RunningServices.remove(key) }
         do { try await cancelWhenGracefulShutdown { try await keepReading() } } catch is CancellationError {}
     }
 
-    private func keepReading() async throws {
-        var pause = Self.pauses.lowerBound
+    private var types: [String] { Set(consumer.wanted.given).sorted() }
+
+    /// What the service remembers from one attempt to the next.
+    private struct Attempts {
+        /// The pause after an error doubles until the consumer's position has moved.
+        var backoff = Backoff(pauses: .milliseconds(500)...(.seconds(30)))
         var reached: FeedPosition?
+        var isAnnounced = false
+        /// By shard, the event at which the handler has last thrown, and how often.
+        var thrown: [Int: (place: EventPlace, count: Int)] = [:]
+
+        /// Each attempt handles the earlier events of a failing command again, which is no progress.
+        mutating func noteEnd(at position: FeedPosition?) {
+            guard let position else { return }
+            if position.cursors != reached?.cursors { backoff.reset() }
+            reached = position
+        }
+
+        /// - Returns: whether the handler keeps throwing there, which means three times, as for failing effects.
+        mutating func noteThrow(at place: EventPlace) -> Bool {
+            let count = thrown[place.shard].map { $0.place == place ? $0.count + 1 : 1 } ?? 1
+            thrown[place.shard] = (place, count)
+            return count >= 3
+        }
+    }
+
+    private func keepReading() async throws {
+        var attempts = Attempts()
         while !Task.isCancelled {
             do {
-                try await consumer.waitForPlainReader(silence: silence)
-                try await read { position in
-                    // Each attempt handles the earlier events of a failing command again, which is no progress.
-                    if position.cursors != reached?.cursors { pause = Self.pauses.lowerBound }
-                    reached = position
+                var gate = ConsumerGate(consumer.table, name: consumer.name)
+                try consumer.wanted.checkNames()
+                if try await gate.isPaused() {
+                    logger.notice("the consumer is paused", metadata: ["consumer": "\(consumer.name)"])
+                    try await gate.waitWhilePaused()
                 }
+                try await consumer.waitForPlainReader(silence: silence)
+                try await read(&gate, &attempts)
             } catch _ where Task.isCancelled {
                 return
             } catch {
-                let failure = (error as? FeedError)?.failure ?? error as? Failure
+                let failure = Failure.of(error)
                 if failure?.code == .malformed || failure?.code == .closed { throw error }
-                let metadata: Logger.Metadata = ["consumer": "\(consumer.name)", "error": "\(error)"]
-                if failure?.code == .consumerTaken {
-                    logger.info("the consumer has lost its name, and waits as a standby", metadata: metadata)
-                } else {
-                    logger.error("the consumer has failed, and will try again", metadata: metadata)
-                }
-                try await Task.sleep(for: pause)
-                pause = min(pause * 2, Self.pauses.upperBound)
+                await report(error, &attempts)
+                try await Task.sleep(for: attempts.backoff.nextPause())
             }
         }
     }
 
-    /// Leaves the name at the end, so that a standby need not wait for the lease. During a rollout, that standby may
-    /// run newer code, which can handle a change that fails here.
-    private func read(onAcknowledged: (FeedPosition) -> Void) async throws {
+    /// Reads until the consumer is paused. Leaves the name at the end, so that a standby need not wait for the lease.
+    /// During a rollout, that standby may run newer code, which can handle a change that fails here.
+    private func read(_ gate: inout ConsumerGate, _ attempts: inout Attempts) async throws {
         let membership = try await consumer.makeMembership()
+        if !attempts.isAnnounced { attempts.isAnnounced = await announceTypes() }
+        var changes = try await consumer.changes(of: membership)
+        var failure: (any Error)?
         do {
-            var changes = try await consumer.changes(of: membership)
-            while let change = try await changes.next() {
+            while let change = try await changes.next(), try await !gate.isPaused() {
                 if changes.isAtLaterPart { warnAboutParts(of: change) }
-                do { try await handler(change) } catch { throw HandlerError(change: change, cause: error) }
-                guard let position = change.position else { continue }
-                try await changes.acknowledgements.acknowledge(position)
-                onAcknowledged(position)
+                if !gate.skips(EventPlace(change)) { try await handle(change) }
+                changes.markProcessed()
+                if !acknowledging.isBatched { try await changes.acknowledgeProcessed() }
             }
         } catch {
-            await leave(membership)
-            throw (error as? FeedError).map(membership.explaining) ?? error
+            failure = (error as? FeedError).map(membership.explaining) ?? error
         }
-        await leave(membership)
+        await leave(membership, acknowledging: changes.unacknowledged)
+        attempts.noteEnd(at: changes.processed?.position)
+        if let failure { throw failure }
+    }
+
+    private func handle(_ change: Change<E>) async throws {
+        let call = HandlerCall.change(consumer: consumer.name, EventPlace(change))
+        do { try await call.run { try await handler(change) } } catch {
+            throw HandlerError(change: change, cause: error)
+        }
+    }
+
+    private func report(_ error: any Error, _ attempts: inout Attempts) async {
+        var metadata: Logger.Metadata = ["consumer": "\(consumer.name)", "error": "\(error)"]
+        if Failure.of(error)?.code == .consumerTaken {
+            return logger.info("the consumer has lost its name, and waits as a standby", metadata: metadata)
+        }
+        let change = (error as? HandlerError)?.change
+        if let change {
+            metadata["entity"] = "\(change.id)"
+            metadata["revision"] = "\(change.revision)"
+            metadata["position"] = "\(EventPlace(change).position(in: E.kind))"
+        }
+        logger.error("the consumer has failed, and will try again", metadata: metadata)
+        guard let change, attempts.noteThrow(at: EventPlace(change)) else { return }
+        // If this fails, the next attempt repeats it.
+        let failure = ConsumerControl.HandlerFailure(place: EventPlace(change), isCrash: false)
+        _ = try? await consumer.table.note(.failed(failure: failure), of: consumer.name)
+    }
+
+    /// Warns if the last service that started with this name had other `types`. That is no error, because a rollout
+    /// may change them on purpose.
+    /// - Returns: false if the cluster cannot record them yet.
+    private func announceTypes() async -> Bool {
+        let own = ConsumerControl.StartedService(reader: ConsumerTable.ownProcess(), types: types)
+        let previous = try? await retrying { try await consumer.table.note(.started(service: own), of: consumer.name) }
+        guard let other = previous?.service, other.types != own.types else { return previous != nil }
+        let advice =
+            "Unless a rollout is replacing that service, give the two different names: the one that reads "
+            + "acknowledges the other's events without handling them"
+        logger.warning(
+            "an earlier service of this consumer has other types",
+            metadata: [
+                "consumer": "\(consumer.name)", "types": "\(RunningServices.describe(own.types))",
+                "other.types": "\(RunningServices.describe(other.types))", "other.reader": "\(other.reader)",
+                "advice": "\(advice)",
+            ])
+        return true
     }
 
     private func warnAboutParts(of change: Change<E>) {
@@ -117,8 +210,11 @@ public struct ConsumerService<E: Entity>: Service {
     }
 
     /// Also works in a cancelled task, but delays a shutdown by at most two seconds.
-    private func leave(_ membership: ConsumerMembership) async {
-        let leaving = Task { try? await membership.leave() }
+    private func leave(_ membership: ConsumerMembership, acknowledging position: FeedPosition?) async {
+        let leaving = Task {
+            if let position { try? await membership.acknowledge(position, isCancellable: true) }
+            try? await membership.leave()
+        }
         let limit = Task {
             try await Task.sleep(for: .seconds(2))
             leaving.cancel()

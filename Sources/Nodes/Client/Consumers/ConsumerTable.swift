@@ -15,11 +15,24 @@ package struct ListedConsumer: Sendable {
     package var acknowledgedAt: Moment?
     /// How many log entries it has not acknowledged; nil if its position belongs to another history.
     package var behind: UInt64?
+    /// These two are set by `addingControls`.
+    package var pause: ConsumerControl.Pause?
+    package var failing: [FailingEvent] = []
+
+    /// Nil if the consumer does not exist.
+    init?(_ name: String, _ record: ConsumerRecord) {
+        guard let feed = record.feed else { return nil }
+        self.name = name
+        self.feed = feed
+        position = record.position.flatMap { try? FeedPosition($0) }
+        reader = record.readers
+        acknowledgedAt = record.acknowledgedAt
+    }
 }
 
 /// The cluster's consumers.
 package struct ConsumerTable: Sendable {
-    private let records: EntityCollection<ConsumerRecord>
+    let records: EntityCollection<ConsumerRecord>
 
     /// One shard is enough for thousands of consumers that acknowledge once a second.
     private static let shards = 1
@@ -59,14 +72,24 @@ package struct ConsumerTable: Sendable {
 
     /// The revision of the consumer's record if a reader has taken the name with `open`; nil otherwise.
     func revisionWithPlainReader(_ name: String) async throws(Failure) -> UInt64? {
+        let (record, revision) = try await state(name)
+        return record.reader == nil ? nil : revision
+    }
+
+    func record(_ name: String) async throws(Failure) -> ConsumerRecord { try await state(name).state }
+
+    /// - Throws: `.notFound`.
+    func existing(_ name: String) async throws(Failure) -> ListedConsumer {
+        guard let consumer = ListedConsumer(name, try await record(name)) else { throw Self.failure(.missing, name) }
+        return consumer
+    }
+
+    private func state(_ name: String) async throws(Failure) -> (state: ConsumerRecord, revision: UInt64) {
         try Self.check(name)
-        do throws(Failure) {
-            let (record, revision) = try await records[name].state()
-            return record.reader == nil ? nil : revision
-        } catch {
+        do throws(Failure) { return try await records[name].state() } catch {
             // No consumer was ever used.
             guard error.code == .unknownKind else { throw error }
-            return nil
+            return (ConsumerRecord(), 0)
         }
     }
 
@@ -90,19 +113,15 @@ package struct ConsumerTable: Sendable {
     /// - Returns: the new position.
     @discardableResult
     package func reset(_ name: String, to start: FeedStart) async throws(Failure) -> FeedPosition? {
-        try Self.check(name)
-        let feed: String?
-        do throws(Failure) { feed = try await records[name].state().state.feed } catch {
-            throw error.code == .unknownKind ? Self.failure(.missing, name) : error
-        }
-        guard let feed else { throw Self.failure(.missing, name) }
-        let position = try await self.position(at: start, in: feed)
+        let position = try await self.position(at: start, in: try await existing(name).feed)
+        try await noteIfUsed(.reset, of: name)
         _ = try await send(ConsumerRecord.Reset(position: position?.description), to: name)
         return position
     }
 
     package func delete(_ name: String) async throws(Failure) {
-        try Self.check(name)
+        // First, so that a failure in between leaves no pause to the next consumer with this name.
+        try await noteIfUsed(.deleted, of: name)
         do throws(Failure) { _ = try await send(ConsumerRecord.Delete(), to: name) } catch {
             throw error.code == .unknownKind ? Self.failure(.missing, name) : error
         }
@@ -138,22 +157,24 @@ package struct ConsumerTable: Sendable {
     }
 
     package func recorded() async throws(Failure) -> [ListedConsumer] {
-        var found: [ListedConsumer] = []
+        try await Self.states(in: records, where: "state->>'feed' IS NOT NULL").compactMap {
+            ListedConsumer($0.name, $0.state)
+        }
+    }
+
+    static func states<E>(in entities: EntityCollection<E>, where condition: String) async throws(Failure) -> [(
+        name: String, state: E
+    )] {
+        var found: [(name: String, state: E)] = []
         var next: String?
         do throws(Failure) {
             repeat {
-                let page = try await records.list(where: "state->>'feed' IS NOT NULL", limit: 1_024, after: next)
-                for item in page.items {
-                    guard let state = item.state, let feed = state.feed else { continue }
-                    found.append(
-                        ListedConsumer(
-                            name: item.id, feed: feed, position: state.position.flatMap { try? FeedPosition($0) },
-                            reader: state.readers, acknowledgedAt: state.acknowledgedAt))
-                }
+                let page = try await entities.list(where: condition, limit: 1_024, after: next)
+                for item in page.items { if let state = item.state { found.append((item.id, state)) } }
                 next = page.next
             } while next != nil
         } catch {
-            // No consumer was ever used.
+            // The kind is registered at its first use.
             guard error.code == .unknownKind else { throw error }
         }
         return found
@@ -176,14 +197,19 @@ package struct ConsumerTable: Sendable {
 
     // MARK: The records
 
-    private func questions(_ kind: String) async throws(Failure) -> KindQuestions {
+    func questions(_ kind: String) async throws(Failure) -> KindQuestions {
         try await records.channel.questions(about: kind, timeout: records.timeout)
     }
 
     private func send<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool = false)
         async throws(Failure) -> C.Reply
     where C.Refusal == ConsumerRefusal {
-        let record = isCancellable ? records[name].withCancellation() : records[name]
+        try await Self.send(command, to: isCancellable ? records[name].withCancellation() : records[name], name)
+    }
+
+    static func send<E, C: Command<E>>(_ command: C, to record: EntityReference<E>, _ name: String)
+        async throws(Failure) -> C.Reply
+    where C.Refusal == ConsumerRefusal {
         do throws(CommandError<ConsumerRefusal>) { return try await record.send(command).reply } catch {
             switch error {
             case .refused(let refusal): throw Self.failure(refusal, name)
@@ -202,13 +228,13 @@ package struct ConsumerTable: Sendable {
     {
         do throws(Failure) { return try await send(command, to: name, isCancellable: isCancellable) } catch {
             guard error.code == .unknownKind else { throw error }
-            try await register()
+            try await register(ConsumerRecord.kind)
             return try await send(command, to: name, isCancellable: isCancellable)
         }
     }
 
-    private func register() async throws(Failure) {
-        let command = DirectoryCommand.registerKind(name: ConsumerRecord.kind, shards: Self.shards, replication: nil)
+    func register(_ kind: String) async throws(Failure) {
+        let command = DirectoryCommand.registerKind(name: kind, shards: Self.shards, replication: nil)
         // A change of the directory cannot be cancelled, but a cancelled reader need not wait for it.
         let registered = Latch()
         Task {
@@ -219,7 +245,7 @@ package struct ConsumerTable: Sendable {
         }
         do { try await registered.wait() } catch { throw error as? Failure ?? .cancelled }
         // The other nodes learn of it a moment later.
-        _ = try await questions(ConsumerRecord.kind)
+        _ = try await questions(kind)
     }
 
     private static func check(_ name: String, _ feed: String) throws(Failure) {
@@ -230,7 +256,7 @@ package struct ConsumerTable: Sendable {
         }
     }
 
-    private static func check(_ name: String) throws(Failure) {
+    static func check(_ name: String) throws(Failure) {
         guard StableName.isValid(name) else {
             let shown = name.count > 80 ? "\(name.prefix(80))…" : name
             throw Failure(.malformed, "“\(shown)” cannot be a consumer's name: \(StableName.rule)")
@@ -238,7 +264,7 @@ package struct ConsumerTable: Sendable {
     }
 
     /// Describes this process to people who look for a reader.
-    private static func ownProcess() -> String {
+    static func ownProcess() -> String {
         let host = localHostName()
         return "process \(getpid())" + (host.isEmpty ? "" : " on \(host)")
     }

@@ -107,14 +107,9 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         private let acknowledgements: Acknowledgements?
         /// The position of the last change of the earlier batches.
         private var delivered: FeedPosition?
-        private var batches: FeedBatches?
+        private var follower: Follower<KindFeed>?
         /// Why the changes cannot be read beyond this batch.
         private var failure: HoldfastEntities.Failure?
-        private var longestPause = Duration.milliseconds(100)
-
-        private static var batchLimit: Int { 4_096 }
-        /// The pause between two requests while events keep coming.
-        private static var shortestPause: Duration { .milliseconds(5) }
 
         init(
             entities: EntityCollection<E>, start: FeedStart, wanted: WantedEvents<E>,
@@ -142,42 +137,27 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         /// Waits for the next batch that has changes; false after the task was cancelled.
         @usableFromInline
         nonisolated(nonsending) mutating func fill() async throws -> Bool {
-            var pause = Self.shortestPause
             delivered = batch.last?.position ?? delivered
             batch = []
             count = 0
             while batch.isEmpty {
                 if let failure { throw failure }
-                guard !Task.isCancelled else { return false }
-                if try await !load() {
-                    do { try await Task.sleep(for: pause) } catch { return false }
-                    pause = Swift.min(pause * 2, longestPause)
-                }
+                do { try await load() } catch _ where Task.isCancelled { return false }
             }
             return true
         }
 
-        /// Reads the next batch; false if there is none yet.
-        private nonisolated(nonsending) mutating func load() async throws -> Bool {
-            do {
-                if batches == nil {
-                    try wanted.checkNames()
-                    let questions = try await entities.questions()
-                    longestPause = questions.longestPause
-                    batches = FeedBatches(questions, from: start, types: wanted.stored, limit: Self.batchLimit)
-                }
-                guard let read = try await batches?.next() else { return false }
-                (batch, failure) = Change<E>.read(read, wanted)
-                if wanted.isFiltered, batch.isEmpty, failure == nil {
-                    await acknowledgements?.acknowledgeSkipped(after: delivered, through: read.position)
-                }
-                return read.hasMore || !read.events.isEmpty
-            } catch _ where Task.isCancelled {
-                return false
-            } catch let error as FeedError where error.failure.isTemporary {
-                return false
-            } catch let error as HoldfastEntities.Failure where error.isTemporary {
-                return false
+        /// Reads the next batch, which may be empty.
+        private nonisolated(nonsending) mutating func load() async throws {
+            if follower == nil {
+                try wanted.checkNames()
+                let questions = try await retrying { [entities] in try await entities.questions() }
+                follower = KindFeed(questions, from: start, types: wanted.stored).follower()
+            }
+            guard let read = try await follower?.next() else { return }
+            (batch, failure) = Change<E>.read(read, wanted)
+            if wanted.isFiltered, batch.isEmpty, failure == nil {
+                await acknowledgements?.acknowledgeSkipped(after: delivered, through: read.position)
             }
         }
     }

@@ -5,7 +5,7 @@
 ///
 /// A store into it raises SIGBUS if the file was truncated, or if btrfs has no space for a new copy of the page. The
 /// handler then detaches the page from its file, and it stays in memory until the file can be written.
-enum { HOLDFAST_PAGE_BYTES = 4096, HOLDFAST_PAGE_IS_DETACHED = 1 };
+enum { HOLDFAST_PAGE_BYTES = 4096, HOLDFAST_PAGE_IS_DETACHED = 1, HOLDFAST_PAGE_HANDLER = 1024 };
 
 /// Protects the page from SIGBUS. The newest page is the one in the crash report. `file` must stay open meanwhile.
 void holdfast_register_page(void *page, int file);
@@ -14,6 +14,13 @@ void holdfast_unregister_page(const void *page);
 
 /// Null if there is none.
 const unsigned char *holdfast_newest_page(void);
+
+/// Sets the function that returns `count` bytes about the application's handler on the current thread, or null if none runs there. It
+/// must be async-signal-safe.
+void holdfast_record_handlers(const void *(*running)(void), int count);
+
+/// Copies those bytes to HOLDFAST_PAGE_HANDLER in the newest page. For the handler of a trap.
+void holdfast_record_trapped_handler(void);
 
 /// Atomic reads of a page's first byte, and of its count of executions.
 unsigned char holdfast_execution_step(const void *page);

@@ -80,15 +80,15 @@ private struct EntityEvents: StreamedEvents {
     var heartbeat: [UInt8] { Array(":\n\n".utf8) }
     var gatheringTime: Duration? { nil }
 
-    func isBehind() async -> Bool? {
+    func isBehind() async throws -> Bool {
         do {
             return try await !request.events(after: revision, from: from, limit: 1, .linearizable).events.isEmpty
-        } catch {
-            return GatewayError(error).status == .gone ? true : nil
+        } catch let error where GatewayError(error).status == .gone {
+            return true
         }
     }
 
-    mutating func next(isFresh: Bool) async -> (text: [UInt8], hasMore: Bool)? {
+    mutating func next(isFresh: Bool) async throws -> (text: [UInt8], hasMore: Bool) {
         // More events may have been committed since the first page.
         if let first = first.take() { return (text(of: first), true) }
         do {
@@ -97,7 +97,8 @@ private struct EntityEvents: StreamedEvents {
             return (text(of: page), !page.isLast && !page.events.isEmpty)
         } catch {
             // Erased or trimmed events do not come back, and the client must learn this.
-            return GatewayError(error).status == .gone ? nil : ([], false)
+            guard GatewayError(error).status != .gone else { throw error }
+            return ([], false)
         }
     }
 

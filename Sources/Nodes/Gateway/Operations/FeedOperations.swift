@@ -183,20 +183,16 @@ private struct KindEvents: StreamedEvents {
 
     private var positionOnly: [UInt8] { Array("id: \(position)\n\n".utf8) }
 
-    func isBehind() async -> Bool? { (try? await questions.end()).map { $0.cursors != position.cursors } }
+    func isBehind() async throws -> Bool { try await questions.end().cursors != position.cursors }
 
-    mutating func next(isFresh: Bool) async -> (text: [UInt8], hasMore: Bool)? {
+    mutating func next(isFresh: Bool) async throws -> (text: [UInt8], hasMore: Bool) {
         // The position lets a client resume if it disconnects before the first event.
         if let first = first.take() { return (first.events.isEmpty ? positionOnly : text(of: first), true) }
-        do throws(FeedError) {
-            let batch = try await questions.feed(
-                .after(position), types: types, limit: Parameter.pageSizeMax, isFresh: isFresh
-            ).limited(to: limits)
-            position = batch.position
-            return (text(of: batch), batch.hasMore)
-        } catch {
-            return error.failure.isTemporary ? ([], false) : nil
-        }
+        let batch = try await questions.feed(
+            .after(position), types: types, limit: Parameter.pageSizeMax, isFresh: isFresh
+        ).limited(to: limits)
+        position = batch.position
+        return (text(of: batch), batch.hasMore)
     }
 
     private mutating func text(of batch: FeedBatch) -> [UInt8] {

@@ -18,8 +18,9 @@ internal import HoldfastShards
 ///
 /// Layout: byte 0 is 0 for nothing, 2 for a query, 3 for a load, 4 for a command, 1 for a command of release 0.1,
 /// without its payload's hash. Bytes 8 to 15 count the executions. From byte 16 on: kind, entity and name, each with
-/// two bytes of length, the request id, the payload's hash. The second half keeps what was last found, with the time in
-/// seconds in place of the count. The last quarter has digests of refused executions, each with its time.
+/// two bytes of length, the request id, the payload's hash. The second quarter begins with the `HandlerCall` that has
+/// trapped, which the signal handler writes. The second half keeps what was last found, with the time in seconds in
+/// place of the count. The last quarter has digests of refused executions, each with its time.
 ///
 /// If the file cannot be written, the page is in memory alone and byte 1 is not 0 (see `execution_file.h`).
 final class ExecutionFile: ExecutionRecorder {
@@ -33,6 +34,9 @@ final class ExecutionFile: ExecutionRecorder {
     static func load(from folder: String) -> (file: ExecutionFile, found: LastExecution?)? {
         // Writing to the page may raise a signal, which must be caught.
         holdfast_catch_traps(0)
+        // The first use is not safe in a signal handler.
+        _ = RunningHandler.encodedCall
+        holdfast_record_handlers({ RunningHandler.encodedCall }, Int32(HandlerCall.byteCount))
         let path = "\(folder)/\(fileName)"
         JournalFolder.makeFileWrittenInPlace(path)
         let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
@@ -123,6 +127,17 @@ final class ExecutionFile: ExecutionRecorder {
         wipe(from: Self.first, to: written)
         written = Self.first
     }
+
+    // MARK: Handlers
+
+    private static let handler = Int(HOLDFAST_PAGE_HANDLER)
+
+    /// The call that has crashed an earlier process. It stays until `forgetCrashedHandler`, also for later processes.
+    var crashedHandler: HandlerCall? {
+        HandlerCall(encoded: Array(UnsafeRawBufferPointer(start: page + Self.handler, count: HandlerCall.byteCount)))
+    }
+
+    func forgetCrashedHandler() { wipe(from: Self.handler, to: Self.handler + HandlerCall.byteCount) }
 
     // MARK: Refused executions
 

@@ -26,7 +26,7 @@ internal import Synchronization
 /// | is missing, or its type cannot decode the effect | is retried like after an error, until a version can handle it |
 /// | does not return within 60 seconds | is retried, and the handler's task is cancelled. If the handler returns after all, the effect is done |
 /// | is still running when a stopping node's `handOverTimeout` ends | is retried by the shard's next leader, and the handler's task is cancelled |
-/// | crashes the process | is retried by the shard's next owner, five seconds after it takes over. `effects pause` stops that until the handler is repaired |
+/// | traps | is retried by the shard's next leader after five seconds, until a crashed node starts again and pauses the handler. `effects resume` ends that pause |
 ///
 /// So two attempts may run at the same time, after a time-out or a change of owner. Pass the key on to systems that
 /// detect repetitions.
@@ -171,7 +171,9 @@ enum EffectAttempt {
 
     private static func end(of handler: EffectHandlers.Handler, _ run: EngineOutputs.EffectRun) async -> EffectEnd {
         do {
-            try await handler(run.payload, EffectCall(key: run.key, entity: run.entity))
+            try await HandlerCall.effect(name: run.effect, group: run.group, work: run.work).run {
+                try await handler(run.payload, EffectCall(key: run.key, entity: run.entity))
+            }
             return .done
         } catch EffectFailure.givenUp(let reason) {
             return .givenUp(reason)

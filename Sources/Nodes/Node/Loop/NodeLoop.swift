@@ -60,6 +60,7 @@ final class NodeLoop {
     private var forks = ForkBudget()
     /// Performs the effects that entities ask for.
     var effects = EffectHandlers()
+    var executionFile: ExecutionFile?
     let runningEffects = RunningEffects()
     /// For the handlers of effects; set until the node closes.
     var node: Node?

@@ -154,6 +154,21 @@ extension ClusterOperator {
         return position
     }
 
+    package func pauseConsumer(_ name: String, _ isPaused: Bool) async throws {
+        try await cluster.consumers(timeout: timeout).setPaused(isPaused, name)
+        await audit(isPaused ? "pause" : "resume", "consumer \(name)")
+    }
+
+    /// Lets a consumer pass over the event at which its handler fails.
+    /// - Returns: where the event is, and whether the consumer is paused.
+    package func skipEvent(of entity: String, revision: UInt64, forConsumer name: String) async throws -> (
+        position: String, isPaused: Bool
+    ) {
+        let skipped = try await cluster.consumers(timeout: timeout).skip(entity, revision: revision, of: name)
+        await audit("skip", "revision \(revision) in \(skipped.position) for consumer \(name)")
+        return skipped
+    }
+
     package func deleteConsumer(_ name: String) async throws {
         try await cluster.consumers(timeout: timeout).delete(name)
         await audit("delete", "consumer \(name)")

@@ -66,12 +66,15 @@ package struct ConsumerDocument: Encodable, Sendable {
     @ExplicitNull package var acknowledgedAt: String?
     /// The current or last reader.
     @ExplicitNull package var reader: String?
+    /// True or absent; only on the command line.
+    package var paused: Bool?
 
     package init(_ consumer: ListedConsumer) {
         name = consumer.name
         kind = consumer.feed
         behind = consumer.behind
         reader = consumer.reader
+        paused = consumer.pause == nil ? nil : true
         position = consumer.position.map { "\($0)" }
         acknowledgedAt = consumer.acknowledgedAt.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }
     }

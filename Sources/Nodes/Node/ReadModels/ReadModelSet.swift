@@ -270,7 +270,7 @@ struct WriteProblem {
     var lasting: String? { message != nil && level == .error ? error : nil }
 
     init(_ fault: any Error, at location: StoreLocation) {
-        let failure = (fault as? FeedError)?.failure ?? fault as? Failure
+        let failure = Failure.of(fault)
         error = failure?.message ?? "\(fault)"
         switch failure?.code {
         case .positionOfAnotherHistory?:

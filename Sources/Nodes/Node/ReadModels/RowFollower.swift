@@ -3,6 +3,7 @@ package import HoldfastEntities
 internal import HoldfastJSON
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import HoldfastTransport
 internal import Logging
 
 /// Keeps a read model's rows up to date with the feed of one kind.
@@ -16,8 +17,6 @@ struct RowFollower<Store: RowStore>: Sendable {
 
     /// Events in one transaction.
     private static var batchLimit: Int { 32_768 }
-    /// The pause between reads while there are new events.
-    private static var shortestPause: Duration { .milliseconds(5) }
     /// Pauses after an error, and before a failed change is tried again.
     private static var retries: ClosedRange<Duration> { .milliseconds(100)...(.seconds(10)) }
 
@@ -27,7 +26,7 @@ struct RowFollower<Store: RowStore>: Sendable {
     /// Each error is logged once, and retried.
     func run(isEnding: Bool = false) async throws {
         var logged = ""
-        var pause = Self.retries.lowerBound
+        var backoff = Backoff(pauses: Self.retries)
         defer { report(nil) }
         while true {
             let begun = ContinuousClock.now
@@ -37,17 +36,20 @@ struct RowFollower<Store: RowStore>: Sendable {
                 try Task.checkCancellation()
                 if ContinuousClock.now - begun > Self.retries.upperBound {
                     logged = ""
-                    pause = Self.retries.lowerBound
+                    backoff.reset()
                 }
-                let problem = WriteProblem(error, at: store.location)
-                if let error = problem.lasting { report(Monitor.Progress(error: error)) }
-                if let message = problem.message, logged != problem.error {
-                    logged = problem.error
-                    logger.log(level: problem.level, "\(message)", metadata: metadata(["error": "\(problem.error)"]))
-                }
+                log(error, unless: &logged)
             }
-            try await Task.sleep(for: pause)
-            pause = min(pause * 2, Self.retries.upperBound)
+            try await Task.sleep(for: backoff.nextPause())
+        }
+    }
+
+    private func log(_ error: any Error, unless logged: inout String) {
+        let problem = WriteProblem(error, at: store.location)
+        if let error = problem.lasting { report(Monitor.Progress(error: error)) }
+        if let message = problem.message, logged != problem.error {
+            logged = problem.error
+            logger.log(level: problem.level, "\(message)", metadata: metadata(["error": "\(problem.error)"]))
         }
     }
 
@@ -56,45 +58,35 @@ struct RowFollower<Store: RowStore>: Sendable {
             as: source.version)
         var stops = Stops(try await store.stoppedShards(of: source.kind))
         var position = try await store.position(of: source.kind, from: questions.beginning)
-        var pause = Self.shortestPause
-        var ahead: FeedBatch?
-        var checks = LeaderChecks()
+        var feed = KindFeed(
+            questions, from: .after(position), types: source.hasErasures ? [FeedEvent.erased] : [],
+            limit: Self.batchLimit)
+        feed.isAlwaysFresh = isEnding
+        var follower = feed.follower()
+        var loggedOutage = ""
         while true {
-            try Task.checkCancellation()
-            let resting = stops.resting
-            if ahead == nil, checks.isDue {
-                // Without a leader, the local replicas may still have events that the rows lack.
-                ahead = try? await read(questions, position, resting, true)
-                checks.restart()
+            // The rows stay behind the batch in a shard whose change has failed.
+            (feed.start, feed.resting) = (.after(position), stops.resting)
+            if feed.start != follower.events.start || feed.resting != follower.events.resting {
+                follower.resume(with: feed)
             }
-            let batch: FeedBatch
-            if let read = ahead { batch = read } else { batch = try await read(questions, position, resting, isEnding) }
-            ahead = nil
+            guard let batch = try await follower.next() else {
+                try Task.checkCancellation()
+                if let outage = follower.outage { log(outage, unless: &loggedOutage) }
+                continue
+            }
+            loggedOutage = ""
             guard batch.position != position else {
                 report(Monitor.Progress(position: position, error: stops.error))
                 if isEnding, stops.isEmpty, !batch.hasMore { return }
-                try await Task.sleep(for: pause)
-                pause = min(pause * 2, questions.longestPause)
                 continue
             }
-            // Reads the next batch while this one is written.
-            async let next = batch.hasMore ? read(questions, batch.position, resting, isEnding) : nil
             let retried = stops.shards.filter { batch.position.cursors[$0] != position.cursors[$0] }
             let written = try await store.write(batch, from: position, by: source, retried: retried)
             log(stops.note(written.stopped, retried: retried, version: source.version))
             position = written.position
             report(Monitor.Progress(position: position, error: stops.error))
-            if written.stopped.isEmpty { ahead = try await next }
-            pause = Self.shortestPause
         }
-    }
-
-    private func read(_ questions: KindQuestions, _ position: FeedPosition, _ resting: Set<Int>, _ isFresh: Bool)
-        async throws -> FeedBatch
-    {
-        try await questions.feed(
-            .after(position), types: source.hasErasures ? [FeedEvent.erased] : [], limit: Self.batchLimit,
-            isFresh: isFresh, resting: resting)
     }
 
     private func log(_ stopped: [StoppedChange]) {
@@ -120,14 +112,14 @@ struct RowFollower<Store: RowStore>: Sendable {
 
 /// The shards that wait at a failed change, and the time of the next attempt.
 private struct Stops {
-    private var waits: [Int: (revision: UInt64?, next: ContinuousClock.Instant, pause: Duration)] = [:]
+    private var waits: [Int: (revision: UInt64?, next: ContinuousClock.Instant, backoff: Backoff)] = [:]
     /// Without events of newer code, which are normal during a rollout.
     private var errors: [Int: String] = [:]
 
-    private static let pauses: ClosedRange<Duration> = .seconds(1)...(.seconds(10))
+    private static let backoff = Backoff(pauses: .seconds(1)...(.seconds(10)))
 
     /// Restored from an earlier process: each is tried at once.
-    init(_ shards: Set<Int>) { for shard in shards { waits[shard] = (nil, .now, Self.pauses.lowerBound) } }
+    init(_ shards: Set<Int>) { for shard in shards { waits[shard] = (nil, .now, Self.backoff) } }
 
     var isEmpty: Bool { waits.isEmpty }
     var error: String? { errors.values.min() }
@@ -149,8 +141,10 @@ private struct Stops {
             let last = waits[shard]
             let isKnown = last?.revision == revision
             if !isKnown { news.append(change) }
-            let pause = isKnown ? min((last?.pause ?? .zero) * 2, Self.pauses.upperBound) : Self.pauses.lowerBound
-            waits[shard] = (revision, .now + pause, pause)
+            var backoff = last?.backoff ?? Self.backoff
+            if !isKnown { backoff.reset() }
+            let pause = backoff.nextPause()
+            waits[shard] = (revision, .now + pause, backoff)
         }
         return news
     }

@@ -129,7 +129,9 @@ struct NodeStarter: Sendable {
         limits.silence += .nanoseconds(configuration.engine.extraPatience.nanoseconds)
         let watchdog = Watchdog(limits: limits, logger: configuration.logger)
         let core = try await loop.submit {
-            let engine = makeEngine(membership, recovery, runtimes, watchdog, address: try NodeAddress(advertised))
+            let (recorder, last) = openExecutionFile()
+            let engine = makeEngine(
+                membership, recovery, runtimes, watchdog, recorder, last, address: try NodeAddress(advertised))
             // A node that founds a cluster or joins one knows no floor yet.
             let floor = engine.directory?.isFounded == true ? engine.formatFloor : FormatVersion.newest
             if let problem = configuration.engine.shard.keyWindowProblem(floor: floor) {
@@ -140,6 +142,7 @@ struct NodeStarter: Sendable {
                 loop: loop, engine: engine, journal: journal, logger: configuration.logger, watchdog: watchdog,
                 ready: ready, ended: ended)
             core.effects = configuration.effects
+            core.executionFile = recorder
             core.seeds = joiner.otherSeeds
             return NIOLoopBound(core, eventLoop: loop)
         }.get()
@@ -219,7 +222,7 @@ struct NodeStarter: Sendable {
         let clock = ContinuousClock()
         let begun = clock.now
         var logged: JournalError.Code?
-        var pause = Duration.milliseconds(100)
+        var backoff = Backoff(pauses: .milliseconds(100)...(.seconds(2)))
         while true {
             do throws(JournalError) {
                 let opened = try await BlockingThread.value("holdfast-open") { () throws(JournalError) in
@@ -240,12 +243,9 @@ struct NodeStarter: Sendable {
                     logged = error.code
                 }
             }
-            try await clock.sleep(for: pause)
-            pause = min(pause * 2, Self.longestPause)
+            try await clock.sleep(for: backoff.nextPause())
         }
     }
-
-    private static let longestPause = Duration.seconds(2)
 
     /// The directory's state is small and needed at once; entities' states are loaded on demand.
     private func loadDirectory(_ journal: Journal, _ recovery: inout Recovery) async throws {
@@ -283,12 +283,11 @@ struct NodeStarter: Sendable {
     /// Call it on the node's event loop.
     private func makeEngine(
         _ membership: Membership, _ recovery: Recovery, _ runtimes: [KindRuntime], _ watchdog: Watchdog,
-        address: NodeAddress
+        _ recorder: ExecutionFile?, _ last: LastExecution?, address: NodeAddress
     ) -> Engine {
         let clock = MonotonicClock()
         let (cluster, node) = membership.ids
         holdfast_guard_thread()
-        let (recorder, last) = openExecutionFile()
         watchdog.start(recorder)
         let entropy = EntropyPool()
         var settings = configuration.engine

@@ -10,7 +10,10 @@ struct ConsumerCommand: AsyncParsableCommand {
             A consumer is created when you first read with its name, using `events follow KIND --consumer NAME`, \
             or `changes(as:)` in Swift.
             """,
-        subcommands: [ConsumerList.self, ConsumerReset.self, ConsumerDelete.self])
+        subcommands: [
+            ConsumerList.self, ConsumerPause.self, ConsumerResume.self, ConsumerSkip.self, ConsumerReset.self,
+            ConsumerDelete.self,
+        ])
 }
 
 struct ConsumerList: AsyncParsableCommand, ShowingCommand {
@@ -23,7 +26,8 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         let consumers = try await cluster.withCluster {
-            try await $0.consumers(timeout: cluster.limit).list().map { ConsumerDocument($0) }
+            let table = $0.consumers(timeout: cluster.limit)
+            return try await table.addingControls(to: table.list()).map { ConsumerDocument($0) }
         }
         guard !consumers.isEmpty else { return }
         var table = TextTable(
@@ -31,9 +35,72 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
         for consumer in consumers {
             table.add(
                 consumer.name, consumer.kind, consumer.behind.map(String.init) ?? "of another history",
-                consumer.acknowledgedAt ?? "never", consumer.reader ?? "-")
+                consumer.acknowledgedAt ?? "never", consumer.paused == true ? "paused" : consumer.reader ?? "-")
         }
         output.show(consumers, table: table)
+    }
+}
+
+struct ConsumerPause: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pause",
+        abstract: "Pause all readers of a consumer until it is resumed, even across restarts.",
+        discussion: "A reader notices the pause within a second, and first finishes its current event or batch.")
+
+    @Argument(help: "The consumer's name.")
+    var name: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        try await cluster.act { try await $0.pauseConsumer(name, true) }
+        if output.json { StandardOutput.json(["name": name]) }
+    }
+}
+
+struct ConsumerResume: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "resume",
+        abstract: "Resume a consumer that an operator or a crash has paused.")
+
+    @Argument(help: "The consumer's name.")
+    var name: String
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        try await cluster.act { try await $0.pauseConsumer(name, false) }
+        if output.json { StandardOutput.json(["name": name]) }
+    }
+}
+
+struct ConsumerSkip: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "skip",
+        abstract: "Skip the one event at which a consumer's handler has crashed or keeps throwing.",
+        discussion: "`cluster status` names the event. No other can be skipped, and a paused consumer stays paused.")
+
+    @Argument(help: "The consumer's name.")
+    var name: String
+
+    @Argument(help: "The ID of the event's entity.")
+    var id: String
+
+    @Argument(help: "The event's revision.")
+    var revision: UInt64
+
+    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() async throws {
+        let skipped = try await cluster.act { try await $0.skipEvent(of: id, revision: revision, forConsumer: name) }
+        if output.json { StandardOutput.json(["name": name]) }
+        guard skipped.isPaused else { return }
+        StandardError.note(
+            "the consumer is still paused. `\(Program.current.name) consumer resume \(name)` continues it.",
+            asJSON: output.json)
     }
 }
 

@@ -96,7 +96,7 @@ extension Finding {
             case .versionsDiffer, .formsDiffer: .versions
             case .kindUnserved, .tooFewCopies, .quarantine, .keysFull, .keysHigh: .kinds
             case .backlogFull, .workFailing, .workParked: .outbox
-            case .consumerBehind, .consumerStopped, .readModelBehind, .readModelStopped: .readers
+            case .consumerFailing, .consumerBehind, .consumerStopped, .readModelBehind, .readModelStopped: .readers
             case .archiveBehind, .archiveDamaged, .archiveSecondWriter, .archiveErasureOverdue, .archiveUpkeepFailing:
                 .readers
             case nil: .cluster

@@ -16,23 +16,33 @@ struct ConsumerReader {
     /// Where a new consumer begins.
     let start: FeedStart
     let progress: ConsumerProgress
+    let notice: OutageNotice
+    var gate: ConsumerGate
 
     var membership: ConsumerMembership?
     var presence: ConsumerPresence?
+    var idle: IdleWatch?
     var lease: ConsumerLease?
-    var batches: FeedBatches?
+    var follower: Follower<KindFeed>?
     /// The position after the last event that was passed on.
     var position: FeedPosition?
+    var isPaused = false
 
-    /// The next batch; nil while other readers have all shards.
+    /// The next batch; nil after a short wait if there is nothing to read.
     mutating func next() async throws -> FeedBatch? {
+        if isPaused {
+            isPaused = try await gate.isPaused()
+            return try await wait()
+        }
         if isShared {
             if membership == nil {
                 let joined = try await cluster.consumers(timeout: timeout).join(name, feed: kind, from: start)
+                idle = IdleWatch(joined, try await cluster.questions(about: kind, timeout: timeout))
                 progress.begin(joined, at: nil)
                 membership = joined
                 presence = joined.presence()
             }
+            if await idle?.isIdle() == true { return nil }
             _ = try await hasNewShards()
         } else if lease == nil {
             let opened = try await cluster.consumers(timeout: timeout).open(name, feed: kind, from: start)
@@ -40,25 +50,38 @@ struct ConsumerReader {
             lease = opened
             position = opened.position
         }
-        if batches == nil {
+        if follower == nil {
             // Existing readers still have all shards until their next requests.
-            guard !isShared || position != nil else { return nil }
-            batches = FeedBatches(
+            guard !isShared || position != nil else { return try await wait() }
+            follower = KindFeed(
                 try await cluster.questions(about: kind, timeout: timeout),
                 from: position.map(FeedStart.after) ?? .oldest, types: types, limit: limit,
-                resting: membership?.resting ?? [])
+                resting: membership?.resting ?? []
+            ).follower(pauses: EventsFollow.pause...EventsFollow.pause)
         }
-        do { return try await batches?.next() } catch let error as FeedError {
+        let batch: FeedBatch?
+        do { batch = try await follower?.next() } catch let error as FeedError {
             let consumer: (any ConsumerClaim)? = membership ?? lease
             throw consumer?.explaining(error) ?? error
         }
+        notice.note(follower?.outage)
+        guard batch?.events.isEmpty == false, try await gate.isPaused() else { return batch }
+        StandardError.line("The consumer is paused. `\(Program.current.name) consumer resume \(name)` continues it.")
+        isPaused = true
+        rewind()
+        return nil
+    }
+
+    private func wait() async throws -> FeedBatch? {
+        try await Task.sleep(for: EventsFollow.pause)
+        return nil
     }
 
     /// Events up to here have been passed on and need not be read again.
     mutating func advance(to position: FeedPosition) { self.position = position }
 
     /// Reads the events after the last `advance` again.
-    mutating func rewind() { batches = nil }
+    mutating func rewind() { follower = nil }
 
     /// Whether this reader's shards have changed. `next` then returns the rest of the last batch again, as far as its
     /// shards are still this reader's.
@@ -68,7 +91,7 @@ struct ConsumerReader {
         try await progress.acknowledge()
         guard let moved = try await membership.renew(behind: position) else { return false }
         position = moved
-        batches = nil
+        follower = nil
         return true
     }
 }

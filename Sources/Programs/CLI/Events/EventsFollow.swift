@@ -102,12 +102,16 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             }
             group.addTask {
                 try await cluster.withCluster { cluster in
-                    if let id {
-                        try await follow(id, cluster, shown)
-                    } else if let consumer {
-                        try await follow(as: consumer, cluster, shown, progress)
-                    } else {
-                        try await followKind(cluster, shown)
+                    do {
+                        if let id {
+                            try await follow(id, cluster, shown)
+                        } else if let consumer {
+                            try await follow(as: consumer, cluster, shown, progress)
+                        } else {
+                            try await followKind(cluster, shown)
+                        }
+                    } catch let error as FeedError {
+                        throw error.failure
                     }
                 }
             }
@@ -137,14 +141,19 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     }
 
     private func follow(_ id: String, _ cluster: Cluster, _ shown: OutputPosition) async throws {
-        var reader = EventReader(kind: kind, id: id, after: revision ?? 0, output: output)
-        try await poll(every: .milliseconds(200)) {
-            let (events, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
-            let isShown = await shown.advance(to: "\(reader.after)") {
+        let events = FollowedEntity(
+            reader: EventReader(kind: kind, id: id, after: revision ?? 0, output: output), cluster: cluster,
+            timeout: self.cluster.limit)
+        var follower = Follower(events, pauses: .milliseconds(200)...(.milliseconds(200)), readsAhead: false)
+        let notice = OutageNotice()
+        while true {
+            let events = try await follower.next()
+            notice.note(follower.outage)
+            guard let events else { continue }
+            _ = await shown.advance(to: "\(follower.events.reader.after)") {
                 output.show(events, kind: kind, id: id, types: type)
                 if !events.isEmpty { StandardOutput.flush() }
             }
-            return isShown && !isLast
         }
     }
 
@@ -154,38 +163,23 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
 
     private func followKind(_ cluster: Cluster, _ shown: OutputPosition) async throws {
         let start = try start
-        var batches: FeedBatches?
-        try await poll(every: .milliseconds(50)) {
-            if batches == nil {
-                let questions = try await cluster.questions(about: kind, timeout: self.cluster.limit)
-                batches = FeedBatches(questions, from: start, types: type, limit: 4_096)
-            }
-            guard let batch = try await batches?.next() else { return false }
-            let isShown = await shown.advance(to: "\(batch.position)") {
+        let notice = OutageNotice()
+        let questions = try await retrying(
+            { try await cluster.questions(about: kind, timeout: self.cluster.limit) }, onOutage: notice.note)
+        var follower = KindFeed(questions, from: start, types: type).follower(pauses: Self.pause...Self.pause)
+        while true {
+            let batch = try await follower.next()
+            notice.note(follower.outage)
+            guard let batch else { continue }
+            _ = await shown.advance(to: "\(batch.position)") {
                 for line in output.lines(batch, kind: kind) { StandardOutput.line(line) }
                 if !batch.events.isEmpty { StandardOutput.flush() }
             }
-            return isShown && batch.hasMore
         }
     }
 
-    /// Calls `body` until the task is cancelled, without a pause if it returns true.
-    private func poll(every interval: Duration, _ body: () async throws -> Bool) async throws {
-        var isWaiting = false
-        while !Task.isCancelled {
-            var hasMore = false
-            do {
-                hasMore = try await body()
-                isWaiting = false
-            } catch {
-                let failure = (error as? FeedError)?.failure ?? error as? Failure
-                guard let failure, failure.isTemporary else { throw failure ?? error }
-                if !isWaiting { StandardError.line("Waiting for the cluster: \(failure.message)") }
-                isWaiting = true
-            }
-            if !hasMore { try? await Task.sleep(for: interval) }
-        }
-    }
+    /// Between two reads at the end of a kind's feed. Events gather meanwhile, so that --exec runs less often.
+    static let pause = Duration.milliseconds(50)
 
     // MARK: Consumers
 
@@ -193,9 +187,11 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     private func follow(as name: String, _ cluster: Cluster, _ shown: OutputPosition, _ progress: ConsumerProgress)
         async throws
     {
+        let notice = OutageNotice()
         var reader = ConsumerReader(
             name: name, kind: kind, types: type, isShared: shared, limit: exec == nil ? 4_096 : batch, cluster: cluster,
-            timeout: self.cluster.limit, start: try start, progress: progress)
+            timeout: self.cluster.limit, start: try start, progress: progress, notice: notice,
+            gate: ConsumerGate(cluster.consumers(timeout: self.cluster.limit), name: name))
         var pipe = PipedEvents()
         if exec == nil, OutputReader.isProgram {
             let note =
@@ -203,61 +199,63 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                 + "events if it crashes. With --exec it loses none."
             StandardError.note(note, asJSON: output.json)
         }
-        var pause = Self.pauses.lowerBound
-        try await poll(every: .milliseconds(50)) {
-            // The command is ending and releases the consumer.
-            guard shown.isOpen else { return false }
-            if exec == nil, OutputReader.isProgram, OutputReader.isGone { await leave(progress) }
-            // Must succeed before the worker gets more events.
-            if exec != nil { try await progress.acknowledge() }
-            guard let batch = try await reader.next() else { return false }
-            do {
-                if let exec, !batch.events.isEmpty {
-                    guard try await run(exec, batch, shown, pause) else {
-                        reader.rewind()
-                        pause = min(pause * 2, Self.pauses.upperBound)
-                        return true
-                    }
-                    pause = Self.pauses.lowerBound
-                } else if exec == nil, OutputReader.isProgram {
-                    guard try await pipe.write(batch, output.lines(batch, kind: kind), &reader, shown) else {
-                        if pipe.isBroken || OutputReader.isGone { await leave(progress) }
-                        return true
-                    }
-                    return batch.hasMore
-                } else {
-                    let isShown = await shown.advance {
-                        for line in output.lines(batch, kind: kind) { StandardOutput.line(line) }
-                        if !batch.events.isEmpty {
-                            StandardOutput.flush()
-                            OutputReader.sync()
-                        }
-                    }
-                    guard isShown else { return false }
-                }
-                reader.advance(to: batch.position)
-                progress.done(through: batch.position)
-                try await progress.acknowledgeIfDue()
-            } catch {
-                // So that the rest of the batch is read again.
-                reader.rewind()
-                throw error
-            }
-            return batch.hasMore
+        var backoff = Self.commandBackoff
+        while !Task.isCancelled {
+            try await retrying({ try await step(&reader, &pipe, &backoff, shown) }, onOutage: notice.note)
         }
     }
 
-    /// The pause after a failed run; it doubles with each one.
-    private static let pauses: ClosedRange<Duration> = .milliseconds(500)...(.seconds(30))
+    /// Reads one batch, and passes it on.
+    private func step(
+        _ reader: inout ConsumerReader, _ pipe: inout PipedEvents, _ backoff: inout Backoff, _ shown: OutputPosition
+    ) async throws {
+        let progress = reader.progress
+        // The command is ending and releases the consumer.
+        guard shown.isOpen else { return try await Task.sleep(for: Self.pause) }
+        if exec == nil, OutputReader.isProgram, OutputReader.isGone { await leave(progress) }
+        // Must succeed before the worker gets more events.
+        if exec != nil { try await progress.acknowledge() }
+        guard let batch = try await reader.next() else { return }
+        do {
+            if let exec, !batch.events.isEmpty {
+                guard try await run(exec, batch, shown, &backoff) else { return reader.rewind() }
+                backoff = Self.commandBackoff
+            } else if exec == nil, OutputReader.isProgram {
+                let isWhole = try await pipe.write(batch, output.lines(batch, kind: kind), &reader, shown)
+                if !isWhole, pipe.isBroken || OutputReader.isGone { await leave(progress) }
+                return
+            } else {
+                let isShown = await shown.advance {
+                    for line in output.lines(batch, kind: kind) { StandardOutput.line(line) }
+                    if !batch.events.isEmpty {
+                        StandardOutput.flush()
+                        OutputReader.sync()
+                    }
+                }
+                guard isShown else { return }
+            }
+            reader.advance(to: batch.position)
+            progress.done(through: batch.position)
+            try await progress.acknowledgeIfDue()
+        } catch {
+            // So that the rest of the batch is read again.
+            reader.rewind()
+            throw error
+        }
+    }
 
-    /// - Returns: whether the command has processed the events.
-    private func run(_ command: String, _ batch: FeedBatch, _ shown: OutputPosition, _ pause: Duration) async throws
-        -> Bool
+    /// The pauses after failed runs.
+    private static let commandBackoff = Backoff(pauses: .milliseconds(500)...(.seconds(30)))
+
+    /// - Returns: whether the command has processed the events. If not, it has paused.
+    private func run(_ command: String, _ batch: FeedBatch, _ shown: OutputPosition, _ backoff: inout Backoff)
+        async throws -> Bool
     {
         var status = ExitStatus.code(0)
         let input = output.lines(batch, kind: kind).map { $0 + "\n" }.joined()
         let hasRun = try await shown.advance { status = try await runShell(command, input: Array(input.utf8)) }
         guard hasRun, status != .code(0) else { return hasRun }
+        let pause = backoff.nextPause()
         StandardError.line(
             "The command ended with \(status): its events (\(batch.events.count)) are not acknowledged, and it "
                 + "is run with them again in \(pause).")
@@ -271,6 +269,31 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     private func leave(_ progress: ConsumerProgress) async -> Never {
         await finish(progress)
         CommandExit.done.exit()
+    }
+}
+
+/// One entity's events, which are always read from the leader.
+private struct FollowedEntity: FollowedEvents {
+    var reader: EventReader
+    let cluster: Cluster
+    let timeout: Duration
+
+    mutating func read(isFresh: Bool) async throws -> (page: [EntityEvent], isEmpty: Bool, hasMore: Bool) {
+        let (events, isLast) = try await reader.next(of: cluster, timeout: timeout)
+        return (events, events.isEmpty, !isLast)
+    }
+
+    func isBehind() -> Bool { false }
+}
+
+/// Says once in each outage that the command waits.
+final class OutageNotice: Sendable {
+    private let isWaiting = Atomic(false)
+
+    /// - Parameter outage: nil if the cluster has responded.
+    func note(_ outage: Failure?) {
+        let wasWaiting = isWaiting.exchange(outage != nil, ordering: .relaxed)
+        if let outage, !wasWaiting { StandardError.line("Waiting for the cluster: \(outage.message)") }
     }
 }
 

@@ -42,6 +42,7 @@ OPERATIONS: dict[Operation, int] = {
     entities.rebuild: 3,
     entities.rebuild_a_read_model: 1,
     entities.replace_a_consumer: 1,
+    entities.pause_a_consumer: 1,
     entities.cancel_a_timer: 1,
     entities.pause_or_resume_effects: 2,
     entities.park_and_drop_effects: 2,

@@ -72,6 +72,16 @@ def replace_a_consumer(life: Life) -> None:
     worker.begin()
 
 
+def pause_a_consumer(life: Life) -> None:
+    """Its readers must miss nothing of what happens meanwhile."""
+    if not life.cluster.is_upgraded:
+        return
+    worker = life.dice.choice([worker for worker in life.workers if worker.is_consumer])
+    life.cluster.operate("consumer pause", worker.name)
+    wait(life)
+    life.cluster.operate("consumer resume", worker.name)
+
+
 def _place(life: Life) -> tuple[Entity, int]:
     total = life.customers.number()
     order = Entity("order", f"special{total}-")

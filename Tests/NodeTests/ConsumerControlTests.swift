@@ -1,0 +1,208 @@
+import Holdfast
+import HoldfastPrimitives
+import HoldfastProtocol
+import InMemoryLogging
+import Logging
+import Synchronization
+import TestSupport
+import Testing
+
+@testable import HoldfastClient
+@testable import HoldfastNode
+
+/// Pauses, bad events, rival services, batches and idle readers.
+@Suite(.queued, .endsIfHung) struct ConsumerControlTests {
+    private struct Note: Entity {
+        static let kind = "note"
+        static let commands: Commands<Self> = ["write": Write.self]
+
+        enum Event: Codable, Sendable { case written, signed }
+        func apply(_: Event) {}
+
+        struct Write: Command {
+            var count = 1
+            func decide(_: Note) -> Decision<Event, Int> {
+                Decision(events: Array(repeating: .written, count: count), reply: 0)
+            }
+        }
+    }
+
+    private struct Bounced: Error {}
+
+    private final class Seen: Sendable {
+        private let changes = Mutex<[String]>([])
+
+        var all: [String] { changes.withLock { $0 } }
+        func add(_ change: Change<Note>) { changes.withLock { $0.append("\(change.id)\(change.revision)") } }
+    }
+
+    private let log = InMemoryLogHandler()
+    private let seen = Seen()
+
+    private func run(_ body: (Node, EntityCollection<Note>, ConsumerTable) async throws -> Void) async throws {
+        let directory = NodeDirectory()
+        try await withNode(directory.configuration()) { node in
+            var notes = try await node.entities(Note.self, shards: 2)
+            notes.timeout = hangLimit
+            try await body(node, notes, node.consumers(timeout: hangLimit))
+        }
+    }
+
+    private func start(
+        _ consumer: Consumer<Note>, _ acknowledging: ConsumerService<Note>.Acknowledging = .eachChange,
+        throwingAt bad: String = ""
+    ) -> Task<Void, any Error> {
+        let logger = Logger(label: "") { _ in log }
+        let service = ConsumerService(consumer, acknowledging: acknowledging, logger: logger) { change in
+            if "\(change.id)\(change.revision)" == bad { throw Bounced() }
+            seen.add(change)
+        }
+        return Task { try await service.run() }
+    }
+
+    private func stop(_ task: Task<Void, any Error>) async throws {
+        task.cancel()
+        try await task.value
+    }
+
+    private func listed(_ table: ConsumerTable) async throws -> ListedConsumer? {
+        try await table.addingControls(to: table.list()).first
+    }
+
+    private func revision(_ table: ConsumerTable) async throws -> UInt64 {
+        try await table.records["mailer"].state().revision
+    }
+
+    @Test(arguments: [false, true])
+    func `an event at which the handler keeps throwing is named, and only it is skipped`(inBatches: Bool) async throws {
+        try await run { node, notes, table in
+            for count in [1, 3, 1] { try await notes["a"].send(Note.Write(count: count)) }
+            let task = start(notes.changes(as: "mailer"), inBatches ? .inBatches : .eachChange, throwingAt: "a3")
+            try await wait("the failure") { try await listed(table)?.failing.isEmpty == false }
+            let event = try #require(try await listed(table)?.failing.first)
+            #expect(event.entity == "a" && event.place.revision == 3 && !event.isCrash)
+            let line = try #require(log.entries.first { $0.level == .error }?.metadata)
+            #expect(line["consumer"] == "mailer" && line["entity"] == "a" && line["revision"] == "3")
+            #expect(line["position"]?.description == event.place.position(in: "note"))
+            #expect(seen.all.count { $0 == "a1" } == 1, "what was handled before the error is acknowledged")
+
+            let error = await #expect(throws: Failure.self) { try await table.skip("a", revision: 4, of: "mailer") }
+            #expect(error?.code == .notFound && error?.message.contains("revision 3 of “a”") == true)
+            _ = try await table.skip("a", revision: 3, of: "mailer")
+            try await wait("the rest") { try await listed(table)?.behind == 0 }
+            #expect(Set(seen.all) == ["a1", "a2", "a4", "a5"])
+            #expect(try await listed(table)?.failing == [])
+            try await stop(task)
+        }
+    }
+
+    @Test func `a paused consumer gives no change to a service or a loop until it is resumed`() async throws {
+        try await run { _, notes, table in
+            let missing = await #expect(throws: Failure.self) { try await table.setPaused(true, "mailer") }
+            #expect(missing?.code == .notFound)
+            try await notes["a"].send(Note.Write())
+            for name in ["mailer", "loop"] {
+                _ = try await table.join(name, feed: Note.kind, from: .oldest).renew(behind: nil)
+                try await table.setPaused(true, name)
+            }
+            let loop = Task { for try await change in notes.changes(as: "loop") { seen.add(change) } }
+            let task = start(notes.changes(as: "mailer"))
+            try await wait("the service waits") { log.entries.contains { $0.message == "the consumer is paused" } }
+            try await wait("the loop has the name") { try await table.record("loop").reader != nil }
+            #expect(seen.all.isEmpty)
+            for name in ["mailer", "loop"] { try await table.setPaused(false, name) }
+            try await wait("the changes") { seen.all == ["a1", "a1"] }
+            for task in [task, loop] { try await stop(task) }
+        }
+    }
+
+    @Test func `a crash pauses a consumer, unless the event has been dealt with since`() async throws {
+        try await run { node, notes, table in
+            let receipt = try await notes["a"].send(Note.Write())
+            let place = EventPlace(shard: receipt.shard.number, index: receipt.index.rawValue, revision: 1)
+            let call = HandlerCall.change(consumer: String(repeating: "m", count: 64), place)
+            #expect(HandlerCall(encoded: call.encoded) == call && call.encoded.count <= HandlerCall.byteCount)
+            #expect(try await table.pause("mailer", afterCrashAt: place) == nil, "there is no such consumer")
+
+            _ = try await table.open("mailer", feed: Note.kind, from: .oldest)
+            #expect(try await table.pause("mailer", afterCrashAt: place)?.event.entity == "a")
+            let consumer = try #require(try await listed(table))
+            let lag = ReaderLag(
+                isConsumer: true, name: "mailer", kind: "note", pause: consumer.pause, failing: consumer.failing)
+            #expect(
+                lag.problem(on: node.id)?.message
+                    == "the consumer “mailer” is paused: its handler has crashed at revision 1 of “a” "
+                    + "(entry \(receipt.index) of \(receipt.shard))")
+            #expect(try await table.skip("a", revision: 1, of: "mailer").isPaused)
+            try await table.setPaused(false, "mailer")
+            #expect(try await table.pause("mailer", afterCrashAt: place) == nil, "it is skipped")
+
+            try await table.reset("mailer", to: .now)
+            #expect(try await table.pause("mailer", afterCrashAt: place) == nil, "it is acknowledged")
+            try await table.reset("mailer", to: .oldest)
+            #expect(try await table.pause("mailer", afterCrashAt: place) != nil)
+            try await table.delete("mailer")
+            #expect(try await table.control(of: "mailer") == ConsumerControl())
+        }
+    }
+
+    @Test func `other types under one name are rejected in a process, and reported across processes`() async throws {
+        try await run { node, notes, table in
+            let first = start(notes.changes(as: "mailer", types: ["written"]))
+            try await wait("the first service") { try await table.record("mailer").members != nil }
+            let error = await #expect(throws: Failure.self) {
+                try await start(notes.changes(as: "mailer", types: ["signed"])).value
+            }
+            #expect(error?.code == .malformed && log.entries.isEmpty)
+
+            let client = try await node.connectClient()
+            let other = EntityCollection<Note>(channel: client, timeout: hangLimit)
+            let second = start(other.changes(as: "mailer", types: ["signed"]))
+            try await wait("the warning") { log.entries.contains { $0.metadata["other.types"] == "written" } }
+            for task in [first, second] { try await stop(task) }
+            await client.close()
+        }
+    }
+
+    @Test func `a service that acknowledges in batches does not write for each change`() async throws {
+        try await run { _, notes, table in
+            try await withThrowingDiscardingTaskGroup { group in
+                for number in 0..<200 { group.addTask { try await notes["n\(number)"].send(Note.Write()) } }
+            }
+            let task = start(notes.changes(as: "mailer"), .inBatches)
+            try await wait("all acknowledgements") { try await listed(table)?.behind == 0 }
+            #expect(seen.all.count == 200)
+            #expect(try await revision(table) < 50)
+            try await stop(task)
+        }
+    }
+
+    @Test func `readers of an idle consumer write nothing, and wake at an event or a reset`() async throws {
+        try await run { node, notes, table in
+            let questions = try await node.questions(about: Note.kind)
+            var readers: [(membership: ConsumerMembership, watch: IdleWatch)] = []
+            for _ in 0..<2 {
+                let reader = try await table.join(
+                    "mailer", feed: Note.kind, from: .now, every: .zero, isExclusive: true)
+                _ = try await reader.renew(behind: nil)
+                readers.append((reader, IdleWatch(reader, questions)))
+            }
+            func idle() async -> [Bool] { [await readers[0].watch.isIdle(), await readers[1].watch.isIdle()] }
+            let before = try await revision(table)
+            for _ in 0..<3 { #expect(await idle() == [true, true]) }
+            #expect(try await revision(table) == before)
+
+            try await notes["a"].send(Note.Write())
+            try await wait("both wake") { await idle() == [false, false] }
+            try await readers[0].membership.acknowledge(try await questions.end())
+            #expect(await idle() == [true, true])
+
+            try await readers[0].membership.leave()
+            #expect(await idle() == [false, false], "the standby must take over")
+            _ = try await readers[1].membership.renew(behind: nil)
+            #expect(await idle() == [false, true])
+            try await table.reset("mailer", to: .now)
+            #expect(await idle() == [false, false])
+        }
+    }
+}
