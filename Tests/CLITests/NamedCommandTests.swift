@@ -11,7 +11,7 @@ import Testing
     private static let values = [
         "KIND": "counter", "ID": "alice", "NAME": "billing", "NODE": "2", "NODE…": "2", "TIME": "5m",
         "DIRECTORY": "copy",
-        "ADDRESS": "archive",
+        "ADDRESS": "archive", "REVISION": "1",
     ]
 
     /// Commands and options that cannot be undone, and the words with which advice must say what they cost.
