@@ -119,7 +119,7 @@ extension EndToEnd {
                 entities.timeout = hangLimit
                 let cup = entities["cup"]
                 for number in [1, 13, 2] { try await cup.send(Fragile.Add(number)) }
-                #expect(await waitUntil(within: hangLimit) { !crashed(nodes).isEmpty })
+                try await wait("the crash") { !crashed(nodes).isEmpty }
                 try await wait("the problem") {
                     for index in nodes.indices where nodes[index].process.exit != nil {
                         nodes[index] = try await stage.start(nodes[index].launch)
@@ -150,7 +150,7 @@ extension EndToEnd {
             try await Stage.run { stage in
                 let node = try await stage.start(launch(stage, "alone", "enable=no", consumers: "mailer,auditor"))
                 _ = try await stage.run(["entity", "send", "fragile", "cup", "add", #"{"number":13}"#], at: node)
-                #expect(await waitUntil(within: hangLimit) { node.process.exit != nil })
+                try await wait("the crash") { node.process.exit != nil }
                 let back = try await stage.start(node.launch)
                 try await wait("the pause") { back.endOfLog(lines: 400).contains("so the consumer is paused") }
                 let list = try await stage.run(["consumer", "list"], at: back).output.split(separator: "\n")
@@ -168,7 +168,7 @@ extension EndToEnd {
                 let cup = try await cluster.entities(Fragile.self, shards: 3)["cup"]
                 _ = try await cup.send(Fragile.Ring())
                 await cluster.close()
-                #expect(await waitUntil(within: hangLimit) { node.process.exit != nil })
+                try await wait("the crash") { node.process.exit != nil }
                 // The handler runs on a thread of the application, which keeps Swift's backtraces.
                 #expect(node.endOfLog(lines: 400).contains("Program crashed"), "\(node.endOfLog(lines: 400))")
 
