@@ -123,7 +123,7 @@ import Testing
             #expect(message(result, members: members)?.contains("has no member") == true, "\(result)")
         }
         for condition in ["'n' > '1'", #"tip < "n""#, #""tip" != "n""#, "'id' != '42'"] {
-            #expect(message(where: condition, members: members)?.contains("would be a text") == true, "\(condition)")
+            #expect(message(where: condition, members: members)?.contains("would be a string") == true, "\(condition)")
         }
         for condition in ["tip > 1", "ifnull(state->>'m', 0) > 1", "state->>'m' IS NULL", #"id = "n""#, "tip = 'n'"] {
             #expect(message(where: condition, members: members) == nil, "\(condition)")

@@ -199,8 +199,7 @@ private struct ConditionMaker {
                 ("NOT EXISTS (SELECT 1 FROM json_each(history) WHERE value->>'fees' > 1)", "notice, fee"),
                 ("state->>'prize' > 1", "“prize”"), ("period > \(Duration.seconds(5))", "1e18"),
                 ("deposit->>'after' > 50", "CAST"), ("deposit->>'stage' != 'listed'", "is not known"),
-                ("date(due) > '01/02/2027'", "is a date"), ("id NOT IN \("r1,r2")", "array"),
-                ("id NOT IN (\(#"["r1"]"#))", "array"), ("id NOT IN \("r1\nr2")", "array"),
+                ("date(due) > '01/02/2027'", "is a date"), ("id NOT IN (\(#"["r1"]"#))", "array"),
                 ("count * \("0,5") < 1", "not a number"), ("count < abs(\(""))", "not a number"),
                 ("id != \(ids)", "after IN"), ("name != \(ids)", "after IN"), ("id NOT IN (\(ids), 'r3')", "after IN"),
                 ("id NOT IN \([ids])", "after IN"), ("id NOT LIKE \(ids)", "after IN"),
@@ -222,6 +221,21 @@ private struct ConditionMaker {
             await stored.expectRejection(saying: seconds) { try await stored.list("period > '[0,0]'") }
             await stored.expectRejection(saying: "1e18") { try await stored.rentals.list(orderBy: "period", limit: 1) }
             #expect(try await stored.list("\(sql: seconds) > 9.5") == stored.ids { $0.period > .seconds(9.5) })
+        }
+    }
+
+    @Test(arguments: ["r1,r2", "r1\nr2", "'r1'", "[r1]"])
+    func `a string that may be a joined list is rejected only where it would erase too much`(text: String) async throws
+    {
+        try await store { (stored) async throws in
+            for condition in ["id NOT IN \(text)", "NOT (id IN (\(text)))"] as [EntityExpression] {
+                #expect(try await stored.list(condition) == stored.ids { _ in true })
+                await stored.expectRejection(saying: "array") {
+                    try await stored.rentals.prepareErasure(matching: condition)
+                }
+            }
+            #expect(try await stored.rentals.prepareErasure(matching: "name IN \(text)").count == 0)
+            #expect(try await stored.rentals.prepareErasure(matching: "id NOT IN \([text])").count > 0)
         }
     }
 

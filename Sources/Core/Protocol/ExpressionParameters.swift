@@ -35,23 +35,35 @@ package struct ExpressionParameters: Sendable {
             let before = tokens[..<index].suffix(2).map(\.syntax)
             let isEnclosed = before == ["in", "("] && tokens.dropFirst(index + 2).first?.syntax == ")"
             let isList = isEnclosed || before.last == "in"
-            if isList, let text = try? JSON.decode(String.self, from: value.bytes), text.mayBeJoinedList {
+            let lone = isList ? (try? JSON.decode(String.self, from: value.bytes)) : nil
+            if let lone, (try? JSON.decode([JSONText].self, from: Array(lone.utf8))) != nil {
                 throw Failure(
                     .badExpression,
-                    "`\(parameter.rawValue)` has the string “\(text.prefix(100))” after IN, where it would count "
-                        + "as one value. Pass an array, on the command line as in --param 'ids:=[\"a\",\"b\"]'. "
-                        + "For one value, write = instead of IN")
+                    "`\(parameter.rawValue)` has the string “\(lone.prefix(100))” after IN, where it would count "
+                        + "as one value. \(Self.listAdvice)")
             }
+            let isDoubtful = lone?.mayBeJoinedList == true && tokens[..<index].contains { $0.syntax == "not" }
             var literal = try Self.literal(of: value, asList: isList)
             if before.last == "in" { literal = "(\(literal))" }
             // The mark and the space also keep the literal from joining its neighbours, as in `x'00'` or `1--1`.
-            output += bytes[position..<colon.range.lowerBound] + "\(ExpressionToken.boundMark)\(literal) ".utf8
+            let marks = (isDoubtful ? ExpressionToken.joinedMark : "") + ExpressionToken.boundMark
+            output += bytes[position..<colon.range.lowerBound] + "\(marks)\(literal) ".utf8
             position = word.range.upperBound
             if output.count > EntitySelection.conditionBytesMax { break }
         }
         output += bytes[position...]
         guard output.count <= EntitySelection.conditionBytesMax else { throw Self.tooLong(parameter) }
         return String(decoding: output, as: UTF8.self)
+    }
+
+    package static let listAdvice =
+        "Pass an array, on the command line as in --param 'ids:=[\"a\",\"b\"]'. For one value, write = or != instead"
+
+    /// Whether a bound condition has NOT, and later a string after IN that may be a joined list.
+    ///
+    /// Such a string can also be one real value, so only an erasure rejects it, where it would erase what it should keep.
+    package static func mayExcludeJoinedList(_ condition: String) -> Bool {
+        ExpressionToken.all(in: Array(condition.utf8)).contains(where: \.mayBeJoined)
     }
 
     private static func tooLong(_ parameter: ListParameter) -> Failure {

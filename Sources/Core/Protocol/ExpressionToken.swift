@@ -10,11 +10,15 @@ struct ExpressionToken: Equatable {
     var isBound = false
     /// Whether it is a parameter's array, written as a string of JSON.
     var isArray = false
+    /// Whether it follows `joinedMark`.
+    var mayBeJoined = false
 
     /// An empty comment before the value of a parameter. SQLite ignores it, and so do leaders of earlier releases.
     static let boundMark = "/**/"
     /// Comes directly before the string of an array.
     static let arrayMark = "/*[]*/"
+    /// Comes directly before `boundMark`; see `ExpressionParameters.mayExcludeJoinedList`.
+    static let joinedMark = "/*,*/"
 
     /// An operator, keyword or function, in small letters; empty for other tokens.
     var syntax: String { form == .keyword || form == .symbol ? text.lowercased() : "" }
@@ -42,6 +46,7 @@ struct ExpressionToken: Equatable {
                 guard var token = first(in: rest) else { break }
                 let gap = bytes[(tokens.last?.range.upperBound ?? 0)..<rest.startIndex]
                 token.isArray = gap.reversed().starts(with: arrayMark.utf8.reversed())
+                token.mayBeJoined = gap.reversed().starts(with: (joinedMark + boundMark).utf8.reversed())
                 // A value such as a list has several tokens. It has no spaces between them, and one after the last.
                 token.isBound =
                     token.isArray || gap.reversed().starts(with: boundMark.utf8.reversed())

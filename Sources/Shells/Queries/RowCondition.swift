@@ -489,9 +489,9 @@ public struct ConditionError: Error, Hashable, Sendable {
 
     static func textOrMember(_ name: String) -> ConditionError {
         ConditionError(
-            message: "the expression cannot be used: “\(name)” is a column or a member, but in these quotes or as a "
-                + "parameter it would be a text. Write it into the expression without quotes, or compare it with a text "
-                + "in single quotes")
+            message: "the expression cannot be used: “\(name)” is a column or a field, but in these quotes or as a "
+                + "parameter it would be a string. Write it into the expression without quotes, or compare it with a "
+                + "string in single quotes")
     }
 
     static func value(of row: RowCondition.Row, _ problem: String) -> ConditionError {
