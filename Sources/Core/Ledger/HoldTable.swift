@@ -1,5 +1,11 @@
 import HoldfastEntities
 
+extension Ledger {
+    /// The part `CALL` of a hold that is named `attempt~CALL~…`, which all attempts of one paid call share. It is nil for
+    /// any other name.
+    public static func call(ofHold name: String) -> Substring? { Hold.call(of: name) }
+}
+
 /// An amount that is set aside.
 struct Hold: Codable, Equatable, Sendable {
     /// The estimate; never 0.

@@ -1,5 +1,5 @@
-internal import HoldfastClient
-internal import HoldfastEntities
+package import HoldfastClient
+package import HoldfastEntities
 package import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastShards
@@ -62,6 +62,11 @@ extension KindQuestions {
             )
         }
         return erased.compactMap(\.index).max()
+    }
+
+    /// Nil if the entity was never erased.
+    package func revision(ofErasureOf id: EntityID) async throws(Failure) -> UInt64? {
+        try await erasures(of: id, in: shard(of: id)).first?.revision
     }
 
     private func erasures(of id: EntityID, in shard: Int) async throws(Failure) -> [ErasedEntity] {

@@ -44,7 +44,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         try await cluster.withLedger(ledger.id) { _, cluster in
-            var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after, output: output)
+            var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: try await start(cluster), output: output)
             if format.csv {
                 Spreadsheet.print(header: ["revision", "time", "event", "by", "balance", "why"])
             } else if !output.json {
@@ -67,6 +67,28 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
                 (previous, page) = (page, next)
             } while !isLast || !page.isEmpty
         }
+    }
+
+    /// The revision after which the statement begins. If the ID was erased and used again, that is the erasure's.
+    private func start(_ cluster: some ClusterAccess) async throws -> UInt64 {
+        guard after == 0 else { return after }
+        func hasEvents(after revision: UInt64) async throws(Failure) -> Bool {
+            let history = EntityHistory(
+                kind: Ledger.kind, entity: Array(ledger.id.utf8), after: revision, from: .zero, limit: 1,
+                consistency: .linearizable)
+            let (page, goneThrough) = try await cluster.firstEvents(history, timeout: self.cluster.limit)
+            return !page.events.isEmpty || goneThrough != nil
+        }
+        do throws(Failure) { _ = try await hasEvents(after: 0) } catch {
+            guard error.code == .erased else { throw error }
+            let questions = try await cluster.questions(about: Ledger.kind, timeout: self.cluster.limit)
+            guard let erased = try await questions.revision(ofErasureOf: try EntityID(ledger.id)),
+                try await hasEvents(after: erased)
+            else { throw error }
+            StandardError.note("the ledger was erased at revision \(erased), and used again.", asJSON: output.json)
+            return erased
+        }
+        return 0
     }
 
     /// Trimmed events are known to be outside the period only if a later event precedes it too.
@@ -159,7 +181,7 @@ struct CallKeys {
             guard let key = stored.requestID, key.hasPrefix(prefix),
                 case .settled(_, _, let hold, _, _, _, _, _) = try JSON.decode(
                     Ledger.Event.self, from: stored.event.bytes),
-                let call = Self.call(of: hold)
+                let call = Ledger.call(ofHold: hold)
             else { continue }
             keys[call] = key.dropFirst(prefix.count)
         }
@@ -167,11 +189,6 @@ struct CallKeys {
 
     /// `call KEY` if the key is known, and otherwise `hold NAME`.
     func label(of hold: String) -> String {
-        Self.call(of: hold).flatMap { keys[$0] }.map { "call \($0)" } ?? "hold \(hold)"
-    }
-
-    private static func call(of hold: String) -> Substring? {
-        let parts = hold.split(separator: "~", omittingEmptySubsequences: false)
-        return parts.count == 3 && parts[0] == "attempt" ? parts[1] : nil
+        Ledger.call(ofHold: hold).flatMap { keys[$0] }.map { "call \($0)" } ?? "hold \(hold)"
     }
 }
