@@ -104,22 +104,30 @@ import Testing
         #expect(try !isAccepted(["--until", time], next: start - 1))
     }
 
-    @Test func `a list of erasures is neither lost nor trusted across a restore`() async throws {
+    @Test func `a tag is recorded as erased only when it is confirmed, and only in the kinds that are erased`()
+        async throws
+    {
         try await withShop(tagged: ["counter", "ledger"]) { shop in
-            let folder = FileManager.default.temporaryDirectory.appendingPathComponent("lists-\(UUID())").path
-            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-            defer { try? FileManager.default.removeItem(atPath: folder) }
-            try await shop.erase("--tag @acme --yes")
-            let (old, path) = (try await shop.node.erasures(), "\(folder)/list")
-            for _ in 0..<2 { #expect(try old.save(to: path) == nil) }
+            func kinds() async throws -> [String?] {
+                try await shop.node.erasures().shards.map { ShardID($0.shard)?.kind }
+            }
+            try await shop.erase("--tag @gone")
+            try await shop.erase("ledger --tag @gone --prefix credit: --yes")
+            #expect(try await kinds() == [])
+            try await shop.erase("ledger --tag @gone --yes")
+            #expect(try await kinds() == ["ledger"])
+            #expect(try await shop.node.erasures().count == 0)
+        }
+    }
 
-            let restored = UniqueID.random()
-            var new = old
-            (new.cluster, new.shards) = (restored.description, [])
-            let kept = try #require(try new.save(to: path))
-            #expect(try new.save(to: path) == nil)
-            #expect(try [kept, path].map { try ErasureList(file: $0).count } == [3, 0])
-            #expect(new.caveat(forCopyOf: restored) == nil && old.caveat(forCopyOf: restored) != nil)
+    @Test func `a statement of an erased ledger fails until its ID is used again`() async throws {
+        try await withShop(tagged: ["ledger"]) { shop in
+            let statement = try LedgerStatement.parse(["credit:@acme", "--connect", shop.node.address])
+            try await shop.erase("--tag @acme --yes")
+            let failure = await #expect(throws: Failure.self) { try await statement.run() }
+            #expect(failure?.code == .erased)
+            try await shop.ledgers["credit:@acme"].send(Ledger.Add(by: 1))
+            try await statement.run()
         }
     }
 

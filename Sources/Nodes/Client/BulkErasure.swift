@@ -14,6 +14,9 @@ public struct BulkErasure: Sendable {
     fileprivate var note: String?
     /// Each shard's position after the count. A later erasure of an entity answers every attempt to erase it.
     fileprivate var traces: [Int: [UInt8]] = [:]
+    /// Set if the selection is a whole tag of a kind that has tags. The tag itself is then recorded as erased, so that
+    /// the list of erasures also covers the IDs that only older backups and archives have.
+    package var wholeTag: (name: [UInt8], shard: Int)?
 
     /// How many entities matched.
     public var count: Int { entities.count }
@@ -96,7 +99,24 @@ public struct BulkErasure: Sendable {
         if others.erased > 0 { report.erasedWithoutEvents = others.erased }
         // One that has changed is a new entity, which was not counted.
         if others.unknown + others.remaining > 0 { report.unfinished = others.unfinished }
+        // The tag comes last, because a copy that has its erasure is taken to have none of its old entities.
+        if report.unfinished == nil { await eraseTag(key: key, &report) }
         return report
+    }
+
+    private func eraseTag(key: String?, _ report: inout Report) async {
+        guard let (name, shard) = wholeTag else { return }
+        do throws(Failure) {
+            _ = try await questions.erase(name, in: shard, traces: traces[shard] ?? [], key: key)
+        } catch {
+            // A leader of release 0.8 rejects the name, and erasing must go on working during an upgrade.
+            guard error.code == .malformed else {
+                return report.unfinished = "the tag itself may not be recorded as erased: \(error.message)"
+            }
+            report.add(
+                note: "the list of erasures has only these IDs, and not their tag, as its shard's leader runs an older "
+                    + "release; repeat this erasure after the upgrade")
+        }
     }
 
     private func erase(
@@ -182,6 +202,12 @@ extension KindQuestions {
         guard !text.mayMeanList else {
             throw Failure(.badExpression, "\(ExpressionText.listAdvice); nothing was erased")
         }
+        guard !ExpressionParameters.mayExcludeJoinedList(query[.condition] ?? "") else {
+            throw Failure(
+                .badExpression,
+                "the condition has NOT, and a string that looks like a list after IN, where it counts as one value. "
+                    + "\(ExpressionParameters.listAdvice); nothing was erased")
+        }
         // An owner of release 0.3 cannot check an entity's revision before it erases it.
         try await requireFinalized(for: "erasing many entities")
         var erasure = BulkErasure(questions: self, tag: query[.tag])
@@ -194,6 +220,12 @@ extension KindQuestions {
         if text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
         for entity in erasure.allTargets where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
+        }
+        if let tag = erasure.tag, sharding.isTagged, query.allSatisfy({ $0.key == .tag || $0.value.isEmpty }) {
+            let bytes = Array(tag.utf8)
+            let (name, home) = (TagErasure.name(of: bytes[...]), sharding.shard(of: bytes))
+            erasure.wholeTag = (name, home)
+            if erasure.traces[home] == nil { erasure.traces[home] = try await response(home, .traces(of: name)).body() }
         }
         return erasure
     }

@@ -129,13 +129,18 @@ package struct ErasureList: Codable, Sendable {
         package var shard: String
         /// The key of the hashes.
         package var pepper: UniqueID
+        /// The erasures of entities, and those of tags; see `TagErasure`.
         package var erased: [ErasedEntity]
+        /// How the kind places its IDs; nil in the lists of release 0.8 and earlier.
+        package var shardsOfKind: Int?
+        package var isTagged: Bool?
     }
 
-    /// Shards that were one before a restore multiplied them all list its erasures, under the same pepper.
+    /// The number of erased entities. Shards that were one before a restore multiplied them all list its erasures,
+    /// under the same pepper.
     package var count: Int {
         Dictionary(grouping: shards, by: \.pepper).values.reduce(0) {
-            $0 + Set($1.flatMap(\.erased).map(\.entity)).count
+            $0 + Set($1.flatMap(\.erased).filter { !TagErasure.isRevision($0.revision) }.map(\.entity)).count
         }
     }
 }
@@ -151,7 +156,9 @@ extension ClusterAccess {
                 let (pepper, erased) = try await questions.erasures(in: number)
                 if let pepper, !erased.isEmpty {
                     list.shards.append(
-                        ErasureList.Shard(shard: "\(kind.name)/\(number)", pepper: pepper, erased: erased))
+                        ErasureList.Shard(
+                            shard: "\(kind.name)/\(number)", pepper: pepper, erased: erased,
+                            shardsOfKind: kind.shards, isTagged: kind.isTagged))
                 }
             }
         }

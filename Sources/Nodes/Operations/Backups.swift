@@ -234,15 +234,6 @@ extension RestoreOptions {
 }
 
 extension ErasureList {
-    /// Why the list may be incomplete for a backup or an archive of that cluster; nil if it is that cluster's own.
-    ///
-    /// A list has hashes of IDs and no tags, so the missing IDs cannot be derived from it.
-    package func caveat(forCopyOf source: UniqueID) -> String? {
-        guard cluster != source.description else { return nil }
-        return "Erased data may remain: the list of erasures is from cluster \(cluster), and this copy is from "
-            + "\(source). The list can lack IDs that a restore left out, even if they or their tag were erased."
-    }
-
     /// Reads what `holdfast cluster erasures` has written.
     package init(file path: String) throws {
         do {

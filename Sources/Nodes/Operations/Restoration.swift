@@ -28,6 +28,7 @@ package struct Restoration {
     private let isImport: Bool
     package private(set) var summary = RestoreReport()
     private let erasures: ErasureList?
+    private var inherited: InheritedErasures
     private let withoutErasures: [GroupID: LogIndex]
     /// As they are in the new cluster.
     private var kinds: [KindRecord]
@@ -82,6 +83,7 @@ package struct Restoration {
         for shard in try source.shardsToRestore() { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
+        inherited = InheritedErasures(erasures, forCopyOf: old, missing: summary.missing)
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
@@ -91,11 +93,6 @@ package struct Restoration {
             if let imported { imported } else { try SourceFacts(of: source, old, sorted, isPartial: isPartial) }
         if !facts.isOneMoment { try cutBack(&sorted, facts) }
         try chooseEnds(of: sorted, at: time)
-        if let caveat = erasures?.caveat(forCopyOf: old.cluster) {
-            note(
-                "\(caveat) Before the restored cluster serves anybody, repeat your erasures on it, such as "
-                    + "`entity erase --tag TAG` for each erased customer.")
-        }
     }
 
     /// Shortens the logs that have half of a message.
@@ -285,6 +282,9 @@ package struct Restoration {
                 try write(shard, as: copies, to: file, progress)
             }
         }
+        guard !inherited.incompleteKinds.isEmpty else { return }
+        let names = Problem.list(inherited.incompleteKinds.sorted())
+        note(RestoreReport.note(lackingErasuresOf: names, in: "the list that you have passed"))
     }
 
     private mutating func writeRegrouped(
@@ -438,6 +438,7 @@ package struct Restoration {
         if erasures?.cluster != old.cluster.description { lists += ofKind.filter { !isRelated($0) } }
         var eraser = LogEraser([], pepper: nil)
         for list in lists { eraser.add(list.erased, pepper: list.pepper) }
+        for list in inherited.parts(for: shard) { eraser.inherit(list.erased, pepper: list.pepper) }
         if let start { try eraser.survey(start.state) }
         if let start, !lists.isEmpty {
             try forEachPart(of: start, in: replica) { eraser.survey(part: $0) }
@@ -448,6 +449,7 @@ package struct Restoration {
         // A list concerns every entry. Without one, only the log's own erasures matter.
         let skipped = lists.isEmpty ? withoutErasures[replica.group] : nil
         try survey(replica, after: max(start?.point.index ?? .zero, skipped ?? .zero), with: &eraser)
+        if !eraser.keepsAllInherited { inherited.noteIncomplete(shard.kind) }
         for (entity, obstacle) in eraser.kept {
             let reason =
                 switch obstacle {

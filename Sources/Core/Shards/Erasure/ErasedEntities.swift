@@ -49,6 +49,11 @@ extension EntryRecord {
     /// The record's actions; none if they cannot be read.
     var actions: [Action] { details.flatMap { $0.actions.isEmpty ? nil : try? Action.list(from: $0.actions) } ?? [] }
 
-    /// The erasures in the record.
-    package var erasures: [Erasure] { actions.compactMap { if case .erase(let erasure) = $0 { erasure } else { nil } } }
+    /// The erasures of entities in the record, without those of tags.
+    package var erasures: [Erasure] {
+        actions.compactMap { action in
+            guard case .erase(let erasure) = action, !TagErasure.isRevision(erasure.revision) else { return nil }
+            return erasure
+        }
+    }
 }

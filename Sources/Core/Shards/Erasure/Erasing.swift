@@ -152,7 +152,10 @@ extension ShardMachine {
             // A full list may follow entries with other keys.
             let hasKeys =
                 keys.count >= Erasure.keysMax || keys.contains { last?.requests.keys.containsSorted($0) != true }
-            if !hasEntries, !hasKeys, revision == (last?.revision ?? 0), !work.hasItems(of: entity) {
+            if TagErasure.isName(entity) {
+                clock.read(at: instant, wall: wall)
+                revision = max(revision &+ 1, TagErasure.revision(at: clock.time))
+            } else if !hasEntries, !hasKeys, revision == (last?.revision ?? 0), !work.hasItems(of: entity) {
                 guard let last else {
                     throw Failure(
                         .notFound,
@@ -162,7 +165,7 @@ extension ShardMachine {
                 if key == nil { return .done(last.entry) }
             }
             // The erasure has its own revision, so that readers do not mistake the blank state for the last one.
-            if revision > (last?.revision ?? 0) { revision += 1 }
+            if revision > (last?.revision ?? 0), !TagErasure.isName(entity) { revision += 1 }
             // Release 0.4.0 lets this erasure replace what is left of the last one, so it must cover that too.
             let first = [traces.first, last?.index.rawValue].compactMap { $0 }.max()
             var erasure = Erasure(
@@ -191,7 +194,7 @@ extension ShardMachine {
     /// Refuses while the entity's messages are on their way: their receivers would wait forever, and money could be
     /// lost. Proposals count as if they were committed.
     package func checkErasure(of entity: [UInt8]) throws(Failure) {
-        try EntityID.validate(entity)
+        if !TagErasure.isName(entity) { try EntityID.validate(entity) }
         try checkRebuild(of: entity)
         let name = String(decoding: entity, as: UTF8.self)
         guard proposedErasures[entity] == nil else {

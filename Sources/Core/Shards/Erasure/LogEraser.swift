@@ -10,6 +10,9 @@ package struct LogEraser {
     /// Erasures that are known from elsewhere, and may have happened after the log was saved. There are several peppers
     /// if the shard was multiplied since.
     private var lists: [(pepper: UniqueID, erased: [UInt64: ErasedEntity])] = []
+    private var tags = ErasedTags()
+    /// The listed erasures that the copy must have in the end, even if it has never had their entities.
+    private var inherited: [(pepper: UniqueID, erased: [ErasedEntity])] = []
 
     // What the survey has found.
     private var own = TombstoneTable()
@@ -24,6 +27,8 @@ package struct LogEraser {
     /// The log's own erasures that its checkpoint, or the copy, does not include.
     private var filter = ErasureFilter()
     private var isTrimmed = false
+    /// Of the newest record that is copied, or of the checkpoint.
+    private var time = WallTime.zero
     /// The retained entries of listed entities.
     private var retained: [[UInt8]: [LogIndex]] = [:]
 
@@ -37,6 +42,7 @@ package struct LogEraser {
     private struct Life {
         var revision: UInt64 = 0
         var index = LogIndex.zero
+        var time = WallTime.zero
     }
 
     /// The newest entries and keys of an entity whose erasure is appended.
@@ -58,8 +64,16 @@ package struct LogEraser {
         if position == lists.count { lists.append((pepper, [:])) }
         let byHash = erased.compactMap { one in UInt64(one.entity, radix: 16).map { ($0, one) } }
         lists[position].erased.merge(byHash) { $1.isLater(than: $0) ? $1 : $0 }
+        tags.add(erased, pepper: pepper)
         work = try? WorkTable(StoredWork(), rows: [], pepper: nil)
     }
+
+    /// Before the survey: makes the copy remember these erasures, which must have been added too.
+    package mutating func inherit(_ erased: [ErasedEntity], pepper: UniqueID) {
+        if !erased.isEmpty { inherited.append((pepper, erased)) }
+    }
+
+    private func isListed(_ entity: [UInt8]) -> Bool { listing(of: entity) != nil || tags.listing(of: entity) != nil }
 
     private func listing(of entity: [UInt8]) -> ErasedEntity? {
         guard !entity.isEmpty else { return nil }
@@ -79,6 +93,7 @@ package struct LogEraser {
         let meta = try ShardMeta(json: state.meta)
         try meta.tombstones.check(rowCount: state.tombstones.count)
         own = TombstoneTable(meta.tombstones, rows: state.tombstones)
+        time = meta.now
         guard work != nil else { return }
         work = try WorkTable(meta.work, rows: state.work, pepper: own.pepper)
         survey(part: state)
@@ -131,20 +146,21 @@ package struct LogEraser {
         }
         guard isCopied else { return }
         work?.apply(actions, of: record.entity, in: entry.index, at: record.recordedAt, changed: { _ in }) { _ in }
-        guard listing(of: record.entity) != nil else { return }
+        time = max(time, record.recordedAt)
+        guard isListed(record.entity) else { return }
         let count = UInt64(EventArray.count(record.events) ?? 0)
         note(record.entity, revision: record.firstRevision &+ count &- 1, at: entry.index)
     }
 
     private mutating func note(_ entity: [UInt8], revision: UInt64, at index: LogIndex) {
-        guard listing(of: entity) != nil else { return }
+        guard isListed(entity) else { return }
         let life = lives[entity] ?? Life()
-        lives[entity] = Life(revision: max(life.revision, revision), index: max(life.index, index))
+        lives[entity] = Life(revision: max(life.revision, revision), index: max(life.index, index), time: time)
     }
 
     /// Why a listed entity is restored all the same.
     package enum Obstacle: Sendable {
-        /// It has events after the erasure's revision, and the log lacks that erasure: the list is from another history.
+        /// It was written after the erasure, which the log lacks: the list is from another history.
         case laterEvents
         /// Erasing it would lose messages that it has sent, as it would in a running cluster.
         case messagesUnderWay
@@ -153,20 +169,37 @@ package struct LogEraser {
     private enum Verdict {
         /// The log has the erasure, or there is none.
         case leave
-        case erase(ErasedEntity)
+        case erase
         case keep(Obstacle)
     }
 
     private func verdict(on entity: [UInt8]) -> Verdict {
-        guard let listing = listing(of: entity), let life = lives[entity] else { return .leave }
+        guard let life = lives[entity] else { return .leave }
+        var verdict = verdictByID(on: entity, life)
+        if life.index > (own.row(of: entity)?.index ?? .zero) {
+            switch (verdictByTag(on: entity, writtenAt: life.time), verdict) {
+            case (.covered, _): verdict = .erase
+            case (.writtenLater, .leave): verdict = .keep(.laterEvents)
+            default: break
+            }
+        }
+        if case .erase = verdict, work?.hasMessagesUnderWay(from: entity) == true { return .keep(.messagesUnderWay) }
+        return verdict
+    }
+
+    private func verdictByTag(on entity: [UInt8], writtenAt time: WallTime) -> ErasedTags.Verdict {
+        tags.verdict(on: entity, writtenAt: time) { own.row(of: $0)?.revision }
+    }
+
+    private func verdictByID(on entity: [UInt8], _ life: Life) -> Verdict {
+        guard let listing = listing(of: entity) else { return .leave }
         if let last = own.row(of: entity), last.revision >= listing.revision {
             // Without events in between, two erasures have the same revision.
             guard last.revision == listing.revision, life.revision <= last.revision, life.index > last.index,
                 (listing.index ?? .zero) > life.index
             else { return .leave }
         }
-        guard life.revision <= listing.revision else { return .keep(.laterEvents) }
-        return work?.hasMessagesUnderWay(from: entity) == true ? .keep(.messagesUnderWay) : .erase(listing)
+        return life.revision <= listing.revision ? .erase : .keep(.laterEvents)
     }
 
     /// The listed entities that are not erased, once the survey is complete.
@@ -242,6 +275,9 @@ package struct LogEraser {
             return true
         }
         // Otherwise only an erasure that the whole log lacks can follow it.
+        if verdictByTag(on: entity, writtenAt: time) == .covered, !hasLaterErasure(ofTagOf: entity) {
+            return lives[entity] == nil || isToBeErased(entity)
+        }
         guard let listing = listing(of: entity),
             !later.contains(where: { $0.revision >= listing.revision && $0.entity == Erasure.hash(entity, $0.pepper) })
         else { return false }
@@ -250,20 +286,48 @@ package struct LogEraser {
         return own.row(of: entity).map { $0.revision < listing.revision } ?? true
     }
 
-    /// Records to append: without them a replica would consider erased entries a gap.
+    private func hasLaterErasure(ofTagOf entity: [UInt8]) -> Bool {
+        guard let listed = tags.listing(of: entity) else { return false }
+        return later.contains { $0.revision >= listed.revision && $0.entity == Erasure.hash(listed.name, $0.pepper) }
+    }
+
+    /// The key of the hashes in the copy. A shard has only one.
+    private var pepper: UniqueID {
+        own.pepper ?? later.last?.pepper ?? inherited.first?.pepper ?? lists.first?.pepper ?? .zero
+    }
+
+    /// False if some inherited erasures have hashes with another key, which cannot be converted without their IDs.
+    package var keepsAllInherited: Bool { inherited.allSatisfy { $0.pepper == pepper } }
+
+    /// Records to append. Without them, a replica would consider erased entries a gap, and its list would be too short.
     package func records() -> [[UInt8]] {
+        let pepper = pepper
         var erasures = later.map { $0.limited(to: end) }
-        let pepper = own.pepper ?? later.last?.pepper ?? lists.first?.pepper ?? .zero
+        var appended = Dictionary(later.lazy.map { ($0.entity, $0.revision) }, uniquingKeysWith: max)
+        func revision(ofHash hash: UInt64) -> UInt64? { appended[hash] ?? own.row(ofHash: hash)?.revision }
         for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-            guard let listing = listing(of: entity) else { continue }
+            let hash = Erasure.hash(entity, pepper)
             var keys = Set(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
-            let listed = lists.first { $0.pepper == pepper }?.erased[Erasure.hash(entity, pepper)]
+            let listed = lists.first { $0.pepper == pepper }?.erased[hash]
             keys.formUnion((listed?.keys ?? []).compactMap { UInt64($0, radix: 16) })
+            // Not the entity's own revision, which can be higher if its tag covers it. In the next list, that would
+            // also cover a new entity with this ID in the cluster that erased the tag.
+            let newest = max(listing(of: entity)?.revision ?? 0, revision(ofHash: hash) ?? 0)
             erasures.append(
                 Erasure(
-                    entity: Erasure.hash(entity, pepper), pepper: pepper, revision: listing.revision,
+                    entity: hash, pepper: pepper, revision: newest,
                     entries: Erasure.differences(Array(traces.entries)), keys: keys.sorted(),
                     first: traces.isPartial ? traces.entries.first?.rawValue : nil))
+        }
+        // The entities that the log has are erased above, or must stay.
+        let present = Set(lives.keys.map { Erasure.hash($0, pepper) })
+        for one in inherited.filter({ $0.pepper == pepper }).flatMap(\.erased) {
+            guard let hash = UInt64(one.entity, radix: 16), !present.contains(hash),
+                revision(ofHash: hash).map({ $0 < one.revision }) ?? true
+            else { continue }
+            appended[hash] = one.revision
+            let keys = one.keys.compactMap { UInt64($0, radix: 16) }.sorted()
+            erasures.append(Erasure(entity: hash, pepper: pepper, revision: one.revision, entries: [], keys: keys))
         }
         return ErasureFilter.records(of: erasures, following: lastRecord)
     }

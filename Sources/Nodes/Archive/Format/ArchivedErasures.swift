@@ -39,7 +39,7 @@ struct ArchivedErasures: Sendable {
     private var own: [UInt64: Filters] = [:]
     /// When each was archived; `Int64.min` if that is not known.
     private var times: [Int64] = []
-    /// Without those that a new history repeats.
+    /// Without those of tags, and those that a new history repeats.
     private(set) var distinctCount = 0
     /// See `ArchivedErasure.closesHistory`.
     private(set) var closedHistories: Set<UInt64> = []
@@ -69,7 +69,7 @@ struct ArchivedErasures: Sendable {
         own[one.history, default: [:]][one.group, default: ErasureFilter()].add(erasure, before: one.index)
         if one.closesHistory == true { closedHistories.insert(one.history) }
         times.append(one.time ?? .min)
-        if !isRepeated, one.group != .directory { distinctCount += 1 }
+        if !isRepeated, one.group != .directory, !TagErasure.isRevision(erasure.revision) { distinctCount += 1 }
         return true
     }
 

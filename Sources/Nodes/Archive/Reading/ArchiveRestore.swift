@@ -171,7 +171,11 @@ private struct PlanCopy {
             $0.history != history || $0.index > (ends[$0.group] ?? .zero)
         }
         if erasures != nil { later = try await archive.erasures(in: coverage, adding: later) }
-        let (kept, counts) = try draft.finish(at: ends, erasing: later.filters(for: plan.history.id))
+        let filters = later.filters(for: plan.history.id)
+        let (kept, counts) = try draft.finish(at: ends, erasing: filters)
+        if filters.keys.contains(where: { $0 != .directory && !draft.has($0) }) {
+            notes.append(RestoreReport.note(lackingErasuresOf: "later kinds", in: "the old cluster's last list"))
+        }
         if until != nil, counts.added > 0 { notes.insert(MessageCut.note(added: counts.added), at: 0) }
         if until == nil, counts.leftOut > 0 {
             notes.append(

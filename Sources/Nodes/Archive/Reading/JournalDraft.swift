@@ -32,6 +32,8 @@ struct JournalDraft {
 
     func base(of group: GroupID) -> LogIndex { logs[group]?.base ?? .zero }
 
+    func has(_ group: GroupID) -> Bool { logs[group] != nil }
+
     var hasTrimmedShards: Bool { logs.contains { $0.key != .directory && $0.value.base > .zero } }
 
     /// Whether every checkpoint is written, and none is after the moment.
@@ -124,7 +126,7 @@ struct JournalDraft {
     )
         throws -> [Entry]
     {
-        guard end > .zero || !open.isEmpty, !filter.records(after: end, following: nil).isEmpty else { return [] }
+        guard !filter.records(after: end, following: nil).isEmpty else { return [] }
         var (place, record): (LogPlace?, [UInt8]?) = (nil, nil)
         var index = end
         while record == nil, index > .zero,

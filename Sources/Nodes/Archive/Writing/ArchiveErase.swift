@@ -1,12 +1,8 @@
-import HoldfastEngine
 import HoldfastEntities
-import HoldfastJournal
 package import HoldfastNode
 package import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
-import HoldfastRaft
-import HoldfastShards
 
 /// What `Archive.erase` has done.
 package struct ErasedFromArchive: Encodable, Sendable {
@@ -14,6 +10,8 @@ package struct ErasedFromArchive: Encodable, Sendable {
     package var entities: Int
     /// Objects that were replaced.
     package var objects: Int
+    /// Entities that stay, because they were written after the listed erasure of their tag; nil for none.
+    package var notErased: Int?
 }
 
 extension Archive {
@@ -46,7 +44,7 @@ extension Archive {
             done &+= contents.bytes(of: name)
             progress(done, total)
         }
-        let new = contents.histories.last.map { finder.erasures(in: $0.id, besides: known) } ?? []
+        let (new, kept) = contents.histories.last.map { finder.erasures(in: $0.id, besides: known) } ?? ([], 0)
         guard try await names(EndName.self) == contents.ends else {
             throw OperationFailure(
                 .unavailable, "in-use",
@@ -78,71 +76,6 @@ extension Archive {
                 "\(damaged("\(Problem.list(unread)) cannot be read").message) The entities are erased from all other "
                     + "objects. \(advice)")
         }
-        return ErasedFromArchive(entities: new.count, objects: objects)
-    }
-}
-
-/// Finds the entities of a list of erasures in an archive's runs.
-private struct ListedEntities {
-    /// By kind, pepper and the hash of the id.
-    private var lists: [String: [UniqueID: [UInt64: ErasedEntity]]] = [:]
-    private var found: [GroupID: [[UInt8]: (pepper: UniqueID, erased: ErasedEntity)]] = [:]
-    private var ends: [GroupID: LogIndex] = [:]
-
-    init(_ list: ErasureList) {
-        for shard in list.shards {
-            guard let kind = ShardID(shard.shard)?.kind else { continue }
-            for erased in shard.erased {
-                guard let hash = UInt64(erased.entity, radix: 16) else { continue }
-                let other = lists[kind]?[shard.pepper]?[hash]
-                if erased.revision >= (other?.revision ?? 0) {
-                    lists[kind, default: [:]][shard.pepper, default: [:]][hash] = erased
-                }
-            }
-        }
-    }
-
-    mutating func look(in run: Run) throws {
-        ends[run.group] = max(ends[run.group] ?? .zero, run.end.index, run.checkpoint?.point.index ?? .zero)
-        guard run.group != .directory, let lists = lists[run.descriptor.kind] else { return }
-        var ids = Set(
-            run.entries.filter { $0.type == .record }.compactMap { entry in
-                entry.payload.withUnsafeBytes { BorrowedRecord($0).map { [UInt8]($0.entity) } }
-            })
-        var state = run.checkpoint?.state
-        _ = try state?.remove { id in
-            ids.insert(id)
-            return false
-        }
-        for id in ids where !id.isEmpty {
-            for (pepper, listed) in lists {
-                guard let erased = listed[Erasure.hash(id, pepper)],
-                    erased.revision >= (found[run.group]?[id]?.erased.revision ?? 0)
-                else { continue }
-                found[run.group, default: [:]][id] = (pepper, erased)
-            }
-        }
-    }
-
-    /// Erasures after the archive's last entries. An id whose listed erasure is archived belongs to a new entity.
-    func erasures(in history: UInt64, besides known: ArchivedErasures) -> [ArchivedErasure] {
-        let filters = known.filters(for: history)
-        return found.flatMap { group, entities -> [ArchivedErasure] in
-            guard let pepper = filters[group]?.pepper ?? entities.first?.value.pepper else { return [] }
-            let archived = Dictionary(
-                (filters[group]?.erasures ?? []).map { ($0.erasure.entity, $0.erasure.revision) }, uniquingKeysWith: max
-            )
-            let index = (ends[group] ?? .zero).next
-            return entities.compactMap { id, listing in
-                let hash = Erasure.hash(id, pepper)
-                let revision = listing.erased.revision
-                guard (archived[hash] ?? 0) < revision else { return nil }
-                let keys = listing.pepper == pepper ? listing.erased.keys.compactMap { UInt64($0, radix: 16) } : []
-                let erasure = Erasure(
-                    entity: hash, pepper: pepper, revision: revision, entries: [], keys: keys, first: index.rawValue)
-                return ArchivedErasure(
-                    history: history, group: group, index: index, erasure: erasure, closesHistory: true)
-            }
-        }
+        return ErasedFromArchive(entities: new.count, objects: objects, notErased: kept > 0 ? kept : nil)
     }
 }

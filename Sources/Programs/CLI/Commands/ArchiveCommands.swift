@@ -277,15 +277,14 @@ struct ArchiveErase: AsyncParsableCommand {
         let list = try ErasureList(file: erasures)
         let archive = try await Archive.open(store.location(from).open())
         let erased = try await output.withBytesRead { try await archive.erase(list, progress: $0) }
-        if let caveat = list.caveat(forCopyOf: archive.cluster) {
-            StandardError.note(
-                "\(caveat) Look for such IDs with `archive fetch`. Send any command to each in the running cluster, "
-                    + "erase it there, and run this command again with a new list.", asJSON: output.json)
+        let rest = erased.notErased.map {
+            "\(counted($0, "entity is", "entities are")) NOT erased, because the archive has later records than the "
+                + "erasure of the tag, which is from another history"
         }
         output.show(
             erased,
             text: "\(from): \(counted(erased.entities, "entity", "entities")) newly erased, "
-                + "\(counted(erased.objects, "object")) replaced; no object has an entity of the list")
+                + "\(counted(erased.objects, "object")) replaced; \(rest ?? "no object has an entity of the list")")
     }
 }
 

@@ -270,9 +270,9 @@ struct ClusterErasures: AsyncParsableCommand {
         abstract: "Save the list of erasures, to apply it to a restored backup.",
         discussion: """
             An older backup still contains entities that were erased later. Keep a recent list with your backups, \
-            and pass it to `journal restore --erasures`.
+            and pass it to every `journal restore --erasures`, so that the restored cluster's list includes it.
 
-            The file contains keyed hashes of the erased IDs, and the hash keys. Anybody who has it can test \
+            The file contains keyed hashes of the erased IDs and tags, and the hash keys. Anybody who has it can test \
             whether an ID was erased, so only the user who owns the file can read it.
             """)
 
@@ -284,11 +284,7 @@ struct ClusterErasures: AsyncParsableCommand {
 
     func run() async throws {
         let list = try await cluster.withCluster { try await $0.erasures(timeout: cluster.limit) }
-        if let kept = try list.save(to: to) {
-            StandardError.note(
-                "\(to) had the list of another cluster, which is now in \(kept). Keep it with that cluster's backups, "
-                    + "because a restored cluster may not list all earlier erasures.", asJSON: output.json)
-        }
+        try AtomicFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: to, mode: 0o600)
         output.show(
             Written(erasures: list.count, shards: list.shards.count, file: to),
             text: "\(to): \(counted(list.count, "erasure"))")
@@ -298,31 +294,6 @@ struct ClusterErasures: AsyncParsableCommand {
         var erasures: Int
         var shards: Int
         var file: String
-    }
-}
-
-extension ErasureList {
-    /// Writes the list, for its owner only.
-    ///
-    /// A restored cluster may not know all erasures of its predecessor, so another cluster's list in that file is kept.
-    /// The two are not merged, because the old one could then erase a new entity that has the same ID.
-    /// - Returns: the path of the list that was kept, if any.
-    func save(to path: String) throws -> String? {
-        func write(_ list: ErasureList, to path: String) throws {
-            try AtomicFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: path, mode: 0o600)
-        }
-        var kept: String?
-        // Reading a pipe or a terminal would block.
-        let isFile = Paths.status(of: path).map { $0.st_mode & S_IFMT == S_IFREG } ?? false
-        if isFile, let old = try? ErasureList(file: path), old.cluster != cluster, !old.shards.isEmpty,
-            UniqueID(old.cluster) != nil
-        {
-            let name = "\(path).\(old.cluster)"
-            try write(old, to: name)
-            kept = name
-        }
-        try write(self, to: path)
-        return kept
     }
 }
 

@@ -24,7 +24,7 @@ struct ErasureOfMany {
     private var output: OutputOptions { command.output }
 
     func run() async throws {
-        let parts = try await output.whileWaiting("counting") { try await count() }
+        var parts = try await output.whileWaiting("counting") { try await count() }
         let total = parts.reduce(0) { $0 + $1.erasure.count }
         try BulkErasure.require(total, toBe: command.count)
         guard command.yes || parts.allSatisfy({ $0.erasure.count + $0.erasure.countWithoutEvents == 0 }) else {
@@ -33,10 +33,14 @@ struct ErasureOfMany {
             lines.append("Erasing cannot be undone. To go ahead, add: --yes --count \(total)")
             throw CommandFailure.usage(lines.joined(separator: "\n"))
         }
+        // Even a tag without entities must be confirmed, because its erasure reaches older copies.
+        let isUnconfirmedTag = !command.yes && parts.contains { $0.erasure.wholeTag != nil }
+        for position in parts.indices where isUnconfirmedTag { parts[position].erasure.wholeTag = nil }
         // The output of a job is often kept, and must not preserve what is erased.
         for part in parts where !output.json { StandardOutput.line(try await matches(of: part)) }
         StandardOutput.flush()
         var report = await erase(parts, total: total)
+        if isUnconfirmedTag { report.add(note: "to erase the tag in older backups and archives too, add --yes") }
         await output.whileWaiting("checking") { await addKindsLeft(after: parts, to: &report) }
         show(report)
         if let reason = report.unfinished {

@@ -9,11 +9,11 @@ from typing import Any
 from .. import claims
 from ..cluster import query
 from ..gateway import path_of
-from ..life import Life
+from ..life import Backup, Life
 from ..model import Entity
 from ..processes import shell
 from ..views import Views
-from .copies import rest, take_backup
+from .copies import erased_between, go_on_with, make, rest, take_backup
 
 CREDITS, ESTIMATE = 10_000, 100
 DAYS = ["2026-12-30", "2026-12-31", "2027-01-01"]
@@ -41,7 +41,9 @@ class Payer:
 
     def _add_once(self, record: str, amounts: dict[str, int]) -> None:
         """The second request has another key, like a notification that is repeated after the first key has expired."""
-        payloads = {record: {"by": 1, "max": 1}} | {ledger: {"by": by} for ledger, by in amounts.items()}
+        payloads = {record: {"by": 1, "max": 1}}
+        for ledger, by in amounts.items():
+            payloads[ledger] = {"by": by, "min": 0} if by < 0 else {"by": by}
         for status in (200, 422):
             self._send("add", payloads, status)
 
@@ -123,12 +125,36 @@ def _undo_a_sale(life: Life, payer: Payer) -> None:
     shell(life.judge, f"rm -r {folder}")
 
 
+def _save_erasures(life: Life) -> list[str]:
+    life.cluster.operate("cluster erasures", "--to", "erasures.json")
+    return ["--erasures", "erasures.json"]
+
+
+def _leave_after_a_restore(life: Life, payer: Payer, gone: Payer, early: Backup, late: Backup) -> None:
+    """Goes on from a backup that has neither payer, and erases one there. The list must cover both in the later one."""
+    rest(life)
+    node, erased = life.cluster.new_node(), erased_between(life, early.cut, None)
+    said = make(life, node, "journal restore", ["--from", early.path, *_save_erasures(life)])
+    go_on_with(life, node, early.cut, erased, was_paused=early.is_paused, said=said)
+    life.cluster.operate("entity erase", "--tag", payer.tag, "--yes")
+    folder = f"revived{life.customers.number()}"
+    result = life.cluster.run("journal restore", "--from", late.path, "--data", folder, *_save_erasures(life))
+    life.judge.expect("backup-complete", result.code == 0, str(result))
+    found = claims.traces([Entity("ledger", each.tag) for each in (payer, gone)], [folder])
+    life.judge.expect("nothing-is-left", not found, f"the newest list has left erased tags in a restore: {found}")
+    shell(life.judge, f"rm -r {folder}")
+
+
 def serve_two_payers(life: Life) -> None:
-    """One is erased after its bills, and the other one gets credits by mistake."""
+    """One is erased after its bills. The other one gets credits by mistake, and is erased after a restore."""
     if not life.cluster.has_tags:
         return
-    leaving, staying = Payer(life), Payer(life)
+    take_backup(life)
+    early, leaving, staying = life.backups[-1], Payer(life), Payer(life)
     for payer in (leaving, staying):
         payer.live_through_the_end_of_a_month()
+    take_backup(life)
+    late = life.backups[-1]
     _leave_during_a_call(life, leaving)
     _undo_a_sale(life, staying)
+    _leave_after_a_restore(life, staying, leaving, early, late)
