@@ -232,7 +232,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     }
 
     /// Returns the error to respond with if the request is not admitted.
-    private func acquireSlot() -> GatewayError? { exchange?.acquireSlot(in: responder.admission) }
+    private func acquireSlot() -> GatewayError? { exchange?.acquireSlot(in: responder.admission, isLate: isLate) }
 
     func releaseSlot() { exchange?.releaseSlot(in: responder.admission) }
 

@@ -48,9 +48,9 @@ final class Exchange {
 
     /// Counts the request towards the limit of concurrent requests, once.
     /// - Returns: the error to respond with if it is not admitted.
-    func acquireSlot(in admission: Admission) -> GatewayError? {
+    func acquireSlot(in admission: Admission, isLate: Bool) -> GatewayError? {
         guard !hasSlot else { return nil }
-        let refusal = admission.enter(lane)
+        let refusal = admission.enter(lane, isLate: isLate)
         hasSlot = refusal == nil
         return refusal
     }

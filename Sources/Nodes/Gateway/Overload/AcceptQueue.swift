@@ -19,7 +19,7 @@ final class AcceptQueue: Sendable {
     /// From the connections that one Python or TypeScript client opens at once, to the length that `Sockets.listen` sets.
     static let lengths = 128...1_024
     /// A request that has waited longer for its connection to be accepted is late.
-    private static let delayMax = TimeAmount.milliseconds(500)
+    static let delayMax = TimeAmount.milliseconds(500)
 
     private struct State {
         var length = lengths.upperBound

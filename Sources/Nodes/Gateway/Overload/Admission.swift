@@ -4,6 +4,7 @@ internal import HoldfastEntities
 internal import HoldfastNode
 internal import HoldfastPrimitives
 internal import HoldfastProtocol
+internal import NIOCore
 internal import Synchronization
 
 /// The classes of requests. Each has its own queue and its own share of the quota, so that a flood of one class does not
@@ -48,8 +49,14 @@ final class Admission: Sendable {
 
     /// Counts a new request until `leave`.
     /// - Parameter lane: nil if the request is never rejected.
+    /// - Parameter isLate: whether it has waited long in the `AcceptQueue`.
     /// - Returns: the error to respond with if it is not admitted.
-    func enter(_ lane: Lane?) -> GatewayError? {
+    func enter(_ lane: Lane?, isLate: Bool = false) -> GatewayError? {
+        // Parsing large bodies can keep the gateway's own threads busy. Its queue is then that of new connections.
+        if isLate, lane == .bulk {
+            let delay = Span(nanoseconds: AcceptQueue.delayMax.nanoseconds)
+            guard update(.bulk, { $0.admitsNewcomer(threadDelay: delay, now: $1) }) else { return refusingForDelay() }
+        }
         let slot = Quota.Slot(share: .init(ofRequestsIn: lane))
         guard state.withLock({ $0.quota.acquire(slot, isLimited: lane != nil) }) != nil, let lane else { return nil }
         return refusing(full: slot.share, lane)
