@@ -105,7 +105,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
         // Only a caller that has got no response has given up.
         if case .working = exchange.stage {
             current?.noteGivingUp()
-            if isLate { responder.acceptQueue.shorten() }
+            // A probe gives up after any short pause, so it says nothing about the load.
+            if isLate, exchange.lane != nil { responder.acceptQueue.shorten() }
         }
         exchange.releaseSlot(in: responder.admission)
         exchange.body.fail(.incomplete)

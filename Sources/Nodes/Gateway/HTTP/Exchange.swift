@@ -25,7 +25,7 @@ final class Exchange {
     /// Whether `AnswerHead.start` has been sent ahead of the rest of the answer.
     var isProbed = false
     /// Nil if the request is never rejected for overload.
-    private var lane: Lane?
+    private(set) var lane: Lane?
     private var hasSlot = false
 
     init(_ head: RequestHead, _ responder: Responder) {
