@@ -1,4 +1,6 @@
 import Holdfast
+import HoldfastPrimitives
+import HoldfastProtocol
 import Logging
 import ServiceLifecycle
 import Synchronization
@@ -114,5 +116,23 @@ import Testing
         #expect(try shards(of: 0, at: 0) == [0, 1, 2] && shards(of: 1, at: 1) == [])
         #expect(try shards(of: 0, at: 5) == [0, 1, 2] && shards(of: 1, at: 34) == [])
         #expect(try shards(of: 1, at: 35) == [0, 1, 2] && shards(of: 0, at: 36) == [])
+    }
+
+    @Test func `a reader that returns to its own shards continues after what another has acknowledged`() throws {
+        let origin = FeedPosition(history: 7, shards: 1)
+        var later = origin
+        later.cursors[0] = LogCursor(index: LogIndex(9), term: Term(1))
+        var part = ReaderShare(
+            feed: "counter", reader: "r", member: "m", origin: origin, start: nil, every: .seconds(5), isExclusive: true
+        )
+        func renew(behind given: FeedPosition?, acknowledged: FeedPosition) throws -> FeedPosition? {
+            let (attempt, _) = part.ask(at: .now)
+            let assignment = ConsumerRecord.Assignment(
+                lease: 1, shards: [0], position: "\(acknowledged)", isSettled: true)
+            return try part.adopt(assignment, for: attempt, behind: given, at: .now)
+        }
+        #expect(try renew(behind: nil, acknowledged: origin) == origin)
+        #expect(try renew(behind: later, acknowledged: origin) == nil)
+        #expect(try renew(behind: origin, acknowledged: later) == later)
     }
 }

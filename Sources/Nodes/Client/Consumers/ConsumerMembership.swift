@@ -61,7 +61,7 @@ package final class ConsumerMembership: ConsumerClaim {
 
     /// Renews this reader's lease and gets its current shards.
     /// - Parameter position: after the last change that was returned.
-    /// - Returns: the position to continue from if its shards have changed, otherwise nil.
+    /// - Returns: the position to continue from; nil if it goes on as before.
     package func renew(behind position: FeedPosition?) async throws(Failure) -> FeedPosition? {
         let (attempt, command) = part.withLock { $0.ask(at: .now) }
         let assignment = try await table.share(command, of: name)
@@ -182,7 +182,7 @@ struct ReaderShare: Sendable {
     }
 
     /// - Parameter given: the position after the last change that was returned.
-    /// - Returns: the position to continue from if its shards have changed.
+    /// - Returns: the position to continue from if its shards have changed, or another reader has advanced in them.
     mutating func adopt(
         _ assignment: ConsumerRecord.Assignment, for attempt: Attempt, behind given: FeedPosition?,
         at now: ContinuousClock.Instant
@@ -206,8 +206,10 @@ struct ReaderShare: Sendable {
         // The next request releases the shards that it must give up.
         let hasShrunk = !before.isSubset(of: own)
         next = hasShrunk ? attempt.sent : attempt.sent + (assignment.isSettled ? interval : Self.unsettledInterval)
-        guard own != before else { return nil }
-        var start = given ?? origin
+        // While its lease had lapsed, another reader may have had the same shards, and acknowledged more.
+        var start = given?.merged(with: position) ?? origin
+        let isOvertaken = given.map { given in own.contains { start.cursors[$0] != given.cursors[$0] } } ?? false
+        guard own != before || isOvertaken else { return nil }
         // New shards continue from their acknowledged position.
         for shard in own.subtracting(before) { start.cursors[shard] = position.cursors[shard] }
         return start
