@@ -294,6 +294,15 @@ import Testing
         }
     #endif
 
+    @Test func `a late request is rejected only if it is large, and its class is overloaded`() {
+        let admission = Admission(GatewayConfiguration(address: "127.0.0.1:0"), ScriptedBackend { _ in Self.arrived })
+        #expect(admission.enter(.bulk, isLate: true) == nil)
+        for lane in [Lane.small, .bulk] { _ = admission.mayRetry(in: lane, after: .zero, isGone: true) }
+        #expect(admission.enter(.bulk, isLate: true) != nil)
+        #expect(admission.enter(.bulk, isLate: false) == nil)
+        #expect(admission.enter(.small, isLate: true) == nil)
+    }
+
     @Test func `a shortened queue of connections grows back within seconds`() {
         let queue = AcceptQueue()
         queue.shorten()
