@@ -116,6 +116,17 @@ import Testing
         }
     }
 
+    @Test func `a paused reader can find out that it has lost its name`() async throws {
+        try await run { _, _, table in
+            let first = try await table.open("mailer", feed: Note.kind, from: .oldest)
+            try await first.check()
+            let second = try await table.open("mailer", feed: Note.kind, from: .oldest)
+            let error = await #expect(throws: Failure.self) { try await first.check() }
+            #expect(error?.code == .consumerTaken)
+            try await second.check()
+        }
+    }
+
     @Test func `a crash pauses a consumer, unless the event has been dealt with since`() async throws {
         try await run { node, notes, table in
             let receipt = try await notes["a"].send(Note.Write())

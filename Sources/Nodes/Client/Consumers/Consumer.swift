@@ -75,7 +75,11 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
         public mutating func next() async throws -> Change<E>? {
             do {
                 guard let change = try await read() else { return nil }
+                guard try await gate.isPaused() else { return change }
                 try await gate.waitWhilePaused()
+                if let lease = consumer.newest.acknowledgements?.claim as? ConsumerLease {
+                    try await retrying { try await lease.check() }
+                }
                 return change
             } catch _ where Task.isCancelled { return nil } catch let error as FeedError {
                 throw consumer.newest.acknowledgements?.claim.explaining(error) ?? error

@@ -56,8 +56,8 @@ extension ConsumerTable {
             let others = Problem.list(failing.map { $0.description(in: consumer.feed) })
             throw Failure(
                 .notFound,
-                "the handler of “\(name)” is not failing at revision \(revision) of “\(entity)”, so nothing was "
-                    + "skipped" + (failing.isEmpty ? "" : ". It fails at \(others)"))
+                "no service of “\(name)” has reported a failure at revision \(revision) of “\(entity)”, or that event is "
+                    + "skipped already, so nothing was changed" + (failing.isEmpty ? "" : ". It fails at \(others)"))
         }
         let passed = control.skipped.filter { $0.isBefore(consumer.position) }
         try await note(.skipped(place: event.place, forgotten: passed), of: name)

@@ -320,6 +320,14 @@ package struct ConsumerLease: ConsumerClaim {
     package func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure) {
         try await table.acknowledge(position, name, lease: number, isCancellable: isCancellable)
     }
+
+    /// Call it after a pause, during which no acknowledgement would have shown a reset or another reader.
+    /// - Throws: what `acknowledge` would throw then.
+    package func check() async throws(Failure) {
+        let record = try await table.record(name)
+        guard record.feed != nil else { throw ConsumerTable.failure(.missing, name) }
+        guard record.lease == number else { throw ConsumerTable.failure(.taken(by: record.readers), name) }
+    }
 }
 
 extension ConsumerClaim {

@@ -108,7 +108,9 @@ struct ConsumerReset: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reset",
         abstract: "Move a consumer to another position in its feed.",
-        discussion: "If the consumer has a running reader, that reader stops with an error, and you must restart it.")
+        discussion:
+            "A `ConsumerService` continues there by itself. Any other running reader stops with an error, and you "
+            + "must restart it.")
 
     @Argument(help: "The consumer's name.")
     var name: String

@@ -31,8 +31,9 @@ struct ConsumerReader {
     /// The next batch; nil after a short wait if there is nothing to read.
     mutating func next() async throws -> FeedBatch? {
         if isPaused {
-            isPaused = try await gate.isPaused()
-            return try await wait()
+            if try await gate.isPaused() { return try await wait() }
+            try await lease?.check()
+            isPaused = false
         }
         if isShared {
             if membership == nil {
