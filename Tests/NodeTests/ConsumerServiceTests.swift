@@ -134,5 +134,12 @@ import Testing
         #expect(try renew(behind: nil, acknowledged: origin) == origin)
         #expect(try renew(behind: later, acknowledged: origin) == nil)
         #expect(try renew(behind: origin, acknowledged: later) == later)
+
+        // A renewal in the background must not hide that the lease had run out.
+        let thawed = ContinuousClock.now + ConsumerRecord.Share.length * 2
+        let (attempt, _) = part.ask(at: thawed)
+        let same = ConsumerRecord.Assignment(lease: 1, shards: [0], position: "\(later)", isSettled: true)
+        _ = part.noteRenewal(same, for: attempt, at: thawed)
+        #expect(part.hasLapsed && part.next <= thawed)
     }
 }

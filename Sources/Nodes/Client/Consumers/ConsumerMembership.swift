@@ -63,13 +63,17 @@ package final class ConsumerMembership: ConsumerClaim {
     /// - Parameter position: after the last change that was returned.
     /// - Returns: the position to continue from; nil if it goes on as before.
     package func renew(behind position: FeedPosition?) async throws(Failure) -> FeedPosition? {
-        let (attempt, command) = part.withLock { $0.ask(at: .now) }
-        let assignment = try await table.share(command, of: name)
-        do throws(ConsumerRefusal) {
-            return try part.withLock { (part) throws(ConsumerRefusal) in
-                try part.adopt(assignment, for: attempt, behind: position, at: .now)
-            }
-        } catch { throw ConsumerTable.failure(error, name) }
+        while true {
+            let (attempt, command) = part.withLock { $0.ask(at: .now) }
+            let assignment = try await table.share(command, of: name)
+            do throws(ConsumerRefusal) {
+                let start = try part.withLock { (part) throws(ConsumerRefusal) in
+                    try part.adopt(assignment, for: attempt, behind: position, at: .now)
+                }
+                // A concurrent renewal may have made this response obsolete.
+                if start != nil || !part.withLock(\.hasLapsed) { return start }
+            } catch { throw ConsumerTable.failure(error, name) }
+        }
     }
 
     /// Acknowledges everything before the position, in the shards that this reader still has.
@@ -121,6 +125,9 @@ struct ReaderShare: Sendable {
     private var lastRenewed: ContinuousClock.Instant
     /// Whether other readers have taken over shards because the lease had run out.
     private var hasLostShards = false
+    /// Whether the lease has run out since the last `adopt`. Another reader may then have come, advanced and gone, so
+    /// this one must compare positions before it returns more changes, even if it has the same shards.
+    private(set) var hasLapsed = false
 
     var hasJoined: Bool { lease != nil }
     var exclusiveLease: UInt64? { isExclusive ? lease : nil }
@@ -157,6 +164,7 @@ struct ReaderShare: Sendable {
         Attempt, ConsumerRecord.Share
     ) {
         newest += 1
+        if now - lastRenewed >= ConsumerRecord.Share.length { hasLapsed = true }
         return (Attempt(number: newest, sent: now), renewal(acknowledging: position))
     }
 
@@ -200,6 +208,7 @@ struct ReaderShare: Sendable {
         // An acknowledgement sent meanwhile named the previous shards.
         guard attempt.number == newest else { return nil }
         lease = assignment.lease
+        hasLapsed = false
         let before = shards
         let own = shards(in: assignment)
         shards = own
@@ -227,7 +236,7 @@ struct ReaderShare: Sendable {
         }
         lastRenewed = max(lastRenewed, attempt.sent)
         if attempt.number == newest {
-            next = assignment.isSettled && own == shards ? attempt.sent + interval : attempt.sent
+            next = assignment.isSettled && own == shards && !hasLapsed ? attempt.sent + interval : attempt.sent
         }
         return !hasLostShards
     }

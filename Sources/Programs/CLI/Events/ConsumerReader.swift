@@ -66,7 +66,10 @@ struct ConsumerReader {
             throw consumer?.explaining(error) ?? error
         }
         notice.note(follower?.outage)
-        guard batch?.events.isEmpty == false, try await gate.isPaused() else { return batch }
+        guard batch?.events.isEmpty == false else { return batch }
+        // The lease may have run out during the read.
+        if try await hasNewShards() { return nil }
+        guard try await gate.isPaused() else { return batch }
         StandardError.line("The consumer is paused. `\(Program.current.name) consumer resume \(name)` continues it.")
         isPaused = true
         rewind()
