@@ -157,6 +157,52 @@ import Testing
         }
     }
 
+    @Test func `nothing is registered, paused or resumed while the cluster can go back to release 0.8`() async throws {
+        let directory = NodeDirectory()
+        var configuration = directory.configuration()
+        configuration.engine.formats = FormatVersion.oldest...FormatVersion.seventh
+        try await withNode(configuration) { node in
+            var notes = try await node.entities(Note.self, shards: 2)
+            notes.timeout = hangLimit
+            let table = node.consumers(timeout: hangLimit)
+            let service = start(notes.changes(as: "mailer"))
+            try await notes["a"].send(Note.Write())
+            try await wait("the event") { seen.all == ["a1"] }
+            try await stop(service)
+            for isPaused in [true, false] {
+                let error = await #expect(throws: Failure.self) { try await table.setPaused(isPaused, "mailer") }
+                #expect(error?.code.rawValue == "format-holdout")
+            }
+            #expect(try await !node.clusterMap().kinds.contains { $0.name == ConsumerControl.kind })
+
+            _ = try await node.change(.finalizeFormat(floor: FormatVersion.newest))
+            try await table.setPaused(true, "mailer")
+            #expect(try await table.control(of: "mailer").pause == .byOperator)
+        }
+    }
+
+    @Test func `a service with other types can start as soon as its predecessor is cancelled`() async throws {
+        try await run { _, notes, _ in
+            let (entered, release) = (AsyncStream<Void>.makeStream(), AsyncStream<Void>.makeStream())
+            let old = ConsumerService(notes.changes(as: "mailer", types: ["written"])) { _ in
+                entered.continuation.yield()
+                // This task is not cancelled with the service.
+                await Task { for await _ in release.stream {} }.value
+            }
+            let first = Task { try await old.run() }
+            try await notes["a"].send(Note.Write())
+            for await _ in entered.stream { break }
+            func claim() throws {
+                RunningServices.remove(try RunningServices.add("mailer", types: [], on: notes.channel))
+            }
+            #expect(throws: Failure.self) { try claim() }
+            first.cancel()
+            #expect(throws: Never.self) { try claim() }
+            release.continuation.finish()
+            try await first.value
+        }
+    }
+
     @Test func `other types under one name are rejected in a process, and reported across processes`() async throws {
         try await run { node, notes, table in
             let first = start(notes.changes(as: "mailer", types: ["written"]))

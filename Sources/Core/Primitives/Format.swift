@@ -18,11 +18,13 @@ public enum FormatVersion {
     /// Wire version 7 and journal schema 9: tagged kinds and atomic requests. Wire versions 5 and 6 added nothing that
     /// is stored, so no cluster has them as its floor.
     public static let seventh: UInt32 = 7
+    /// Wire version 8: the kind that stores consumers' pauses, which older nodes cannot serve.
+    public static let eighth: UInt32 = 8
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
-    public static let newest: UInt32 = seventh
+    public static let newest: UInt32 = eighth
     /// A wire version that only adds messages may be newer than the newest floor.
-    package static let newestOnWire: UInt32 = 8
+    package static let newestOnWire: UInt32 = eighth
 
     /// The highest floor that a node with this wire version supports.
     package static func floor(ofWireVersion version: UInt16) -> UInt32 {
@@ -111,7 +113,9 @@ extension FormatVersion {
     package static var stateVersions: UInt32 { seventh }
 
     /// A failure says whether its shard cannot commit.
-    package static var cannotCommit: UInt32 { 8 }
+    package static var cannotCommit: UInt32 { eighth }
+    /// Consumers can be paused, and their bad events are recorded.
+    package static var consumerControl: UInt32 { eighth }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

@@ -77,7 +77,16 @@ public struct ConsumerService<E: Entity>: Service {
     public func run() async throws {
         let key = try RunningServices.add(consumer.name, types: types, on: consumer.entities.channel)
         defer { RunningServices.remove(key) }
-        do { try await cancelWhenGracefulShutdown { try await keepReading() } } catch is CancellationError {}
+        do {
+            try await cancelWhenGracefulShutdown {
+                // A cancelled service needs a moment to leave, and its successor may start meanwhile.
+                try await withTaskCancellationHandler {
+                    try await keepReading()
+                } onCancel: {
+                    RunningServices.remove(key)
+                }
+            }
+        } catch is CancellationError {}
     }
 
     private var types: [String] { Set(consumer.wanted.given).sorted() }

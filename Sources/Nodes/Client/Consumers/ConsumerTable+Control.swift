@@ -40,7 +40,7 @@ extension ConsumerTable {
     /// Pauses all readers of a consumer, or resumes them.
     package func setPaused(_ isPaused: Bool, _ name: String) async throws(Failure) {
         _ = try await existing(name)
-        if isPaused { try await note(.paused, of: name) } else { try await noteIfUsed(.resumed, of: name) }
+        try await note(isPaused ? .paused : .resumed, of: name)
     }
 
     /// Lets services pass over an event at which their handler has failed.
@@ -126,18 +126,13 @@ extension ConsumerTable {
     }
 
     /// Records an event, and registers the kind at its first use.
-    /// - Throws: `.conflict` if that is not possible yet.
+    /// - Throws: `Failure.needsFinalize` if that is not possible yet.
     @discardableResult
     func note(_ event: ConsumerControl.Event, of name: String) async throws(Failure) -> ConsumerControl.Previous {
         if let previous = try await noteIfUsed(event, of: name) { return previous }
-        let status = try await records.channel.status(timeout: records.timeout)
-        let older = status.members.map(\.node).filter { status.isLacking(ConsumerControl.kind, on: $0) }
-        guard older.isEmpty else {
-            throw Failure(
-                .conflict,
-                "consumers cannot be paused while a release before 0.9 runs on \(Problem.list(nodes: older)), so "
-                    + "nothing was changed. Finish the upgrade first")
-        }
+        // Release 0.8 cannot serve the kind, so it must not exist while a rollback is possible.
+        guard try await records.channel.status(timeout: records.timeout).format ?? 0 >= FormatVersion.consumerControl
+        else { throw .needsFinalize("pausing or resuming a consumer") }
         try await register(ConsumerControl.kind)
         return try await Self.send(ConsumerControl.Record(event: event), to: controls[name].withCancellation(), name)
     }
