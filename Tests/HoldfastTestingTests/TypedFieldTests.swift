@@ -258,6 +258,8 @@ extension Invoice {
                 ("state->'$.stage.listed' IS NOT NULL", "bc"), ("state->>'$.stage.sold.count' = 2", "d"),
                 (#"stage = '{"listed":{}}'"#, "bc"), ("plan = 'free' AND plan < 'gold'", "abcd"),
                 ("labels != '[]'", "c"), ("isPaid", "c"), ("state->'isPaid' = 'true'", "c"), ("state != ''", "abcd"),
+                (#"state->'customer' = '"ann"'"#, "acd"), ("'all' IN ('all', state->'customer')", "abcd"),
+                ("stage IN (SELECT value FROM json_each('[\"draft\"]'))", "a"), ("due < CURRENT_TIMESTAMP", "abcd"),
             ] { #expect(try await stored.ids(EntityExpression(sql: condition)).joined() == expected, "\(condition)") }
             let selected = try await stored.invoices.list(
                 select: "state->>'total'", as: String.self, orderBy: "total", limit: 2)
@@ -266,6 +268,10 @@ extension Invoice {
             #expect(groups.map(\.min) == ["9.5", "100"])
             #expect(groups.map(\.max) == ["2026-03-01T11:00:00.000Z", "2026-03-01T15:00:00.000Z"])
             #expect(try await stored.invoices.prepareErasure(where: "stage != 'listed'").ids.sorted() == ["a", "d"])
+            #expect(try await stored.invoices.prepareErasure(where: "discount != ''").ids.sorted() == ["c", "d"])
+            await stored.expectRejection(saying: "is a decimal") {
+                try await stored.invoices.prepareErasure(matching: "discount != \("")")
+            }
         }
     }
 
@@ -300,6 +306,13 @@ extension Invoice {
                     "labels != 'red'", "IN (SELECT value FROM json_each(labels))",
                     "'red' IN (SELECT value FROM json_each(labels))", "c"
                 ),
+                (
+                    #"stage NOT IN (SELECT value FROM json_each('["sold"]'))"#, "associated values", "stage != 'sold'",
+                    "abc"
+                ),
+                ("state->'customer' != 'ann'", "Write ->>", "state->>'customer' != 'ann'", "b"),
+                ("NOT customer", "customer != ''", "NOT customer != ''", ""),
+                ("sent < CURRENT_TIMESTAMP", "number", "sent < unixepoch() * 1000", "abcd"),
                 ("isPaid != 'yes'", "true or false", "isPaid != true", "abd"),
                 ("state->>'$.first.count' < '10'", "with a number", "state->>'$.first.count' < 10", "abcd"),
             ] {

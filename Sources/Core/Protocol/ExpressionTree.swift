@@ -110,7 +110,10 @@ struct ExpressionTree {
     var type: ValueType {
         if let token {
             let column: ValueType? = ["id": .id, "revision": .number, "state": .text][token.text.lowercased()]
-            let name = column ?? .member(token.text)
+            let isBare = token.range.count == token.text.utf8.count
+            let isNow =
+                isBare && ["current_timestamp", "current_date", "current_time"].contains(token.text.lowercased())
+            let name = column ?? (isNow ? .text : .member(token.text))
             return [.name: name, .number: .number, .text: .text, .doubleQuoted: .text][token.form] ?? .unknown
         }
         switch operators.last {

@@ -33,7 +33,10 @@ struct ExpressionCheck {
             }
             try checkNumbers(in: node)
             try checkPaths(in: node, scope)
-            for sides in equalities { try checkCases(of: sides, in: node, scope) }
+            for sides in equalities {
+                try checkCases(of: sides, in: node, scope)
+                try checkQuotes(of: sides, scope)
+            }
         }
         let items = node.level == .comparison ? node.parts.flatMap(\.listed).flatMap(\.listed) : node.parts
         for item in items {
@@ -85,7 +88,8 @@ struct ExpressionCheck {
         let fields = partners.filter { $0.constant == nil }
         let cases = fields.compactMap { scope.field(of: $0)?.rawValues }
         guard let field = fields.first, cases.count == fields.count else { return }
-        let missing = use.missingValues(isOrder: false).map(JSONValue.string)
+        let canBeMissing = scope.field(of: field)?.canBeMissing == true
+        let missing = use.missingValues(among: sides, canBeMissing: canBeMissing, isOrder: false).map(JSONValue.string)
         let allowed = Array(cases.joined()) + partners.compactMap(\.constant) + missing
         // A bound value often comes from a user, whose search then finds nothing. It must not widen an erasure.
         let allowsBound = use != .erasure || narrowing.contains { $0 == node.range }
@@ -98,6 +102,21 @@ struct ExpressionCheck {
                 reason: "“\(text(of: field))” is an enum without the value \(text(of: side)). Compare it with one of: "
                     + listed.joined(separator: ", "))
         }
+    }
+
+    /// `->` gives a string with its quotes, so no plain string equals it.
+    private func checkQuotes(of sides: [ExpressionTree], _ scope: FieldScope) throws(Mistake) {
+        let read = sides.filter(\.readsEntity)
+        guard read.count == 1, var field = scope.field(of: read[0]), field.isJSON, field.depth > 0 else { return }
+        field.isJSON = false
+        guard field.rawValues == nil, [.string, .date, .uuid].contains(field.type) else { return }
+        let strings = sides.compactMap(\.constant?.string)
+        let missing = use.missingValues(among: sides, canBeMissing: field.canBeMissing, isOrder: false)
+        // In an optional filter such as `'all' IN ('all', state->'name')`, the constants are meant for each other.
+        guard sides.count == 2 || sides[0].readsEntity, !strings.allSatisfy(missing.contains),
+            !strings.contains(where: { $0.hasPrefix("\"") })
+        else { return }
+        throw Mistake(reason: "“\(text(of: read[0]))” is JSON, in which a string has quotes. Write ->> in place of ->")
     }
 
     private func text(of node: ExpressionTree) -> String {

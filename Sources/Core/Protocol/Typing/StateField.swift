@@ -19,8 +19,11 @@ struct StateField {
     let depth: Int
     /// Whether SQLite gives it as JSON, as `->` does, so that a string keeps its quotes.
     var isJSON: Bool
+    /// Whether it is optional, or inside a value that may lack it.
+    let canBeMissing: Bool
 
     init(_ schema: JSONValue, depth: Int = 0) {
+        canBeMissing = depth > 1 || schema["anyOf"] != nil
         var schema = schema
         while let wrapped = schema["anyOf"]?[0] { schema = wrapped }
         self.schema = schema

@@ -22,10 +22,11 @@ package struct TypedExpression: Sendable {
         /// The condition of an erasure.
         case erasure
 
-        /// The strings that test for a missing value, as in `stage != ''`. An erasure has none, because an unset
-        /// variable gives the same strings, and would select everything.
-        func missingValues(isOrder: Bool) -> [String] {
-            self == .erasure ? [] : isOrder ? [""] : ["", "null", "NULL", "none", "None"]
+        /// The strings that test for a missing value, as in `stage != ''`. An unset variable gives the same strings, and
+        /// would select everything. So an erasure has them only as literals, beside a value that can be missing.
+        func missingValues(among sides: [ExpressionTree], canBeMissing: Bool, isOrder: Bool) -> [String] {
+            if self == .erasure, !canBeMissing || sides.contains(where: { $0.token?.isBound == true }) { return [] }
+            return isOrder ? [""] : ["", "null", "NULL", "none", "None"]
         }
     }
 
@@ -143,6 +144,13 @@ private struct Rewriter {
     }
 
     private mutating func visitParts(of node: ExpressionTree, passing passed: Conversion?, in scope: FieldScope) {
+        if node.isLogic, !isSwitchedOff {
+            for part in node.parts where scope.field(of: part)?.type == .string && !part.isSubquery {
+                let name = String(decoding: bytes[part.range ?? 0..<0], as: UTF8.self)
+                let reason = "“\(name)” is a string, which is neither true nor false. Compare it, as in \(name) != ''"
+                rejections[part.tokens.startIndex] = (part.tokens.endIndex, .rejectWord, reason)
+            }
+        }
         var conversions: [Int: Conversion] = [:]
         for (sides, isOrder) in node.comparisons {
             let conversion =
@@ -208,7 +216,7 @@ private struct Rewriter {
                 return isName ? .function(.caseName) : nil
             }
         }
-        let others = sides.without(use.missingValues(isOrder: isOrder))
+        let others = sides.without(use.missingValues(among: sides, canBeMissing: field.canBeMissing, isOrder: isOrder))
         let strings = others.compactMap(string(in:))
         let hasNumber = others.contains { $0.type == .number || scope.field(of: $0)?.type == .number }
         func rejectValue(by function: TypedFunction, _ reason: String) {
@@ -283,7 +291,8 @@ private struct Rewriter {
         guard let range = outcomes.first(where: isDate)?.range,
             outcomes.allSatisfy({ isDate($0) || isConstant($0) || ($0.isSubquery && !isOrder) })
         else { return nil }
-        var strings = sides.without(use.missingValues(isOrder: isOrder)).compactMap(string(in:))
+        let missingValues = use.missingValues(among: sides, canBeMissing: true, isOrder: isOrder)
+        var strings = sides.without(missingValues).compactMap(string(in:))
         if !isOrder, let text = sides.first.flatMap(string(in:)) {
             // In an optional filter such as `'all' IN ('all', date(due))`, the list's constants never meet the date.
             strings = strings.filter { $0 == text }
@@ -312,6 +321,9 @@ private struct Rewriter {
     ) -> Conversion? {
         let cases = field.properties.map(\.name)
         let names = strings.filter { !$0.looksLikeCollection }
+        // As in `stage IN (SELECT value FROM json_each(:names))`.
+        let arrays = sides.filter(\.isSubquery).flatMap(\.tokens).filter(\.isText)
+        let listed = arrays.flatMap { (try? JSON.decode([String].self, from: Array($0.text.utf8))) ?? [] }
         let withValues = sides.filter { !$0.outcomes.allSatisfy { string(in: $0)?.looksLikeCollection == false } }
         if isOrder {
             guard hasNumber || !names.isEmpty || sides.contains(where: { $0.token?.isBound == true }) else {
@@ -325,7 +337,7 @@ private struct Rewriter {
                 "“\(name)” is an enum. Compare it with the name of one of its cases: "
                     + cases.prefix(30).map(\.sqlLiteral).joined(separator: ", "))
         } else if withValues.count > 1,
-            let bare = names.first(where: { field.property($0)?.properties.isEmpty == false })
+            let bare = (names + listed).first(where: { field.property($0)?.properties.isEmpty == false })
         {
             reject("the case “\(bare)” has associated values. Compare “\(name)” with that name separately, and use OR")
         }

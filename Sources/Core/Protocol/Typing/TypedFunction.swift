@@ -17,9 +17,11 @@ package enum TypedFunction: String, CaseIterable, Sendable {
     case rejectString = "holdfast_reject_string"
     /// Fails for a string that may stand for another type: a decimal, an enum or a collection.
     case rejectAmbiguous = "holdfast_reject_ambiguous"
+    /// Fails for a string that is neither empty nor a number.
+    case rejectWord = "holdfast_reject_word"
 
     package var argumentCount: Int {
-        [.rejectCollection, .rejectNumber, .rejectString, .rejectAmbiguous].contains(self) ? 2 : 1
+        [.rejectCollection, .rejectNumber, .rejectString, .rejectAmbiguous, .rejectWord].contains(self) ? 2 : 1
     }
 
     package enum Outcome {
@@ -49,6 +51,9 @@ package enum TypedFunction: String, CaseIterable, Sendable {
         case .rejectAmbiguous:
             let isDecimal = value.string.flatMap { DecimalDigits($0) } != nil
             return isDecimal ? .rejected : Self.rejectCollection.callAsFunction(value)
+        case .rejectWord:
+            guard let text = value.string, !text.isEmpty else { return .unchanged }
+            return DecimalDigits(text) == nil ? .rejected : .unchanged
         case .rejectNumber: return value.string == nil ? .rejected : .unchanged
         case .rejectString: return value.string == nil ? .unchanged : .rejected
         }
