@@ -131,9 +131,9 @@ public struct JournalError: Error, Hashable, Sendable, CustomStringConvertible {
     static func corrupt(_ path: String, _ problem: String) -> JournalError {
         JournalError(
             .corrupt,
-            "\(path) is damaged: \(problem). The node must not serve from it. If the cluster has other nodes, "
-                + "`holdfast node repair` sets the data directory aside and copies the data from them; otherwise "
-                + "restore a backup.")
+            "\(path) is damaged: \(problem). If it is a backup, use another one. If it is a node's journal, "
+                + "`holdfast node repair` sets the data directory aside and copies the data from the other nodes. "
+                + "Without other nodes, restore a backup.")
     }
 
     static func wrongChecksum(_ path: String, _ index: LogIndex, of group: StoredGroup) -> JournalError {

@@ -200,7 +200,7 @@ struct Coordinator {
                 return "node \(late) is catching up with \(shard.name)"
             }
             if let preferred = shard.preferredLeader, preferred != report.leader, mayMove(shard) {
-                return "\(shard.name) is moving to node \(preferred)"
+                return "\(shard.name) has not yet moved to node \(preferred)"
             }
         }
         guard !isAtRest else { return nil }
