@@ -177,10 +177,11 @@ extension EndToEnd {
             }
         }
 
-        @Test(arguments: ["nodes", "backup", "export.jsonl", "archive"])
-        func `data with atomic requests keeps its tags, balances and keys`(source: String) async throws {
+        @Test(arguments: ["0.7.0-3", "0.9.0-3"], ["nodes", "backup", "export.jsonl", "archive"])
+        func `data with atomic requests keeps its tags, balances and keys`(release: String, source: String) async throws
+        {
             try await Stage.run { stage in
-                try await unpack("0.7.0-3", on: stage)
+                try await unpack(release, on: stage)
                 let clock = try clockAnHourAfterRecording(on: stage)
                 let tags = ["--tagged-kinds", "counter"]
                 var nodes: [ChildNode] = []
@@ -217,6 +218,12 @@ extension EndToEnd {
                     #expect(sent.output.hasPrefix(expected), "\(key): \(sent)")
                 }
                 #expect(try await cluster.run("counter", "get", "erased-person:@acme") == "0")
+                if release == "0.9.0-3" {
+                    #expect(try await cluster.run("consumer", "list", "--json").contains(#""paused":true"#))
+                    try await cluster.run("cluster", "erasures", "--to", stage.folder + "/erasures.json")
+                    let list = try String(contentsOfFile: stage.folder + "/erasures.json", encoding: .utf8)
+                    #expect(list.contains(/"revision":\d{16}/), "only the erasure of a tag has such a revision")
+                }
                 try await cluster.run("journal", "verify")
             }
         }
