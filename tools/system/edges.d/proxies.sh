@@ -192,14 +192,6 @@ start_failing_cluster() {
     python3 "$root/tools/system/edges.d/lost_response.py" "$relay_port" "$http" "${members[1]}" "${members[2]}" \
         >attempts 2>relay.log &
     relay=$!
-    # If haproxy's first checks fail, it uses its last resort, which repeats no request.
-    local n
-    for n in 1 2; do
-        until (exec 3<>"/dev/tcp/127.0.0.$n/$relay_port") 2>/dev/null; do
-            kill -0 "$relay"
-            sleep 0.1
-        done
-    done
 }
 
 # status_of PATH [OPTION…]: sends a request through the proxy, and leaves its body in the file `response`.
@@ -294,6 +286,26 @@ case_haproxy_verifies_the_name_of_the_nodes() {
     documented_for_one_node haproxy >haproxy.cfg
     haproxy -db -f haproxy.cfg &
     [ "$(batch_status $!)" = 503 ]
+}
+
+# A proxy that is short of CPU fails its own checks. With a TLS handshake for each request, it would never recover.
+case_haproxy_reuses_connections_while_its_checks_fail() {
+    command -v haproxy >/dev/null || skip "there is no haproxy"
+    command -v ss >/dev/null || skip "there is no ss"
+    start_node_below_intermediate holdfast
+    documented_for_one_node haproxy | sed 's,GET /readyz,GET /missing,' >haproxy.cfg
+    haproxy -db -f haproxy.cfg 2>haproxy.log &
+    until grep -q 'entities/node1 is DOWN' haproxy.log; do
+        kill -0 $!
+        sleep 0.1
+    done
+    [ "$(batch_status $!)" = 200 ]
+    [ "$(status_of /v1/entities/counter/a/increment --json '{}')" = 200 ]
+    local kept
+    kept=$(ss -Htn state established dport = ":$http" | awk '{ print $3 }')
+    [ "$(status_of /v1/entities/counter/a/increment --json '{}')" = 200 ]
+    [ -n "$kept" ]
+    ss -Htn state established dport = ":$http" | grep -F "$kept"
 }
 
 case_nginx_keeps_no_connection_after_a_batch() {
