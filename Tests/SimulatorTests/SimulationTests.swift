@@ -91,6 +91,11 @@ import Testing
         #expect(Simulation(seed: 856_121_180, load: .purses).run().violation == nil)
     }
 
+    /// In this run, a leader hands its shard over at the moment at which a forwarded query crashes it.
+    @Test func `a request that follows its shard may crash the next leader too`() {
+        #expect(Simulation(seed: 943_776_782).run().violation == nil)
+    }
+
     @Test func `a short campaign passes, with over a thousand commits and checked operations`() {
         var campaign = Campaign()
         for seed in 1...20 as ClosedRange<UInt64> { campaign.add(Simulation(seed: seed).run()) }

@@ -7,7 +7,8 @@ internal import HoldfastShards
 /// A command or query that crashes the process that executes it. Callers send it until it is refused.
 ///
 /// A caller who knows that a process was lost flags its retries, which must protect the next process. One who does not
-/// know, as over HTTP, may crash other processes, but not one that has restarted after such a crash.
+/// know, as over HTTP, may crash other processes, but not one that has restarted after such a crash. The same holds for
+/// a node that sends a forwarded request to a new leader before it has noticed the loss.
 final class Poison {
     let number: Int
     let entity: [UInt8]
@@ -21,6 +22,8 @@ final class Poison {
     var victims: [Int] = []
     /// Attempts without a flag that were sent before a node had refused it.
     var unflaggedAttempts = 0
+    /// How many requests each machine had rerouted when the attempt that first crashed a process was sent.
+    var reroutedBefore: [UInt64] = []
     var isRefused = false
     /// How many faults occurred before the first crash.
     var faultsBefore = 0
@@ -121,6 +124,7 @@ extension Simulation {
         guard host.isRunning, host.node != nil else { return }
         tally.note(.poison)
         if !poison.knowsOfLoss, !poison.isRefused { poison.unflaggedAttempts += 1 }
+        if poison.victims.isEmpty { poison.reroutedBefore = rerouted }
         let request = poison.request(runtime.name)
         let token = poison.token
         after(.zero, in: host) { run in run.turn(host) { $0.request(request, token: token) } }
@@ -162,7 +166,9 @@ extension Simulation {
             }
             // A fault may have lost the report of an earlier crash. See "Known gaps" in docs/internals/testing.md.
             let isKnownGap = poison.faultsBefore < faultCount || poison.unaware.contains(host.number)
-            guard isKnownGap || !isRepeat && poison.victims.count <= poison.unflaggedAttempts else {
+            let mayBeRerouted = zip(rerouted, poison.reroutedBefore).contains { $0 > $1 }
+            let attempts = poison.unflaggedAttempts + (mayBeRerouted ? 1 : 0)
+            guard isKnownGap || !isRepeat && poison.victims.count <= attempts else {
                 let request = poison.isCommand ? "command" : "query"
                 return fail("the same \(request) crashed \(host.name), although that node could have known of it")
             }
@@ -170,6 +176,8 @@ extension Simulation {
         crash(host, isNoticed: true, because: "it executed poison")
         restart(host, after: span(50, 800))
     }
+
+    private var rerouted: [UInt64] { hosts.map { $0.engine?.health.tally.rerouted ?? 0 } }
 
     /// Counts the faults that can keep messages from a node.
     private var faultCount: Int {
