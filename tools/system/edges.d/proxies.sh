@@ -300,10 +300,10 @@ case_haproxy_reuses_connections_while_its_checks_fail() {
         sleep 0.1
     done
     [ "$(batch_status $!)" = 200 ]
-    [ "$(status_of /v1/entities/counter/a/increment --json '{}')" = 200 ]
+    [ "$(status_of /v1/entities/counter/a/increment --json '{"by": 1}')" = 200 ]
     local kept
     kept=$(ss -Htn state established dport = ":$http" | awk '{ print $3 }')
-    [ "$(status_of /v1/entities/counter/a/increment --json '{}')" = 200 ]
+    [ "$(status_of /v1/entities/counter/a/increment --json '{"by": 1}')" = 200 ]
     [ -n "$kept" ]
     ss -Htn state established dport = ":$http" | grep -F "$kept"
 }
