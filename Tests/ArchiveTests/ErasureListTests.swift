@@ -67,6 +67,40 @@ import Testing
         }
     }
 
+    @Test(arguments: [nil, 4])
+    func `an erasure from before a kind got tags does not cover a later entity with that ID`(shards: Int?) async throws
+    {
+        try await ArchivedNode.run { test in
+            let ids = (0..<12).map { "credit:@c\($0)" }
+            if let shards {
+                try await test.goOn(with: try await test.restore(try await test.backUp(), shards: shards).folder)
+            }
+            for id in ids { try await test.add(3, to: id) }
+            let fork = try await test.restore(try await test.backUp(), addsTags: true).folder
+            for id in ids { try await test.wallets[id].erase() }
+            let untagged = try await test.node.erasures()
+
+            try await test.goOn(with: try await test.restore(try await test.backUp(), addsTags: true).folder)
+            for id in ids { try await test.add(to: id) }
+            try await test.archiver().round()
+            let (reused, own) = (try await test.backUp(), try await test.node.erasures())
+            for list in [untagged, own] {
+                let (folder, report) = try await test.restore(reused, with: list)
+                #expect(report.erased == 0 && report.notErased == nil)
+                #expect(try await ArchivedNode.balances(ids, in: folder) == ids.map { _ in 1 })
+            }
+            // This copy has tags too, but it still has the old entities.
+            #expect(try await test.restore(fork + "/journal.db", with: own).report.erased == ids.count)
+
+            try await test.goOn(with: try await test.restore(reused, shards: 8).folder)
+            for id in ids.prefix(6) { try await test.wallets[id].erase() }
+            let expected = ids.indices.map { $0 < 6 ? 0 : 1 }
+            #expect(try await ArchivedNode.balances(ids, in: try await test.restore(reused).folder) == expected)
+            #expect(try await test.archive.erase(try await test.node.erasures()).entities == 6)
+            #expect(try await test.restored(ids) == expected)
+        }
+    }
+
     @Test func `a restore to a time when the shards were empty keeps all erasures`() async throws {
         try await ArchivedNode.run { test in
             let archiver = test.archiver()
@@ -169,9 +203,9 @@ extension ArchivedNode {
     }
 
     /// - Parameter list: nil for that of the running cluster.
-    fileprivate func restore(_ backup: String, with list: ErasureList? = nil, shards: Int? = nil) async throws -> (
-        folder: String, report: RestoreReport
-    ) {
+    fileprivate func restore(
+        _ backup: String, with list: ErasureList? = nil, shards: Int? = nil, addsTags: Bool = false
+    ) async throws -> (folder: String, report: RestoreReport) {
         let target = folder + "/" + UUID().uuidString
         let erasures = if let list { list } else { try await node.erasures() }
         try Data(try JSON.encode(erasures)).write(to: URL(filePath: target + ".json"))
@@ -179,6 +213,7 @@ extension ArchivedNode {
         options.erasuresFile = target + ".json"
         options.kinds = [Wallet.self]
         options.shards[Wallet.kind] = shards
+        if addsTags { options.taggedKinds = [Wallet.kind] }
         return (target, try Backups.restore(backup, to: target, options: options))
     }
 

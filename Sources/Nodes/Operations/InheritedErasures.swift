@@ -24,13 +24,11 @@ struct InheritedErasures {
         }
     }
 
-    func parts(for shard: ShardID) -> [ErasureList.Shard] { (list?.shards ?? []).filter { isHeir(shard, of: $0) } }
-
     mutating func noteIncomplete(_ kind: String) {
         if !StableName.isReserved(kind) { incompleteKinds.insert(kind) }
     }
 
-    private func isHeir(_ shard: ShardID, of part: ErasureList.Shard) -> Bool {
+    func isHeir(_ shard: ShardID, of part: ErasureList.Shard) -> Bool {
         guard let listed = ShardID(part.shard), listed.kind == shard.kind, let kind = copy.kind(shard.kind) else {
             return false
         }

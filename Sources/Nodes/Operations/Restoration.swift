@@ -28,6 +28,7 @@ package struct Restoration {
     private let isImport: Bool
     package private(set) var summary = RestoreReport()
     private let erasures: ErasureList?
+    private let applicable: ApplicableErasures
     private var inherited: InheritedErasures
     private let withoutErasures: [GroupID: LogIndex]
     /// As they are in the new cluster.
@@ -83,6 +84,7 @@ package struct Restoration {
         for shard in try source.shardsToRestore() { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
+        applicable = try ApplicableErasures(erasures, forCopyOf: old, replicas: replicas, in: source)
         inherited = InheritedErasures(erasures, forCopyOf: old, missing: summary.missing)
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
@@ -427,18 +429,12 @@ package struct Restoration {
     private mutating func eraser(of replica: ShardStatus, _ shard: ShardID, from start: WholeCheckpoint?) throws
         -> LogEraser
     {
-        // The list may be from before or after a multiplication. All numbers of shards are multiples of the first.
-        let first = old.kind(shard.kind).map { $0.formerShards?.first ?? $0.shards } ?? 1
-        let ofKind = (erasures?.shards ?? []).filter { ShardID($0.shard)?.kind == shard.kind }
-        func isRelated(_ list: ErasureList.Shard) -> Bool {
-            ShardID(list.shard).map { $0.number % first == shard.number % first } ?? false
-        }
-        var lists = ofKind.filter(isRelated)
-        // A restore between the two clusters may have added tags, and so have moved an entity to any other shard.
-        if erasures?.cluster != old.cluster.description { lists += ofKind.filter { !isRelated($0) } }
+        let lists = applicable.parts(for: shard)
         var eraser = LogEraser([], pepper: nil)
-        for list in lists { eraser.add(list.erased, pepper: list.pepper) }
-        for list in inherited.parts(for: shard) { eraser.inherit(list.erased, pepper: list.pepper) }
+        for list in lists {
+            eraser.add(list.erased, pepper: list.pepper)
+            if inherited.isHeir(shard, of: list) { eraser.inherit(list.erased, pepper: list.pepper) }
+        }
         if let start { try eraser.survey(start.state) }
         if let start, !lists.isEmpty {
             try forEachPart(of: start, in: replica) { eraser.survey(part: $0) }

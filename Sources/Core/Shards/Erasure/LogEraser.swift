@@ -158,6 +158,12 @@ package struct LogEraser {
         lives[entity] = Life(revision: max(life.revision, revision), index: max(life.index, index), time: time)
     }
 
+    /// Whether the surveyed log has this erasure, or a later one of the same ID.
+    package func has(_ erased: ErasedEntity, pepper: UniqueID) -> Bool {
+        guard own.pepper == pepper, let hash = UInt64(erased.entity, radix: 16) else { return false }
+        return own.row(ofHash: hash).map { $0.revision >= erased.revision } ?? false
+    }
+
     /// Why a listed entity is restored all the same.
     package enum Obstacle: Sendable {
         /// It was written after the erasure, which the log lacks: the list is from another history.
