@@ -260,6 +260,8 @@ extension Invoice {
                 ("labels != '[]'", "c"), ("isPaid", "c"), ("state->'isPaid' = 'true'", "c"), ("state != ''", "abcd"),
                 (#"state->'customer' = '"ann"'"#, "acd"), ("'all' IN ('all', state->'customer')", "abcd"),
                 ("stage IN (SELECT value FROM json_each('[\"draft\"]'))", "a"), ("due < CURRENT_TIMESTAMP", "abcd"),
+                ("state->'customer' IN ('ann', json_quote('ann'))", "acd"),
+                (#"stage IN (SELECT value FROM json_each('["draft","sold"]') WHERE value != 'sold')"#, "a"),
             ] { #expect(try await stored.ids(EntityExpression(sql: condition)).joined() == expected, "\(condition)") }
             let selected = try await stored.invoices.list(
                 select: "state->>'total'", as: String.self, orderBy: "total", limit: 2)

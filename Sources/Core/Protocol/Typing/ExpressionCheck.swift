@@ -106,7 +106,8 @@ struct ExpressionCheck {
 
     /// `->` gives a string with its quotes, so no plain string equals it.
     private func checkQuotes(of sides: [ExpressionTree], _ scope: FieldScope) throws(Mistake) {
-        let read = sides.filter(\.readsEntity)
+        // A computed value, such as `json_quote('ann')`, may have quotes.
+        let read = sides.filter { $0.constant == nil }
         guard read.count == 1, var field = scope.field(of: read[0]), field.isJSON, field.depth > 0 else { return }
         field.isJSON = false
         guard field.rawValues == nil, [.string, .date, .uuid].contains(field.type) else { return }

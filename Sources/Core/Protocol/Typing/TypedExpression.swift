@@ -91,6 +91,8 @@ private struct Rewriter {
     /// By the position of a field's first token: the function that fails if the field has its declared type. The check
     /// waits for a value, because a custom encoder may write another type than the schema shows.
     private var rejections: [Int: (end: Int, function: TypedFunction, reason: String)] = [:]
+    /// By the position of a subquery's first token: SQL that gives each of its results, or fails for a wrong one.
+    private var checkedCells: [Int: String] = [:]
 
     init(bytes: [UInt8], fieldNames: [String], use: TypedExpression.Use) {
         self.bytes = bytes
@@ -124,9 +126,10 @@ private struct Rewriter {
                 return edits.append((range, " \(literal) "))
             }
             if let call = conversion.flatMap({ function(for: $0, of: node, in: scope) }) {
+                let cell = checkedCells[node.tokens.startIndex] ?? "cell"
                 wrappers.append(
                     node.isSubquery
-                        ? ("WITH holdfast_rows(cell) AS (", ") SELECT \(call)(cell) FROM holdfast_rows")
+                        ? ("WITH holdfast_rows(cell) AS (", ") SELECT \(call)(\(cell)) FROM holdfast_rows")
                         : (" \(call)(", ")"))
             }
             if let rejection = rejections[node.tokens.startIndex], rejection.end == node.tokens.endIndex {
@@ -321,9 +324,6 @@ private struct Rewriter {
     ) -> Conversion? {
         let cases = field.properties.map(\.name)
         let names = strings.filter { !$0.looksLikeCollection }
-        // As in `stage IN (SELECT value FROM json_each(:names))`.
-        let arrays = sides.filter(\.isSubquery).flatMap(\.tokens).filter(\.isText)
-        let listed = arrays.flatMap { (try? JSON.decode([String].self, from: Array($0.text.utf8))) ?? [] }
         let withValues = sides.filter { !$0.outcomes.allSatisfy { string(in: $0)?.looksLikeCollection == false } }
         if isOrder {
             guard hasNumber || !names.isEmpty || sides.contains(where: { $0.token?.isBound == true }) else {
@@ -336,12 +336,33 @@ private struct Rewriter {
             reject(
                 "“\(name)” is an enum. Compare it with the name of one of its cases: "
                     + cases.prefix(30).map(\.sqlLiteral).joined(separator: ", "))
-        } else if withValues.count > 1,
-            let bare = (names + listed).first(where: { field.property($0)?.properties.isEmpty == false })
-        {
-            reject("the case “\(bare)” has associated values. Compare “\(name)” with that name separately, and use OR")
+        } else if withValues.count > 1 {
+            rejectNamesWithValues(of: field, named: name, names, in: sides)
         }
         return .function(withValues.count > 1 ? .canonical : .caseName)
+    }
+
+    /// Where whole values are compared, the name of a case with associated values would match nothing.
+    private mutating func rejectNamesWithValues(
+        of field: StateField, named name: String, _ names: [String], in sides: [ExpressionTree]
+    ) {
+        func hasValues(_ text: String) -> Bool { field.property(text)?.properties.isEmpty == false }
+        func reason(_ text: String) -> String {
+            "the case “\(text)” has associated values. Compare “\(name)” with that name separately, and use OR"
+        }
+        if let text = names.first(where: hasValues) { reject(reason(text)) }
+        // A subquery such as `SELECT value FROM json_each(:names) WHERE …` need not return all names of its array.
+        for side in sides where side.isSubquery && !isSwitchedOff {
+            let listed = side.tokens.filter(\.isText).flatMap {
+                (try? JSON.decode([String].self, from: Array($0.text.utf8))) ?? []
+            }
+            let branches = Set(listed).filter(hasValues).sorted().map {
+                "WHEN \($0.sqlLiteral) THEN \(TypedFunction.rejectString.rawValue)(cell, \(reason($0).sqlLiteral)) "
+            }
+            if !branches.isEmpty {
+                checkedCells[side.tokens.startIndex] = "CASE cell \(branches.joined())ELSE cell END"
+            }
+        }
     }
 
     private mutating func reject(_ reason: String) { if !isSwitchedOff { mistake = mistake ?? reason } }
