@@ -1,3 +1,4 @@
+import Foundation
 import Holdfast
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -178,6 +179,34 @@ import Testing
             _ = try await node.change(.finalizeFormat(floor: FormatVersion.newest))
             try await table.setPaused(true, "mailer")
             #expect(try await table.control(of: "mailer").pause == .byOperator)
+        }
+    }
+
+    @Test func `before the upgrade is finalized, a crash pauses a node's reader only until its restart`() async throws {
+        let directory = NodeDirectory()
+        var configuration = directory.configuration()
+        configuration.engine.formats = FormatVersion.oldest...FormatVersion.seventh
+        configuration.logger = Logger(label: "") { _ in log }
+        let place = try await withNode(configuration) { node in
+            let receipt = try await node.entities(Note.self, shards: 2)["a"].send(Note.Write())
+            _ = try await node.consumers(timeout: hangLimit).open("mailer", feed: Note.kind, from: .oldest)
+            return EventPlace(shard: receipt.shard.number, index: receipt.index.rawValue, revision: 1)
+        }
+        // A trap leaves this record in the second quarter of the file.
+        let file = try FileHandle(
+            forWritingTo: URL(filePath: "\(configuration.dataDirectory)/\(ExecutionFile.fileName)"))
+        try file.seek(toOffset: try file.seekToEnd() / 4)
+        try file.write(contentsOf: HandlerCall.change(consumer: "mailer", place).encoded)
+        try file.close()
+
+        for pause in [ConsumerControl.Pause.afterCrash, nil] {
+            try await withNode(configuration) { node in
+                _ = try await node.entities(Note.self)
+                try await wait("the warning") {
+                    log.entries.contains { $0.metadata["handler"] == "mailer" && "\($0.metadata)".contains("finalize") }
+                }
+                #expect(try await node.consumers(timeout: hangLimit).control(of: "mailer").pause == pause)
+            }
         }
     }
 

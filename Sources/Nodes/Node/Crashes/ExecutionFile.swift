@@ -60,6 +60,8 @@ final class ExecutionFile: ExecutionRecorder {
     private init(_ page: UnsafeMutableRawPointer, _ file: Int32) {
         self.page = page
         self.file = file
+        let call = UnsafeRawBufferPointer(start: page + Self.handler, count: HandlerCall.byteCount)
+        crashedHandler = HandlerCall(encoded: Array(call))
         holdfast_register_page(page, file)
     }
 
@@ -133,11 +135,14 @@ final class ExecutionFile: ExecutionRecorder {
     private static let handler = Int(HOLDFAST_PAGE_HANDLER)
 
     /// The call that has crashed an earlier process. It stays until `forgetCrashedHandler`, also for later processes.
-    var crashedHandler: HandlerCall? {
-        HandlerCall(encoded: Array(UnsafeRawBufferPointer(start: page + Self.handler, count: HandlerCall.byteCount)))
+    private(set) var crashedHandler: HandlerCall?
+
+    func forgetCrashedHandler() {
+        crashedHandler = nil
+        forgetCrashedHandlerAtRestart()
     }
 
-    func forgetCrashedHandler() { wipe(from: Self.handler, to: Self.handler + HandlerCall.byteCount) }
+    func forgetCrashedHandlerAtRestart() { wipe(from: Self.handler, to: Self.handler + HandlerCall.byteCount) }
 
     // MARK: Refused executions
 
