@@ -33,8 +33,9 @@ struct StoredForms {
             guard state != [:], event != [:] else {
                 throw EntityFlaw(
                     .schema,
-                    "the \(state == [:] ? "state" : "events") of “\(E.kind)” are coded by hand, so no change of their form can be seen here: test them on stored JSON, with `EntityTester(stored:by:)`"
-                )
+                    "no schema can be derived for the \(state == [:] ? "state" : "events") of “\(E.kind)”, so changes "
+                        + "cannot be checked. That happens if a type is coded by hand, or has a required `Duration`, "
+                        + "`TimeZone` or range. Test stored JSON with `EntityTester(stored:by:)` instead")
             }
             let coder = JSONCoder<E.Event>()
             examples = try Schema.examples(of: E.Event.self).map { try JSONValue.parse(coder.encode($0)) }
