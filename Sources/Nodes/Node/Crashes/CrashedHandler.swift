@@ -26,7 +26,9 @@ extension Node: HandlerCrashSource {
                 }
                 try await onLoop { $0.executionFile?.forgetCrashedHandler() }
                 return
-            } catch let failure as Failure where failure.code.rawValue == "format-holdout" && !awaitsFinalize {
+            } catch let failure as Failure
+                where failure.code.rawValue == DirectoryRefusal.Code.formatHoldout.rawValue && !awaitsFinalize
+            {
                 // `consumer resume` does not work yet either, so a restart must let a repaired handler run.
                 try? await onLoop { $0.executionFile?.forgetCrashedHandlerAtRestart() }
                 let advice =
