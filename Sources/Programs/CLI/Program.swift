@@ -132,7 +132,7 @@ package struct Program: Sendable {
             version: Self.version, subcommands: ungrouped.map { $0.type }, groupedSubcommands: groups)
     }
 
-    private static let version = "0.9.0"
+    private static let version = "0.10.0-dev"
 
     private static let firstSteps = """
         Start a cluster, and talk to it:

@@ -56,4 +56,6 @@ def read_archive(path: Path) -> Recording:
 
 
 def read() -> list[Recording]:
-    return [read_archive(path) for path in sorted(FOLDER.glob(f"*{SUFFIX}"))]
+    """Oldest first. As strings, 0.10.0 would sort before 0.4.0."""
+    found = [read_archive(path) for path in FOLDER.glob(f"*{SUFFIX}")]
+    return sorted(found, key=lambda recording: [int(part) for part in recording.release.split(".")])
