@@ -134,8 +134,6 @@ extension EndToEnd {
                     #expect(result.exit == .code(0), "\(result)")
                 }
                 try await wait("the consumer's end") {
-                    // The entries of elections are acknowledged only with a later event.
-                    try await cup.send(Fragile.Add(0))
                     let list = try await stage.run(["consumer", "list", "--json"], at: nodes[0])
                     return list.output.contains(#""behind":0"#)
                 }

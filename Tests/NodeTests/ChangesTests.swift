@@ -1,6 +1,4 @@
-import HoldfastDirectory
 import HoldfastEntities
-import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
 import Synchronization
@@ -8,7 +6,6 @@ import TestSupport
 import Testing
 
 @testable import HoldfastClient
-@testable import HoldfastEngine
 @testable import HoldfastNode
 
 /// How `changes()` reads batches, and which positions it returns.
@@ -25,7 +22,7 @@ import Testing
     }
 
     @Test func `a change's position covers exactly the entries that were delivered completely`() async throws {
-        // The first shard's share of a batch ends within an entry. The batch continues with it after the other shards.
+        // The first shard's share of a batch would end within an entry. The batch returns to it after the other shards.
         let logs = MadeUpLogs(events: [4_000, 20, 20], inEntriesOf: 4)
         var seen: [(change: Seen, position: FeedPosition)] = []
         for try await change in logs.counters.changes() {
@@ -43,6 +40,29 @@ import Testing
                 if found.count >= expected.count { break }
             }
             #expect(found == Set(expected), "behind \(count) changes")
+        }
+    }
+
+    /// HTTP and `--exec` keep to their limit, so their pages can end inside an entry.
+    @Test(arguments: 0..<20)
+    func `a reader that stops after any event gets all others from its position`(seed: UInt64) async throws {
+        var random = RandomGenerator(seed: seed)
+        let logs = MadeUpLogs(shards: Int.random(in: 1...4, using: &random), commands: 1...4, using: &random)
+        let questions = try await logs.questions(about: Counter.kind)
+        let limit = Int.random(in: 1...24, using: &random)
+        var (start, seen) = (FeedStart.oldest, Set<MadeUpLogs.Event>())
+        while seen.count < logs.events.count {
+            let batch = try await questions.feed(start, limit: limit, isFresh: true)
+            try #require((1...limit).contains(batch.events.count))
+            let positions = BatchPositions(batch)
+            for (offset, item) in batch.events.enumerated() {
+                try #require(seen.insert(MadeUpLogs.Event(item)).inserted)
+                let rest = try await questions.feed(
+                    .after(positions.position(behind: offset + 1)), limit: 1_000, isFresh: true)
+                let missed = logs.events.subtracting(seen).subtracting(rest.events.map(MadeUpLogs.Event.init))
+                try #require(missed.isEmpty, "with a limit of \(limit)")
+            }
+            start = .after(batch.position)
         }
     }
 
@@ -93,64 +113,5 @@ import Testing
         await #expect(throws: FeedError.self) {
             _ = try await questions.feed(.after(page.position), limit: 100, isFresh: true)
         }
-    }
-}
-
-/// Answers with events of generated logs.
-private final class MadeUpLogs: ClusterAccess {
-    private let logs: [[Entry]]
-    private let asked = Mutex(0)
-    /// How the next requests fail; nil lets one succeed.
-    let outages = Mutex<[Failure.Code?]>([])
-    /// A shard without an owner.
-    private let failing: UInt32?
-
-    /// - Parameter events: how many each shard has; each event belongs to another entity.
-    init(events: [Int], inEntriesOf size: Int, failing: UInt32? = nil) {
-        self.failing = failing
-        logs = events.map { count in
-            stride(from: 0, to: count, by: size).map { first in
-                let record = EntryRecord(
-                    entity: Array("c".utf8), firstRevision: UInt64(first + 1),
-                    events: Array(
-                        "[\(Array(repeating: #"{"incremented":{"by":1}}"#, count: size).joined(separator: ","))]".utf8),
-                    request: nil,
-                    fingerprint: 0, reply: [], recordedAt: .zero)
-                return Entry(
-                    term: Term(1), index: LogIndex(UInt64(first / size + 1)), type: .record, payload: record.encoded(),
-                    checksum: 0)
-            }
-        }
-    }
-
-    var counters: EntityCollection<Counter> { EntityCollection(channel: self, timeout: .seconds(1)) }
-    /// How many pages of events were requested.
-    var questions: Int { asked.withLock { $0 } }
-
-    func entities<E: Entity>(_ kind: E.Type, shards: Int) async throws(Failure) -> EntityCollection<E> {
-        EntityCollection(channel: self, timeout: .seconds(1))
-    }
-
-    func perform(_ request: Request, timeout: Duration) async -> Response {
-        if let code = outages.withLock({ $0.isEmpty ? nil : $0.removeFirst() }) {
-            return .failed(RequestFailure(.notCommitted, code, "an outage"))
-        }
-        guard case .shard(let question) = request, case .events(let selection) = question.topic else {
-            let kind = KindRecord(name: Counter.kind, shards: logs.count, replication: 1, firstGroup: GroupID(1))
-            let map = ClusterMap(
-                cluster: UniqueID(high: 1, low: 2), node: NodeID(1), directoryIndex: 1, members: [], kinds: [kind],
-                owners: [], pausedEffects: nil)
-            return .document((try? JSON.encode(map)) ?? [])
-        }
-        asked.withLock { $0 += 1 }
-        if question.shard == failing { return .failed(.noOwner) }
-        let log = logs[Int(question.shard)]
-        var cursor = LogCursor(index: .zero, term: .zero)
-        if case .after(let start) = selection.start { cursor = start }
-        var walk = FeedWalk(selection, from: cursor)
-        for entry in log[Int(cursor.index.rawValue)...] where !walk.isFull {
-            walk.take(entry)
-        }
-        return .document(walk.encodedPage(through: LogIndex(UInt64(log.count))))
     }
 }

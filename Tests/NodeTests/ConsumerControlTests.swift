@@ -82,6 +82,7 @@ import Testing
             try await wait("the failure") { try await listed(table)?.failing.isEmpty == false }
             let event = try #require(try await listed(table)?.failing.first)
             #expect(event.entity == "a" && event.place.revision == 3 && !event.isCrash)
+            #expect(try await listed(table).map(ConsumerDocument.init)?.blocked == true)
             let line = try #require(log.entries.first { $0.level == .error }?.metadata)
             #expect(line["consumer"] == "mailer" && line["entity"] == "a" && line["revision"] == "3")
             #expect(line["position"]?.description == event.place.position(in: "note"))
@@ -103,7 +104,8 @@ import Testing
             #expect(missing?.code == .notFound)
             try await notes["a"].send(Note.Write())
             for name in ["mailer", "loop"] {
-                _ = try await table.join(name, feed: Note.kind, from: .oldest).renew(behind: nil)
+                _ = try await table.open(name, feed: Note.kind, from: .oldest)
+                try await table.reset(name, to: .oldest)
                 try await table.setPaused(true, name)
             }
             let loop = Task { for try await change in notes.changes(as: "loop") { seen.add(change) } }
@@ -118,13 +120,17 @@ import Testing
     }
 
     @Test func `a paused reader can find out that it has lost its name`() async throws {
-        try await run { _, _, table in
-            let first = try await table.open("mailer", feed: Note.kind, from: .oldest)
-            try await first.check()
-            let second = try await table.open("mailer", feed: Note.kind, from: .oldest)
-            let error = await #expect(throws: Failure.self) { try await first.check() }
+        try await run { _, notes, table in
+            try await notes["a"].send(Note.Write())
+            _ = try await table.open("mailer", feed: Note.kind, from: .oldest)
+            try await table.setPaused(true, "mailer")
+            var reader = try await notes.changes(as: "mailer").makeReader(
+                ReaderState.Policy(acknowledging: .byApplication))
+            while case .nothing = try await reader.next() {}
+            _ = try await table.open("mailer", feed: Note.kind, from: .oldest)
+            try await table.setPaused(false, "mailer")
+            let error = await #expect(throws: Failure.self) { while case .nothing = try await reader.next() {} }
             #expect(error?.code == .consumerTaken)
-            try await second.check()
         }
     }
 
@@ -222,7 +228,7 @@ import Testing
             try await notes["a"].send(Note.Write())
             for await _ in entered.stream { break }
             func claim() throws {
-                RunningServices.remove(try RunningServices.add("mailer", types: [], on: notes.channel))
+                RunningServices.remove(try RunningServices.add("mailer", kind: Note.kind, types: [], on: notes.channel))
             }
             #expect(throws: Failure.self) { try claim() }
             first.cancel()
@@ -232,7 +238,9 @@ import Testing
         }
     }
 
-    @Test func `other types under one name are rejected in a process, and reported across processes`() async throws {
+    @Test func `other types or kinds under one name are rejected in a process, and reported across processes`()
+        async throws
+    {
         try await run { node, notes, table in
             let first = start(notes.changes(as: "mailer", types: ["written"]))
             try await wait("the first service") { try await table.record("mailer").members != nil }
@@ -240,6 +248,11 @@ import Testing
                 try await start(notes.changes(as: "mailer", types: ["signed"])).value
             }
             #expect(error?.code == .malformed && log.entries.isEmpty)
+            let counters = EntityCollection<Counter>(channel: node, timeout: hangLimit)
+            let otherKind = await #expect(throws: Failure.self) {
+                try await ConsumerService(counters.changes(as: "mailer", types: ["written"])) { _ in }.run()
+            }
+            #expect(otherKind?.code == .malformed && otherKind?.message.contains("“counter”") == true)
 
             let client = try await node.connectClient()
             let other = EntityCollection<Note>(channel: client, timeout: hangLimit)
@@ -263,32 +276,28 @@ import Testing
         }
     }
 
-    @Test func `readers of an idle consumer write nothing, and wake at an event or a reset`() async throws {
-        try await run { node, notes, table in
-            let questions = try await node.questions(about: Note.kind)
-            var readers: [(membership: ConsumerMembership, watch: IdleWatch)] = []
-            for _ in 0..<2 {
-                let reader = try await table.join(
-                    "mailer", feed: Note.kind, from: .now, every: .zero, isExclusive: true)
-                _ = try await reader.renew(behind: nil)
-                readers.append((reader, IdleWatch(reader, questions)))
+    @Test func `an idle reader wakes at an event or a reset`() async throws {
+        try await run { _, notes, table in
+            let session = try await ReaderSession(
+                table, name: "mailer", kind: Note.kind, from: .oldest, isShared: true,
+                policy: ReaderState.Policy(acknowledging: .eachDelivery), every: .milliseconds(20))
+            var reader = ConsumerReader(session, types: []) { $0.events.map(\.event.revision) }
+            func isIdle() -> Bool {
+                var state = session.update { $0 }
+                return state.share?.hasJoined == true && state.heartbeat(at: .now + .seconds(60)) == nil
             }
-            func idle() async -> [Bool] { [await readers[0].watch.isIdle(), await readers[1].watch.isIdle()] }
-            let before = try await revision(table)
-            for _ in 0..<3 { #expect(await idle() == [true, true]) }
-            #expect(try await revision(table) == before)
-
-            try await notes["a"].send(Note.Write())
-            try await wait("both wake") { await idle() == [false, false] }
-            try await readers[0].membership.acknowledge(try await questions.end())
-            #expect(await idle() == [true, true])
-
-            try await readers[0].membership.leave()
-            #expect(await idle() == [false, false], "the standby must take over")
-            _ = try await readers[1].membership.renew(behind: nil)
-            #expect(await idle() == [false, true])
+            for expected: UInt64 in 1...2 {
+                while !isIdle() { _ = try await reader.next() }
+                try await notes["a"].send(Note.Write())
+                var revisions: [UInt64] = []
+                while revisions.isEmpty { if case .delivery(let next) = try await reader.next() { revisions += next } }
+                #expect(revisions == [expected])
+                session.markProcessed()
+            }
+            while !isIdle() { _ = try await reader.next() }
             try await table.reset("mailer", to: .now)
-            #expect(await idle() == [false, false])
+            let error = await #expect(throws: Failure.self) { while case .nothing = try await reader.next() {} }
+            #expect(error?.code == .consumerTaken)
         }
     }
 }

@@ -78,17 +78,19 @@ import Testing
     func `a service takes the name from a plain reader only when that is silent`(isSilent: Bool) async throws {
         try await run { node, counters in
             let seen = Seen()
-            let lease = try await node.consumers().open("mailer", feed: Counter.kind, from: .oldest)
+            let sole = try await ReaderSession(
+                node.consumers(), name: "mailer", kind: Counter.kind, from: .oldest, isShared: false,
+                policy: ReaderState.Policy(acknowledging: .byApplication))
             var service = ConsumerService(counters.changes(as: "mailer")) { change in
                 seen.changes.withLock { $0.append((0, change.id)) }
             }
-            service.silence = isSilent ? .milliseconds(30) : hangLimit
+            service.policy.silence = isSilent ? .milliseconds(30) : hangLimit
             let task = Task { [service] in try await service.run() }
             for _ in 0..<10 { try await counters["a"].send(Counter.Increment(by: 1)) }
             if isSilent {
                 try await wait("the service reads") { seen.ids.count == 10 }
             } else {
-                try await lease.acknowledge(try await node.questions(about: Counter.kind).end())
+                try await sole.acknowledge(try await node.questions(about: Counter.kind).end())
                 #expect(seen.ids.isEmpty)
             }
             task.cancel()
@@ -123,7 +125,8 @@ import Testing
         var later = origin
         later.cursors[0] = LogCursor(index: LogIndex(9), term: Term(1))
         var part = ReaderShare(
-            feed: "counter", reader: "r", member: "m", origin: origin, start: nil, every: .seconds(5), isExclusive: true
+            feed: "counter", reader: "r", member: "m", origin: origin, start: nil, every: .seconds(5),
+            isExclusive: true, now: .now
         )
         func renew(behind given: FeedPosition?, acknowledged: FeedPosition) throws -> FeedPosition? {
             let (attempt, _) = part.ask(at: .now)

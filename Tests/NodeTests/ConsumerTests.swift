@@ -388,19 +388,25 @@ private final class Seen: Sendable {
     @Test func `an idle reader sends heartbeats until reading ends`() async throws {
         try await run { node, counters in
             _ = try await counters["c"].send(Counter.Increment(by: 1))
-            let reader = try await node.consumers().join(
-                "sum", feed: "counter", from: .oldest, every: .milliseconds(20))
-            _ = try await reader.renew(behind: nil)
+            let reader = try await ReaderSession(
+                node.consumers(), name: "sum", kind: "counter", from: .oldest, isShared: true,
+                policy: ReaderState.Policy(acknowledging: .byApplication), every: .milliseconds(20))
+            while reader.update({ $0.share?.hasJoined }) == false {
+                switch reader.update({ $0.next(at: .now) }) {
+                case .send(let request): try await reader.send(request, isCancellable: true)
+                default: try reader.update { try $0.noteRecord(ConsumerRecord(), revision: 0, at: .now) }
+                }
+            }
             let records = EntityCollection<ConsumerRecord>(channel: node, timeout: hangLimit)
             func until() async throws -> Moment? { try await records["sum"].state().state.members?.first?.until }
             let first = try #require(try await until())
             let loop = NIOAsyncTestingEventLoop()
             func passInterval() async throws {
-                try await wait("a heartbeat is due") { reader.isDue }
+                try await wait("a heartbeat is due") { reader.update { $0.share!.next <= .now } }
                 await loop.advanceTime(by: .milliseconds(20))
             }
             do {
-                let presence = ConsumerPresence(of: reader, every: .milliseconds(20), on: loop)
+                let presence = reader.startHeartbeat(on: loop)
                 try await passInterval()
                 try await wait("the heartbeat") {
                     await loop.run()

@@ -329,30 +329,6 @@ import Testing
         }
     }
 
-    @Test func `skipped events are acknowledged only after the changes before them`() async throws {
-        final class Claim: ConsumerClaim {
-            let name = "c"
-            let positions = Mutex<[FeedPosition]>([])
-
-            func acknowledge(_ position: FeedPosition, isCancellable _: Bool) {
-                positions.withLock { $0.append(position) }
-            }
-        }
-        func position(_ index: UInt64) -> FeedPosition {
-            var position = FeedPosition(history: 7, shards: 1)
-            position.cursors[0] = LogCursor(index: LogIndex(index), term: Term(1))
-            return position
-        }
-        let claim = Claim()
-        let acknowledgements = Acknowledgements(claim, every: .zero)
-        await acknowledgements.acknowledgeSkipped(after: position(2), through: position(3))
-        try await acknowledgements.acknowledge(position(1))
-        await acknowledgements.acknowledgeSkipped(after: position(2), through: position(3))
-        try await acknowledgements.acknowledge(position(2))
-        for _ in 0..<2 { await acknowledgements.acknowledgeSkipped(after: position(2), through: position(4)) }
-        #expect(claim.positions.withLock { $0 } == [1, 2, 4].map(position))
-    }
-
     /// The receiver's code on a node that has been updated, without a new version.
     private struct Till: Entity {
         static let kind = "till"

@@ -69,6 +69,16 @@ import Testing
         }
     }
 
+    @Test func `readers get every event of commands that have several`() {
+        var cutCommands = 0
+        for seed in 1...8 as ClosedRange<UInt64> {
+            let simulation = Simulation(seed: seed, load: .purses, readers: 2)
+            #expect(simulation.run().violation == nil, "seed \(seed), with 2 readers")
+            cutCommands += simulation.readers.reduce(0) { $0 + $1.cutCommands }
+        }
+        #expect(cutCommands > 0)
+    }
+
     @Test func `messages that the other version cannot read arrive after the rollout, in both directions`() {
         var reasons: Set<String> = []
         for seed in 1...6 as ClosedRange<UInt64> {

@@ -12,6 +12,8 @@ extension Backoff {
         self.init(Limits(first: pauses.lowerBound.span, longest: pauses.upperBound.span))
     }
 
+    static var duringOutage: Backoff { Backoff(pauses: .milliseconds(50)...(.seconds(1))) }
+
     package mutating func nextPause() -> Duration { .nanoseconds(nextWithoutJitter().nanoseconds) }
 }
 
@@ -25,7 +27,7 @@ extension Failure {
 package nonisolated(nonsending) func retrying<Value>(
     _ body: nonisolated(nonsending) () async throws -> Value, onOutage: (Failure) -> Void = { _ in }
 ) async throws -> Value {
-    var backoff = Backoff(pauses: .milliseconds(50)...(.seconds(1)))
+    var backoff = Backoff.duringOutage
     while true {
         do { return try await body() } catch {
             guard let failure = Failure.of(error), failure.isTemporary else { throw error }

@@ -245,13 +245,13 @@ def renamed_events(life: Life) -> str | None:
 
 
 def worker(life: Life, worker: Worker) -> str | None:
-    seen = worker.seen()
-    missed = [
-        command
-        for command, receipt in life.model.recorded(worker.kind)
-        if receipt.entry > worker.begins_after.get(receipt.shard, 0)
-        and (command.entity.id, receipt.revision) not in seen
-    ]
+    """Between two commands of an entity lie the events of its messages, and those may have several."""
+    revisions = defaultdict[str, list[int]](list)
+    for command, receipt in life.model.recorded(worker.kind):
+        if receipt.entry > worker.begins_after.get(receipt.shard, 0):
+            revisions[command.entity.id].append(receipt.revision)
+    expected = {(name, each) for name, known in revisions.items() for each in range(min(known), max(known) + 1)}
+    missed = sorted(expected - worker.seen())
     return f"the worker “{worker.name}” has missed {len(missed)} events, such as {missed[0]}" if missed else None
 
 

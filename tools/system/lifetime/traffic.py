@@ -83,7 +83,10 @@ def payments(life: Life, dice: random.Random) -> None:
     accounts = regulars(life)
     account = dice.choice(accounts)
     actions: list[Action] = [functools.partial(each, life, dice, account) for each in (_pay_in, _withdraw, _repeat)]
-    _visit(life, dice, [*actions, functools.partial(_transfer, life, dice, account, accounts)], 1)
+    # The return of a transfer is a command with two events.
+    for receivers in (accounts, [Entity("account", CLOSED)]):
+        actions.append(functools.partial(_transfer, life, dice, account, receivers))
+    _visit(life, dice, actions, 1)
 
 
 def guests(life: Life, dice: random.Random) -> None:

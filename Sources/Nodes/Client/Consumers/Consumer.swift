@@ -1,6 +1,5 @@
 public import HoldfastEntities
 internal import HoldfastProtocol
-internal import Synchronization
 
 /// The changes of a kind for a named reader, whose position the cluster stores.
 ///
@@ -30,6 +29,7 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private let start: FeedStart
     let wanted: WantedEvents<E>
     private let isShared: Bool
+    /// Only the newest iterator has the right to acknowledge.
     private let newest = NewestReader()
 
     init(
@@ -52,105 +52,50 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     ///   reading then. With a shared name also if other readers have taken over shards of this one, because it was
     ///   disconnected for 30 seconds. They get the unacknowledged changes again.
     public func acknowledge(_ change: Change<E>) async throws {
-        guard let acknowledgements = newest.acknowledgements, let position = change.position else {
+        guard let session = newest.session, let position = change.position else {
             throw HoldfastEntities.Failure(
                 .malformed, "the consumer “\(name)” has not given this change; acknowledge what comes out of it")
         }
-        try await acknowledgements.acknowledge(position)
+        try await session.acknowledge(position)
     }
 
     /// Reads the changes in batches.
     public struct AsyncIterator: AsyncIteratorProtocol {
         private let consumer: Consumer<E>
-        private var changes: Changes<E>.AsyncIterator?
-        private var assigned: AssignedChanges<E>?
-        private var gate: ConsumerGate
+        private var reader: ConsumerReader<Change<E>>?
 
-        init(consumer: Consumer<E>) {
-            self.consumer = consumer
-            gate = ConsumerGate(consumer.table, name: consumer.name)
-        }
+        init(consumer: Consumer<E>) { self.consumer = consumer }
 
         /// The next change; nil after the task was cancelled. Waits while the consumer is paused.
         public mutating func next() async throws -> Change<E>? {
             do {
-                guard let change = try await read() else { return nil }
-                guard try await gate.isPaused() else { return change }
-                try await gate.waitWhilePaused()
-                if let lease = consumer.newest.acknowledgements?.claim as? ConsumerLease {
-                    try await retrying { try await lease.check() }
+                if reader == nil {
+                    reader = try await consumer.makeReader(ReaderState.Policy(acknowledging: .byApplication))
+                    consumer.newest.session = reader?.session
                 }
-                return change
-            } catch _ where Task.isCancelled { return nil } catch let error as FeedError {
-                throw consumer.newest.acknowledgements?.claim.explaining(error) ?? error
-            }
-        }
-
-        private mutating func read() async throws -> Change<E>? {
-            if consumer.isShared {
-                if assigned == nil { assigned = try await consumer.join() }
-                return try await assigned?.next()
-            }
-            if changes == nil { changes = try await consumer.open() }
-            return try await changes?.next()
+                while true {
+                    if case .delivery(let changes)? = try await reader?.next() { return changes.first }
+                }
+            } catch _ where Task.isCancelled { return nil }
         }
     }
 
     var table: ConsumerTable { entities.channel.consumers(timeout: entities.timeout) }
-
-    private func open() async throws -> Changes<E>.AsyncIterator {
-        try wanted.checkNames()
-        let lease = try await retrying { try await table.open(name, feed: E.kind, from: start) }
-        let acknowledgements = Acknowledgements(lease)
-        newest.acknowledgements = acknowledgements
-        return Changes.AsyncIterator(
-            entities: entities, start: lease.position.map(FeedStart.after) ?? .oldest, wanted: wanted,
-            acknowledgements: acknowledgements)
-    }
-
-    private func join() async throws -> AssignedChanges<E> {
-        let changes = try await changes(of: makeMembership())
-        newest.acknowledgements = changes.acknowledgements
-        return changes
-    }
-
-    /// The place of a new reader among those of the name. It joins them when it first reads.
-    func makeMembership() async throws -> ConsumerMembership {
-        try wanted.checkNames()
-        return try await retrying { try await table.join(name, feed: E.kind, from: start, isExclusive: !isShared) }
-    }
 
     /// The same consumer, but it receives all events and filters them itself.
     var readingAll: Consumer<E> {
         Consumer(name, entities, start, WantedEvents(wanted.given, readsAll: true), isShared: isShared)
     }
 
-    func changes(of membership: ConsumerMembership) async throws -> AssignedChanges<E> {
-        let questions = try await retrying { try await entities.questions() }
-        return AssignedChanges(membership, questions, wanted)
-    }
-
-    /// Returns when no reader of `open` has the name, or when that has acknowledged nothing for `silence`. Such a
-    /// reader renews no lease, so its acknowledgements are the only sign that it is alive.
-    func waitForPlainReader(silence: Duration) async throws {
+    func makeReader(_ policy: ReaderState.Policy) async throws -> ConsumerReader<Change<E>> {
         try wanted.checkNames()
-        var last: (revision: UInt64, since: ContinuousClock.Instant)?
-        while let revision = try await retrying({ try await table.revisionWithPlainReader(name) }) {
-            let since = last.flatMap { $0.revision == revision ? $0.since : nil } ?? .now
-            if since + silence <= .now { return }
-            last = (revision, since)
-            try await Task.sleep(for: silence / 30)
+        let session = try await retrying {
+            try await ReaderSession(table, name: name, kind: E.kind, from: start, isShared: isShared, policy: policy)
         }
-    }
-}
-
-/// Connects a consumer to its newest iterator, which has the right to acknowledge.
-private final class NewestReader: Sendable {
-    private let value = Mutex<Acknowledgements?>(nil)
-
-    var acknowledgements: Acknowledgements? {
-        get { value.withLock { $0 } }
-        set { value.withLock { $0 = newValue } }
+        return ConsumerReader(session, types: wanted.stored) { [wanted] batch, positions in
+            let (changes, failure) = Change<E>.read(batch, positions, wanted)
+            return (changes, changes.map { ReaderState.Item(place: EventPlace($0), events: $0.eventsDone) }, failure)
+        }
     }
 }
 

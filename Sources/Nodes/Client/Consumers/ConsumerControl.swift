@@ -20,10 +20,14 @@ package struct EventPlace: Codable, Hashable, Sendable {
         self.init(shard: change.shard.number, index: change.index.rawValue, revision: change.revision)
     }
 
+    package init(_ item: FeedItem) {
+        self.init(shard: item.shard, index: item.event.cursor.index.rawValue, revision: item.event.revision)
+    }
+
     /// Its position in the feed, for people.
     package func position(in kind: String) -> String { "entry \(index) of \(kind)/\(shard)" }
 
-    func isBefore(_ position: FeedPosition?) -> Bool {
+    package func isBefore(_ position: FeedPosition?) -> Bool {
         guard let cursors = position?.cursors, cursors.indices.contains(shard), let cursor = cursors[shard] else {
             return false
         }
@@ -107,35 +111,4 @@ package struct ConsumerControl: Entity, Hashable {
     package struct Previous: Codable, Hashable, Sendable {
         package var service: StartedService?
     }
-}
-
-/// A reader's copy of its consumer's `ConsumerControl`, which is at most a second old when it is used.
-package struct ConsumerGate: Sendable {
-    static let interval = Duration.seconds(1)
-
-    private let table: ConsumerTable
-    private let name: String
-    private var control = ConsumerControl()
-    private var expiry = ContinuousClock.now
-
-    package init(_ table: ConsumerTable, name: String) {
-        self.table = table
-        self.name = name
-    }
-
-    /// Waits while the cluster is unreachable.
-    package nonisolated(nonsending) mutating func isPaused() async throws -> Bool {
-        if expiry <= .now {
-            control = try await retrying { [table, name] in try await table.control(of: name) }
-            expiry = .now + Self.interval
-        }
-        return control.pause != nil
-    }
-
-    nonisolated(nonsending) mutating func waitWhilePaused() async throws {
-        while try await isPaused() { try await Task.sleep(until: expiry) }
-    }
-
-    /// As of the last call of `isPaused`.
-    func skips(_ place: EventPlace) -> Bool { control.skipped.contains(place) }
 }

@@ -31,22 +31,20 @@ public import ServiceLifecycle
 public struct ConsumerService<E: Entity>: Service {
     /// When a service acknowledges the changes that its handler has processed.
     public struct Acknowledging: Hashable, Sendable {
-        fileprivate let isBatched: Bool
+        fileprivate let timing: ReaderState.Acknowledging
 
         /// After each change. The service waits for that commit, and a crash repeats only one command's changes.
-        public static var eachChange: Self { Self(isBatched: false) }
+        public static var eachChange: Self { Self(timing: .eachDelivery) }
         /// After each batch that the service has read, and at least once a second. This is much faster, but a crash
         /// repeats the changes of up to a second.
-        public static var inBatches: Self { Self(isBatched: true) }
+        public static var inBatches: Self { Self(timing: .inBatches) }
     }
 
     private let consumer: Consumer<E>
-    private let acknowledging: Acknowledging
     private let logger: Logger
     private let handler: @Sendable (Change<E>) async throws -> Void
     private let splitWarning = FirstTime()
-    /// How long a reader that is not a service keeps the name without an acknowledgement.
-    var silence = ConsumerRecord.Share.length
+    var policy: ReaderState.Policy
 
     /// Creates a service that acknowledges each change when the handler returns.
     /// - Parameters:
@@ -66,16 +64,18 @@ public struct ConsumerService<E: Entity>: Service {
         handler: @escaping @Sendable (Change<E>) async throws -> Void
     ) {
         self.consumer = consumer.readingAll
-        self.acknowledging = acknowledging
+        policy = ReaderState.Policy(acknowledging: acknowledging.timing)
+        policy.isService = true
         self.logger = logger
         self.handler = handler
     }
 
     /// Runs until a graceful shutdown, or until its task is cancelled.
-    /// - Throws: `.malformed` for an invalid name, an event type that is misspelt or has been split, or other `types`
-    ///   than a running service with the same name on this node or client; `.closed` if that is shut down.
+    /// - Throws: `.malformed` for an invalid name, an event type that is misspelt or has been split, or another kind
+    ///   or other `types` than a running service with the same name on this node or client; `.closed` if that is
+    ///   shut down.
     public func run() async throws {
-        let key = try RunningServices.add(consumer.name, types: types, on: consumer.entities.channel)
+        let key = try RunningServices.add(consumer.name, kind: E.kind, types: types, on: consumer.entities.channel)
         defer { RunningServices.remove(key) }
         do {
             try await cancelWhenGracefulShutdown {
@@ -119,14 +119,7 @@ public struct ConsumerService<E: Entity>: Service {
         var attempts = Attempts()
         while !Task.isCancelled {
             do {
-                var gate = ConsumerGate(consumer.table, name: consumer.name)
-                try consumer.wanted.checkNames()
-                if try await gate.isPaused() {
-                    logger.notice("the consumer is paused", metadata: ["consumer": "\(consumer.name)"])
-                    try await gate.waitWhilePaused()
-                }
-                try await consumer.waitForPlainReader(silence: silence)
-                try await read(&gate, &attempts)
+                try await read(&attempts)
             } catch _ where Task.isCancelled {
                 return
             } catch {
@@ -140,24 +133,30 @@ public struct ConsumerService<E: Entity>: Service {
 
     /// Reads until the consumer is paused. Leaves the name at the end, so that a standby need not wait for the lease.
     /// During a rollout, that standby may run newer code, which can handle a change that fails here.
-    private func read(_ gate: inout ConsumerGate, _ attempts: inout Attempts) async throws {
-        let membership = try await consumer.makeMembership()
+    private func read(_ attempts: inout Attempts) async throws {
+        var reader = try await consumer.makeReader(policy)
         if !attempts.isAnnounced { attempts.isAnnounced = await announceTypes() }
-        var changes = try await consumer.changes(of: membership)
         var failure: (any Error)?
-        do {
-            while let change = try await changes.next(), try await !gate.isPaused() {
-                if changes.isAtLaterPart { warnAboutParts(of: change) }
-                if !gate.skips(EventPlace(change)) { try await handle(change) }
-                changes.markProcessed()
-                if !acknowledging.isBatched { try await changes.acknowledgeProcessed() }
-            }
-        } catch {
-            failure = (error as? FeedError).map(membership.explaining) ?? error
-        }
-        await leave(membership, acknowledging: changes.unacknowledged)
-        attempts.noteEnd(at: changes.processed?.position)
+        do { while try await takeTurn(of: &reader) {} } catch { failure = error }
+        await reader.session.end()
+        attempts.noteEnd(at: reader.session.update { $0.processedPosition })
         if let failure { throw failure }
+    }
+
+    /// - Returns: false if the reader has ended.
+    private func takeTurn(of reader: inout ConsumerReader<Change<E>>) async throws -> Bool {
+        switch try await reader.next() {
+        case .delivery(let changes):
+            for index in changes.indices {
+                if index > 0 { warnIfParts(reader.elements[index - 1], changes[index]) }
+                try await handle(changes[index])
+            }
+            reader.session.markProcessed()
+        case .paused: logger.notice("the consumer is paused", metadata: ["consumer": "\(consumer.name)"])
+        case .nothing: break
+        case .ended: return false
+        }
+        return true
     }
 
     private func handle(_ change: Change<E>) async throws {
@@ -205,8 +204,9 @@ public struct ConsumerService<E: Entity>: Service {
         return true
     }
 
-    private func warnAboutParts(of change: Change<E>) {
-        guard splitWarning.isFirst() else { return }
+    /// A batch has all parts of a split event or none.
+    private func warnIfParts(_ previous: Change<E>, _ change: Change<E>) {
+        guard previous.revision == change.revision, previous.id == change.id, splitWarning.isFirst() else { return }
         let advice =
             "Commands to one entity need different keys. Keep the key of the command that the old handler sent, and "
             + "add a suffix to the others"
@@ -216,20 +216,6 @@ public struct ConsumerService<E: Entity>: Service {
                 "consumer": "\(consumer.name)", "entity": "\(change.id)", "revision": "\(change.revision)",
                 "advice": "\(advice)",
             ])
-    }
-
-    /// Also works in a cancelled task, but delays a shutdown by at most two seconds.
-    private func leave(_ membership: ConsumerMembership, acknowledging position: FeedPosition?) async {
-        let leaving = Task {
-            if let position { try? await membership.acknowledge(position, isCancellable: true) }
-            try? await membership.leave()
-        }
-        let limit = Task {
-            try await Task.sleep(for: .seconds(2))
-            leaving.cancel()
-        }
-        await leaving.value
-        limit.cancel()
     }
 
     /// Keeps a handler's own `Failure` apart from those of the feed.

@@ -50,30 +50,8 @@ package struct ConsumerTable: Sendable {
             feed: feed, reader: Self.ownProcess(), start: try await position(at: start, in: feed)?.description)
         let lease = try await sendRegistering(command, to: name, isCancellable: true)
         return ConsumerLease(
-            table: self, name: name, number: lease.number,
+            number: lease.number,
             position: try lease.position.map { (text) throws(Failure) in try FeedPosition(text) })
-    }
-
-    /// Joins the readers that share a name. Has no shards yet.
-    /// - Parameter interval: how often the reader renews its lease.
-    /// - Parameter isExclusive: see `ReaderShare.isExclusive`.
-    package func join(
-        _ name: String, feed: String, from start: FeedStart, every interval: Duration = .seconds(5),
-        isExclusive: Bool = false
-    ) async throws(Failure) -> ConsumerMembership {
-        let prefix = isExclusive ? ConsumerRecord.SharingReader.exclusivePrefix : ""
-        try Self.check(name, feed)
-        let origin = try await questions(feed).oldest
-        let part = ReaderShare(
-            feed: feed, reader: Self.ownProcess(), member: prefix + "\(UniqueID.random())", origin: origin,
-            start: try await position(at: start, in: feed), every: interval, isExclusive: isExclusive)
-        return ConsumerMembership(table: self, name: name, part: part)
-    }
-
-    /// The revision of the consumer's record if a reader has taken the name with `open`; nil otherwise.
-    func revisionWithPlainReader(_ name: String) async throws(Failure) -> UInt64? {
-        let (record, revision) = try await state(name)
-        return record.reader == nil ? nil : revision
     }
 
     func record(_ name: String) async throws(Failure) -> ConsumerRecord { try await state(name).state }
@@ -84,7 +62,7 @@ package struct ConsumerTable: Sendable {
         return consumer
     }
 
-    private func state(_ name: String) async throws(Failure) -> (state: ConsumerRecord, revision: UInt64) {
+    func state(_ name: String) async throws(Failure) -> (state: ConsumerRecord, revision: UInt64) {
         try Self.check(name)
         do throws(Failure) { return try await records[name].state() } catch {
             // No consumer was ever used.
@@ -93,20 +71,8 @@ package struct ConsumerTable: Sendable {
         }
     }
 
-    func share(_ command: ConsumerRecord.Share, of name: String, isCancellable: Bool = true) async throws(Failure)
-        -> ConsumerRecord.Assignment
-    {
-        try await sendRegistering(command, to: name, isCancellable: isCancellable)
-    }
-
     func leave(_ name: String, _ member: String) async throws(Failure) {
         _ = try await send(ConsumerRecord.Leave(member: member), to: name, isCancellable: true)
-    }
-
-    func acknowledge(_ position: FeedPosition, _ name: String, lease: UInt64, isCancellable: Bool) async throws(Failure)
-    {
-        let command = ConsumerRecord.Acknowledge(lease: lease, position: "\(position)")
-        _ = try await send(command, to: name, isCancellable: isCancellable)
     }
 
     /// Moves a consumer to another position.
@@ -201,7 +167,7 @@ package struct ConsumerTable: Sendable {
         try await records.channel.questions(about: kind, timeout: records.timeout)
     }
 
-    private func send<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool = false)
+    func send<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool = false)
         async throws(Failure) -> C.Reply
     where C.Refusal == ConsumerRefusal {
         try await Self.send(command, to: isCancellable ? records[name].withCancellation() : records[name], name)
@@ -222,7 +188,7 @@ package struct ConsumerTable: Sendable {
     }
 
     /// The first use of a consumer registers the kind.
-    private func sendRegistering<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool)
+    func sendRegistering<C: Command<ConsumerRecord>>(_ command: C, to name: String, isCancellable: Bool)
         async throws(Failure)
         -> C.Reply where C.Refusal == ConsumerRefusal
     {
@@ -248,7 +214,7 @@ package struct ConsumerTable: Sendable {
         _ = try await questions(kind)
     }
 
-    private static func check(_ name: String, _ feed: String) throws(Failure) {
+    static func check(_ name: String, _ feed: String) throws(Failure) {
         try check(name)
         guard !StableName.isReserved(feed) else {
             throw Failure(
@@ -301,51 +267,9 @@ package struct ConsumerTable: Sendable {
     }
 }
 
-/// A reader's right to move a consumer's position.
-package protocol ConsumerClaim: Sendable {
-    var name: String { get }
-    /// Acknowledges everything before the position.
-    /// - Throws: `.consumerTaken` if another reader has taken over the name.
-    func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure)
-}
-
-/// The right of a single reader, until another one takes over.
-package struct ConsumerLease: ConsumerClaim {
-    let table: ConsumerTable
-    package let name: String
+/// The right of a single reader to move a consumer's position, until another one takes over.
+package struct ConsumerLease: Sendable {
     let number: UInt64
     /// The position to continue from; nil for the oldest event.
     package let position: FeedPosition?
-
-    package func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure) {
-        try await table.acknowledge(position, name, lease: number, isCancellable: isCancellable)
-    }
-
-    /// Call it after a pause, during which no acknowledgement would have shown a reset or another reader.
-    /// - Throws: what `acknowledge` would throw then.
-    package func check() async throws(Failure) {
-        let record = try await table.record(name)
-        guard record.feed != nil else { throw ConsumerTable.failure(.missing, name) }
-        guard record.lease == number else { throw ConsumerTable.failure(.taken(by: record.readers), name) }
-    }
-}
-
-extension ConsumerClaim {
-    /// Works in a cancelled task too, so that clean-up code can call it.
-    package func acknowledge(_ position: FeedPosition) async throws(Failure) {
-        try await acknowledge(position, isCancellable: false)
-    }
-
-    /// Adds what to do if the position can no longer be used.
-    package func explaining(_ error: FeedError) -> FeedError {
-        var error = error
-        switch error.failure.code {
-        case .positionGone:
-            error.failure.message +=
-                "; `holdfast consumer reset \(name) --to \(error.oldest.map { "\($0)" } ?? "oldest")` goes on there"
-        case .positionOfAnotherHistory: error.failure.message += "; `holdfast consumer reset \(name) --to oldest` does"
-        default: break
-        }
-        return error
-    }
 }

@@ -25,53 +25,8 @@ public struct Change<E: Entity>: Sendable {
 
     /// The change's batch, and how many of its events are processed after this change.
     fileprivate var progress: (batch: BatchPositions, events: Int)?
-}
 
-/// Computes positions within a batch. A position has a cursor for each shard, so it is only computed for changes whose
-/// position is read.
-package final class BatchPositions: Sendable {
-    /// Consecutive events of one shard.
-    private struct Run {
-        var shard: Int
-        var events: Range<Int>
-        /// The entry with which the shard's next run begins. The position must stay before it until that run is
-        /// processed.
-        var next: LogCursor?
-    }
-
-    private let batch: FeedBatch
-    private let runs: [Run]
-
-    package init(_ batch: FeedBatch) {
-        self.batch = batch
-        var runs: [Run] = []
-        for (offset, item) in batch.events.enumerated() {
-            if runs.last?.shard != item.shard { runs.append(Run(shard: item.shard, events: offset..<offset)) }
-            runs[runs.count - 1].events = runs[runs.count - 1].events.lowerBound..<offset + 1
-        }
-        var next: [Int: LogCursor] = [:]
-        for run in runs.indices.reversed() {
-            runs[run].next = next[runs[run].shard]
-            next[runs[run].shard] = batch.events[runs[run].events.lowerBound].event.cursor
-        }
-        self.runs = runs
-    }
-
-    /// - Complexity: proportional to the kind's number of shards.
-    package func position(behind count: Int) -> FeedPosition {
-        guard count < batch.events.count else { return batch.position }
-        var position = batch.start
-        for run in runs where run.events.lowerBound < count {
-            let isWhole = run.events.upperBound <= count
-            // Events of one entry share a cursor, which is after all of them.
-            let next = isWhole ? run.next : batch.events[count].event.cursor
-            let last = batch.events[run.events.lowerBound..<min(count, run.events.upperBound)].last {
-                $0.event.cursor != next
-            }
-            if let last { position.cursors[run.shard] = last.event.cursor }
-        }
-        return position
-    }
+    var eventsDone: Int { progress?.events ?? 0 }
 }
 
 /// The changes of a kind's entities: first the existing ones, then new ones as they happen. Ends when its task is
@@ -103,19 +58,11 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         private let entities: EntityCollection<E>
         private let wanted: WantedEvents<E>
         private let start: FeedStart
-        /// Nil unless it reads for a consumer.
-        private let acknowledgements: Acknowledgements?
-        /// The position of the last change of the earlier batches.
-        private var delivered: FeedPosition?
         private var follower: Follower<KindFeed>?
         /// Why the changes cannot be read beyond this batch.
         private var failure: HoldfastEntities.Failure?
 
-        init(
-            entities: EntityCollection<E>, start: FeedStart, wanted: WantedEvents<E>,
-            acknowledgements: Acknowledgements? = nil
-        ) {
-            self.acknowledgements = acknowledgements
+        init(entities: EntityCollection<E>, start: FeedStart, wanted: WantedEvents<E>) {
             self.entities = entities
             self.start = start
             self.wanted = wanted
@@ -137,7 +84,6 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
         /// Waits for the next batch that has changes; false after the task was cancelled.
         @usableFromInline
         nonisolated(nonsending) mutating func fill() async throws -> Bool {
-            delivered = batch.last?.position ?? delivered
             batch = []
             count = 0
             while batch.isEmpty {
@@ -155,21 +101,17 @@ public struct Changes<E: Entity>: AsyncSequence, Sendable {
                 follower = KindFeed(questions, from: start, types: wanted.stored).follower()
             }
             guard let read = try await follower?.next() else { return }
-            (batch, failure) = Change<E>.read(read, wanted)
-            if wanted.isFiltered, batch.isEmpty, failure == nil {
-                await acknowledgements?.acknowledgeSkipped(after: delivered, through: read.position)
-            }
+            (batch, failure) = Change<E>.read(read, BatchPositions(read), wanted)
         }
     }
 }
 
 extension Change {
     /// A batch's changes with their positions, up to the first event that cannot be read.
-    static func read(_ batch: FeedBatch, _ wanted: WantedEvents<E>) -> (
+    static func read(_ batch: FeedBatch, _ positions: BatchPositions, _ wanted: WantedEvents<E>) -> (
         changes: [Change<E>], failure: HoldfastEntities.Failure?
     ) {
         let coder = JSONCoder<E.Event>()
-        let positions = BatchPositions(batch)
         var changes: [Change<E>] = []
         changes.reserveCapacity(batch.events.count)
         for (offset, item) in batch.events.enumerated() {

@@ -38,6 +38,9 @@ package struct FeedItem: Sendable {
     package var isTagged = false
     /// The event's schema, if the event is newer than the reader's code.
     var newerForm: KindForm?
+    /// The shard's cursor after this event; nil if its page has more events of the same entry. That is not the event's
+    /// own cursor, which lies after all events of its entry, even if the page ends before some of them.
+    var through: LogCursor?
 }
 
 /// Some of a kind's events, and the position after them.
@@ -67,15 +70,18 @@ extension KindQuestions {
     ///   - isFresh: whether to include every event whose command was answered before this call. If not, any replica may
     ///     answer from what it has applied.
     ///   - resting: shards to skip; their cursors in the position stay the same.
+    ///   - keepsCommandsWhole: whether to separate a command's events only if they are more than `limit`.
     package func feed(
-        _ start: FeedStart, types: [String] = [], limit: Int, isFresh: Bool, resting: Set<Int> = []
+        _ start: FeedStart, types: [String] = [], limit: Int, isFresh: Bool, resting: Set<Int> = [],
+        keepsCommandsWhole: Bool = false
     ) async throws(FeedError) -> FeedBatch {
+        let wholeUpTo = keepsCommandsWhole ? min(UInt32(clamping: limit), EventSelection.limitMax) : nil
         switch start {
-        case .oldest: return try await read(oldest, types, limit, isFresh, resting)
+        case .oldest: return try await read(oldest, types, limit, isFresh, resting, wholeUpTo)
         case .now: return FeedBatch(position: try await end())
         case .after(let position):
             guard position.isOfHistory(of: oldest) else { throw FeedError(Self.otherHistory) }
-            return try await read(position, types, limit, isFresh, resting)
+            return try await read(position, types, limit, isFresh, resting, wholeUpTo)
         }
     }
 
@@ -108,9 +114,10 @@ extension KindQuestions {
 
     /// Asks each shard for an equal share, then those that have more for the rest. So one busy shard can fill a page,
     /// but cannot exclude the others.
-    private func read(_ start: FeedPosition, _ types: [String], _ limit: Int, _ isFresh: Bool, _ resting: Set<Int>)
-        async throws(FeedError) -> FeedBatch
-    {
+    private func read(
+        _ start: FeedPosition, _ types: [String], _ limit: Int, _ isFresh: Bool, _ resting: Set<Int>,
+        _ wholeUpTo: UInt32?
+    ) async throws(FeedError) -> FeedBatch {
         var batch = FeedBatch(position: start)
         var asked = (0..<shards).map { (start.turn + $0) % shards }.filter { !resting.contains($0) }
         var gone: [Int: LogCursor] = [:]
@@ -121,7 +128,7 @@ extension KindQuestions {
         while !asked.isEmpty, 2 * batch.events.count < limit, !PageTimeLimit.hasPassed(end) {
             let share = max(1, (limit - batch.events.count) / asked.count)
             let cursors = batch.position.cursors
-            let answers = await ask(asked) { shard in
+            let answers = await ask(asked, wholeUpTo: wholeUpTo) { shard in
                 let start = cursors[shard].map { EventSelection.Start.after($0) } ?? .oldest
                 return (
                     EventSelection(start: start, limit: UInt32(clamping: share), types: types),
@@ -141,16 +148,12 @@ extension KindQuestions {
                         batch.position.cursors[shard] = page.through
                         asked.append(shard)
                     case .trimmed: gone[shard] = page.through
-                    // The parts of a split event come together, and may exceed the limit.
+                    // A whole command may exceed its shard's share, and the parts of a split event even the limit.
                     case .there where !batch.events.isEmpty && page.events.count > limit - batch.events.count:
                         batch.hasMore = true
                         next = next ?? shard
                     case .there:
-                        batch.events += page.events.map {
-                            FeedItem(
-                                shard: shard, event: $0, isTagged: sharding.isTagged,
-                                newerForm: $0.version > readerVersion ? forms.fetchedForm(of: $0.version) : nil)
-                        }
+                        batch.events += items(of: page, in: shard)
                         batch.position.cursors[shard] = page.through
                         if !page.isLast { asked.append(shard) }
                     }
@@ -169,20 +172,41 @@ extension KindQuestions {
         return batch
     }
 
+    private func items(of page: FeedPage, in shard: Int) -> [FeedItem] {
+        page.events.enumerated().map { offset, event in
+            var through: LogCursor? = page.through
+            if offset + 1 < page.events.count {
+                through = page.events[offset + 1].cursor == event.cursor ? nil : event.cursor
+            }
+            return FeedItem(
+                shard: shard, event: event, isTagged: sharding.isTagged,
+                newerForm: event.version > readerVersion ? forms.fetchedForm(of: event.version) : nil, through: through)
+        }
+    }
+
     /// After this time a page ends with the events found so far, as few may match.
     private static let pageTime = Duration.seconds(1)
 
     /// Asks several shards and returns the answers in the same order. If a local replica cannot answer, asks the
     /// shard's owner.
+    /// - Parameter wholeUpTo: the size of the largest command that no page may cut; nil to accept any page.
     private func ask(
-        _ shards: [Int], _ question: @escaping @Sendable (Int) -> (EventSelection, ReadConsistency)
+        _ shards: [Int], wholeUpTo: UInt32? = nil,
+        _ question: @escaping @Sendable (Int) -> (EventSelection, ReadConsistency)
     ) async -> [(shard: Int, answer: Result<FeedPage, Failure>)] {
         let answers = await concurrently(shards) { (shard) async throws(Failure) -> FeedPage in
-            let (selection, consistency) = question(shard)
+            var (selection, consistency) = question(shard)
             var page = try await events(in: shard, selection, consistency)
-            // The replica may be behind, or may have trimmed more than the owner.
-            if page.status != .there, consistency == .local {
-                page = try await events(in: shard, selection, .linearizable)
+            while true {
+                if page.status != .there, consistency == .local {
+                    // The replica may be behind, or may have trimmed more than the owner.
+                    consistency = .linearizable
+                } else if let wholeUpTo, !page.endAfterLastWholeEntry(), selection.limit < wholeUpTo {
+                    selection.limit = min(2 * selection.limit, wholeUpTo)
+                } else {
+                    break
+                }
+                page = try await events(in: shard, selection, consistency)
             }
             for event in page.events where event.version > readerVersion && !event.entity.isEmpty {
                 _ = try await forms.form(of: event.version, serving: event.entity)
@@ -199,4 +223,17 @@ extension KindQuestions {
     private static let positionGone = Failure(
         .positionGone,
         "some of the events behind the position are no longer kept; what is left begins at the oldest position")
+}
+
+extension FeedPage {
+    /// Removes the events of an entry inside which the page ends. A node keeps to the requested limit, so only its
+    /// reader can do that.
+    /// - Returns: false, without a change, if the page has no other events.
+    fileprivate mutating func endAfterLastWholeEntry() -> Bool {
+        guard let cut = events.last?.cursor, cut.index > through.index else { return true }
+        guard let last = events.lastIndex(where: { $0.cursor != cut }) else { return false }
+        events.removeSubrange((last + 1)...)
+        through.passed = 0
+        return true
+    }
 }

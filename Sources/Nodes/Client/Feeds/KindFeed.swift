@@ -11,9 +11,12 @@ package struct KindFeed: FollowedEvents {
     private let types: [String]
     private let limit: Int
 
-    /// - Parameter limit: the most events in a batch.
+    package static var defaultLimit: Int { 4_096 }
+
+    /// - Parameter limit: the most events in a batch. Only a command that has more is divided among batches.
     package init(
-        _ questions: KindQuestions, from start: FeedStart, types: [String], limit: Int = 4_096, resting: Set<Int> = []
+        _ questions: KindQuestions, from start: FeedStart, types: [String], limit: Int = defaultLimit,
+        resting: Set<Int> = []
     ) {
         self.questions = questions
         self.start = start
@@ -30,7 +33,8 @@ package struct KindFeed: FollowedEvents {
 
     package mutating func read(isFresh: Bool) async throws -> (page: FeedBatch, isEmpty: Bool, hasMore: Bool) {
         let batch = try await questions.feed(
-            start, types: types, limit: limit, isFresh: isFresh || isAlwaysFresh, resting: resting)
+            start, types: types, limit: limit, isFresh: isFresh || isAlwaysFresh, resting: resting,
+            keepsCommandsWhole: true)
         start = .after(batch.position)
         return (batch, batch.events.isEmpty, batch.hasMore)
     }

@@ -68,6 +68,8 @@ package struct ConsumerDocument: Encodable, Sendable {
     @ExplicitNull package var reader: String?
     /// True or absent; only on the command line.
     package var paused: Bool?
+    /// True if its handler has crashed or keeps throwing at an event, and otherwise absent; only on the command line.
+    package var blocked: Bool?
 
     package init(_ consumer: ListedConsumer) {
         name = consumer.name
@@ -75,6 +77,7 @@ package struct ConsumerDocument: Encodable, Sendable {
         behind = consumer.behind
         reader = consumer.reader
         paused = consumer.pause == nil ? nil : true
+        blocked = consumer.failing.isEmpty ? nil : true
         position = consumer.position.map { "\($0)" }
         acknowledgedAt = consumer.acknowledgedAt.map { Timestamp.iso8601(milliseconds: $0.milliseconds) }
     }

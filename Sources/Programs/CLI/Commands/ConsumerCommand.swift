@@ -19,7 +19,11 @@ struct ConsumerCommand: AsyncParsableCommand {
 struct ConsumerList: AsyncParsableCommand, ShowingCommand {
     static let configuration = CommandConfiguration(
         commandName: "list",
-        abstract: "List the consumers with their kind, lag in log entries, and reader.")
+        abstract: "List the consumers with their kind, lag in log entries, and reader.",
+        discussion: """
+            Instead of its reader, a consumer shows `paused`, or `blocked` if its handler keeps failing at an event. \
+            `cluster status` names that event.
+            """)
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
@@ -35,7 +39,8 @@ struct ConsumerList: AsyncParsableCommand, ShowingCommand {
         for consumer in consumers {
             table.add(
                 consumer.name, consumer.kind, consumer.behind.map(String.init) ?? "of another history",
-                consumer.acknowledgedAt ?? "never", consumer.paused == true ? "paused" : consumer.reader ?? "-")
+                consumer.acknowledgedAt ?? "never",
+                consumer.paused == true ? "paused" : consumer.blocked == true ? "blocked" : consumer.reader ?? "-")
         }
         output.show(consumers, table: table)
     }

@@ -87,7 +87,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
             try EventSelection.check(types: type, against: EntitySchema(entity).eventCases.map(\.name))
         }
         let shown = OutputPosition(after)
-        let progress = ConsumerProgress()
+        let reading = NewestReader()
         try await withThrowingTaskGroup(of: Void.self) { group in
             // Started first, as connecting to the cluster may take long.
             group.addTask {
@@ -96,7 +96,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                         StandardError.line("\nWaiting for the command to end. Ctrl-C again ends it at once.")
                     }
                     let last = await shown.close(waitsWithoutLimit: exec != nil)
-                    if consumer != nil { await finish(progress) }
+                    await reading.session?.end()
                     end(after: last)
                 }
             }
@@ -106,7 +106,7 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                         if let id {
                             try await follow(id, cluster, shown)
                         } else if let consumer {
-                            try await follow(as: consumer, cluster, shown, progress)
+                            try await follow(as: consumer, cluster, shown, reading)
                         } else {
                             try await followKind(cluster, shown)
                         }
@@ -128,16 +128,6 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
                     + "--after \(last)")
         }
         CommandExit.done.exit()
-    }
-
-    /// Events that are not acknowledged within two seconds will be delivered again.
-    private func finish(_ progress: ConsumerProgress) async {
-        await withTaskGroup(of: Void.self) { group in
-            group.addTask { try? await progress.end() }
-            group.addTask { try? await Task.sleep(for: .seconds(2)) }
-            await group.next()
-            group.cancelAll()
-        }
     }
 
     private func follow(_ id: String, _ cluster: Cluster, _ shown: OutputPosition) async throws {
@@ -184,90 +174,97 @@ struct EventsFollow: AsyncParsableCommand, ShowingCommand {
     // MARK: Consumers
 
     /// An event is acknowledged when it has been processed, not when it has been written.
-    private func follow(as name: String, _ cluster: Cluster, _ shown: OutputPosition, _ progress: ConsumerProgress)
+    private func follow(as name: String, _ cluster: Cluster, _ shown: OutputPosition, _ reading: NewestReader)
         async throws
     {
-        let notice = OutageNotice()
-        var reader = ConsumerReader(
-            name: name, kind: kind, types: type, isShared: shared, limit: exec == nil ? 4_096 : batch, cluster: cluster,
-            timeout: self.cluster.limit, start: try start, progress: progress, notice: notice,
-            gate: ConsumerGate(cluster.consumers(timeout: self.cluster.limit), name: name))
-        var pipe = PipedEvents()
-        if exec == nil, OutputReader.isProgram {
+        let start = try start
+        let isPiped = exec == nil && OutputReader.isProgram
+        if isPiped {
             let note =
                 "in a pipe, an event is acknowledged once the next is read, so a program that reads ahead loses "
                 + "events if it crashes. With --exec it loses none."
             StandardError.note(note, asJSON: output.json)
         }
+        let notice = OutageNotice()
+        let policy = ReaderState.Policy(
+            acknowledging: exec == nil ? .everySecond : .eachDelivery, deliversWholeBatches: !isPiped)
+        let table = cluster.consumers(timeout: self.cluster.limit)
+        let session = try await retrying(
+            { try await ReaderSession(table, name: name, kind: kind, from: start, isShared: shared, policy: policy) },
+            onOutage: notice.note)
+        reading.session = session
+        var reader = ConsumerReader(session, types: type) { output.lines($0, kind: kind) }
+        reader.pauses = Self.pause...Self.pause
+        reader.onOutage = notice.note
+        if exec != nil { reader.limit = batch }
         var backoff = Self.commandBackoff
-        while !Task.isCancelled {
-            try await retrying({ try await step(&reader, &pipe, &backoff, shown) }, onOutage: notice.note)
+        // Once the output is closed, the signal's handler ends the reader and the process.
+        while shown.isOpen {
+            if isPiped, OutputReader.isGone { await leave(session) }
+            switch try await reader.next() {
+            case .delivery(let lines):
+                if let exec {
+                    try await run(exec, lines, session, shown, &backoff)
+                } else if isPiped {
+                    await pipe(lines, session, shown)
+                } else {
+                    await print(lines, session, shown)
+                }
+            case .paused:
+                StandardError.line(
+                    "The consumer is paused. `\(Program.current.name) consumer resume \(name)` continues it.")
+            case .nothing, .ended: break
+            }
+        }
+        while true { try await Task.sleep(for: Self.pause) }
+    }
+
+    private func print(_ lines: ArraySlice<String>, _ session: ReaderSession, _ shown: OutputPosition) async {
+        _ = await shown.advance {
+            for line in lines { StandardOutput.line(line) }
+            StandardOutput.flush()
+            OutputReader.sync()
+            session.markProcessed()
         }
     }
 
-    /// Reads one batch, and passes it on.
-    private func step(
-        _ reader: inout ConsumerReader, _ pipe: inout PipedEvents, _ backoff: inout Backoff, _ shown: OutputPosition
-    ) async throws {
-        let progress = reader.progress
-        // The command is ending and releases the consumer.
-        guard shown.isOpen else { return try await Task.sleep(for: Self.pause) }
-        if exec == nil, OutputReader.isProgram, OutputReader.isGone { await leave(progress) }
-        // Must succeed before the worker gets more events.
-        if exec != nil { try await progress.acknowledge() }
-        guard let batch = try await reader.next() else { return }
-        do {
-            if let exec, !batch.events.isEmpty {
-                guard try await run(exec, batch, shown, &backoff) else { return reader.rewind() }
-                backoff = Self.commandBackoff
-            } else if exec == nil, OutputReader.isProgram {
-                let isWhole = try await pipe.write(batch, output.lines(batch, kind: kind), &reader, shown)
-                if !isWhole, pipe.isBroken || OutputReader.isGone { await leave(progress) }
-                return
-            } else {
-                let isShown = await shown.advance {
-                    for line in output.lines(batch, kind: kind) { StandardOutput.line(line) }
-                    if !batch.events.isEmpty {
-                        StandardOutput.flush()
-                        OutputReader.sync()
-                    }
-                }
-                guard isShown else { return }
-            }
-            reader.advance(to: batch.position)
-            progress.done(through: batch.position)
-            try await progress.acknowledgeIfDue()
-        } catch {
-            // So that the rest of the batch is read again.
-            reader.rewind()
-            throw error
-        }
+    /// In a pipe, an event counts as processed once the next one has been read.
+    private func pipe(_ lines: ArraySlice<String>, _ session: ReaderSession, _ shown: OutputPosition) async {
+        var isRead = false
+        // Not through `StandardOutput`, which would end the process before the last acknowledgement.
+        _ = await shown.advance { isRead = writeAll(Self.bytes(of: lines), to: STDOUT_FILENO) }
+        if isRead { isRead = await OutputReader.waitUntilDrained(while: { shown.isOpen }) }
+        if isRead { session.markEarlierProcessed() } else if shown.isOpen { await leave(session) }
     }
+
+    private static func bytes(of lines: ArraySlice<String>) -> [UInt8] { Array(lines.map { $0 + "\n" }.joined().utf8) }
 
     /// The pauses after failed runs.
     private static let commandBackoff = Backoff(pauses: .milliseconds(500)...(.seconds(30)))
 
-    /// - Returns: whether the command has processed the events. If not, it has paused.
-    private func run(_ command: String, _ batch: FeedBatch, _ shown: OutputPosition, _ backoff: inout Backoff)
-        async throws -> Bool
-    {
+    /// Pauses if the command fails, and the events are then delivered again.
+    private func run(
+        _ command: String, _ lines: ArraySlice<String>, _ session: ReaderSession, _ shown: OutputPosition,
+        _ backoff: inout Backoff
+    ) async throws {
         var status = ExitStatus.code(0)
-        let input = output.lines(batch, kind: kind).map { $0 + "\n" }.joined()
-        let hasRun = try await shown.advance { status = try await runShell(command, input: Array(input.utf8)) }
-        guard hasRun, status != .code(0) else { return hasRun }
+        _ = try await shown.advance {
+            status = try await runShell(command, input: Self.bytes(of: lines))
+            if status == .code(0) { session.markProcessed() } else { session.repeatDelivery() }
+        }
+        guard status != .code(0) else { return backoff.reset() }
         let pause = backoff.nextPause()
         StandardError.line(
-            "The command ended with \(status): its events (\(batch.events.count)) are not acknowledged, and it "
+            "The command ended with \(status): its events (\(lines.count)) are not acknowledged, and it "
                 + "is run with them again in \(pause).")
         // In short steps, as `events follow` may be stopped meanwhile.
         let end = ContinuousClock.now + pause
         while shown.isOpen, ContinuousClock.now < end { try await Task.sleep(for: .milliseconds(50)) }
-        return false
     }
 
     /// Ends this command, as its output has no reader any more.
-    private func leave(_ progress: ConsumerProgress) async -> Never {
-        await finish(progress)
+    private func leave(_ session: ReaderSession) async -> Never {
+        await session.end()
         CommandExit.done.exit()
     }
 }
@@ -294,39 +291,6 @@ final class OutageNotice: Sendable {
     func note(_ outage: Failure?) {
         let wasWaiting = isWaiting.exchange(outage != nil, ordering: .relaxed)
         if let outage, !wasWaiting { StandardError.line("Waiting for the cluster: \(outage.message)") }
-    }
-}
-
-/// Writes events into a pipe one by one. An event counts as processed once the next one has been read.
-private struct PipedEvents {
-    /// The shard of the last event that was read, and the cursor before that event.
-    private var unconfirmed: (shard: Int, cursor: LogCursor?)?
-    /// A write has failed, as the reader has ended.
-    private(set) var isBroken = false
-
-    /// - Returns: false if it stopped before the end of the batch.
-    mutating func write(_ batch: FeedBatch, _ lines: [String], _ reader: inout ConsumerReader, _ shown: OutputPosition)
-        async throws -> Bool
-    {
-        let positions = BatchPositions(batch)
-        for (offset, line) in lines.enumerated() {
-            // Not through `StandardOutput`, which would end the process before the last acknowledgement.
-            let isOpen = await shown.advance { isBroken = !writeAll(Array((line + "\n").utf8), to: STDOUT_FILENO) }
-            guard isOpen, !isBroken, await OutputReader.waitUntilDrained(while: { shown.isOpen }) else { return false }
-            let before = positions.position(behind: offset)
-            let shard = batch.events[offset].shard
-            unconfirmed = (shard, before.cursors[shard])
-            reader.advance(to: positions.position(behind: offset + 1))
-            reader.progress.done(through: before)
-            try await reader.progress.acknowledgeIfDue()
-            if try await reader.hasNewShards() { return false }
-        }
-        reader.advance(to: batch.position)
-        var done = batch.position
-        if let unconfirmed { done.cursors[unconfirmed.shard] = unconfirmed.cursor }
-        reader.progress.done(through: done)
-        try await reader.progress.acknowledgeIfDue()
-        return true
     }
 }
 

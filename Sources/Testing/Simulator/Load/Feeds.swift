@@ -21,6 +21,10 @@ final class FeedReader {
     /// Whether to ask the shard's owner, as the last node could not answer or was behind.
     var asksOwner = false
     var events = 0
+    /// How many pages have ended inside a command with several events.
+    var cutCommands = 0
+    /// By shard, the last revision of each entity since the reader has begun, or has passed over trimmed events.
+    var revisions: [Int: [[UInt8]: UInt64]] = [:]
 
     init(number: Int, shards: Int) {
         self.number = number
@@ -83,9 +87,17 @@ extension Simulation {
             check(page, of: shard, reader)
             reader.cursors[shard] = page.through
             reader.events += page.events.count
+            if page.through.passed > 0 { reader.cutCommands += 1 }
+            // Unlike `check`, this does not depend on how pages are made.
+            for event in page.events where !Self.isErasable(event.entity) {
+                let last = reader.revisions[shard, default: [:]].updateValue(event.revision, forKey: event.entity)
+                guard let last, event.revision != last + 1 else { continue }
+                return fail("reader \(reader.number) got revision \(event.revision) of an entity after \(last)")
+            }
         case .trimmed
         where scenario.settings.retainedEntries(of: runtime.name) != nil && scenario.settings.unreadEntriesMax == 0
             && reader.asksOwner:
+            reader.revisions[shard] = nil
             reader.cursors[shard] = page.through
         case .trimmed, .otherLog:
             guard !reader.asksOwner else {

@@ -1,110 +1,9 @@
-package import HoldfastEntities
+internal import HoldfastEntities
 internal import HoldfastPrimitives
-internal import NIOCore
-internal import NIOPosix
-internal import Synchronization
 
-/// One of several readers that share a consumer's name: which shards it reads, and from which position.
+/// The lease of one of several readers of a name, and the shards that it reads. It is a part of `ReaderState`.
 ///
-/// Its requests renew its lease, and between them `ConsumerPresence` does. A reader that ends without `leave` loses its
-/// shards after `ConsumerRecord.Share.length`.
-package final class ConsumerMembership: ConsumerClaim {
-    package let name: String
-    private let table: ConsumerTable
-    private let part: Mutex<ReaderShare>
-    private let id: String
-    private let idle = Atomic(false)
-
-    init(table: ConsumerTable, name: String, part: ReaderShare) {
-        self.table = table
-        self.name = name
-        id = part.member
-        self.part = Mutex(part)
-    }
-
-    deinit {
-        Task { [table, name, id] in try? await table.leave(name, id) }
-    }
-
-    /// Renews the lease as long as the returned object exists. Keep it while reading.
-    package func presence() -> ConsumerPresence {
-        ConsumerPresence(of: self, every: interval, on: MultiThreadedEventLoopGroup.singleton.next())
-    }
-
-    var interval: Duration { part.withLock(\.interval) }
-
-    /// Whether the lease may lapse; see `IdleWatch`.
-    var isIdle: Bool {
-        get { idle.load(ordering: .relaxed) }
-        set { idle.store(newValue, ordering: .relaxed) }
-    }
-
-    /// The consumer's position if a renewal would only extend this reader's lease; otherwise nil.
-    func settledPosition() async -> FeedPosition? {
-        guard let record = try? await table.record(name) else { return nil }
-        return part.withLock { $0.settledPosition(in: record) }
-    }
-
-    /// After an idle time, the first reader to renew gets the shards of all others. It gives them a moment to return
-    /// before it accepts those, because it could not release any during a long change.
-    func rejoin() async {
-        guard isDue, part.withLock(\.exclusiveLease) == nil else { return }
-        try? await renewLease()
-        if isDue { try? await Task.sleep(for: ReaderShare.unsettledInterval) }
-    }
-
-    /// Whether to call `renew` before returning more changes.
-    package var isDue: Bool { part.withLock { $0.next <= .now } }
-
-    /// The shards that other readers have.
-    package var resting: Set<Int> { part.withLock { $0.resting } }
-
-    /// Renews this reader's lease and gets its current shards.
-    /// - Parameter position: after the last change that was returned.
-    /// - Returns: the position to continue from; nil if it goes on as before.
-    package func renew(behind position: FeedPosition?) async throws(Failure) -> FeedPosition? {
-        while true {
-            let (attempt, command) = part.withLock { $0.ask(at: .now) }
-            let assignment = try await table.share(command, of: name)
-            do throws(ConsumerRefusal) {
-                let start = try part.withLock { (part) throws(ConsumerRefusal) in
-                    try part.adopt(assignment, for: attempt, behind: position, at: .now)
-                }
-                // A concurrent renewal may have made this response obsolete.
-                if start != nil || !part.withLock(\.hasLapsed) { return start }
-            } catch { throw ConsumerTable.failure(error, name) }
-        }
-    }
-
-    /// Acknowledges everything before the position, in the shards that this reader still has.
-    /// - Throws: `.consumerTaken` if the lease has run out and other readers have taken over shards. They get the
-    ///   unacknowledged changes again.
-    package func acknowledge(_ position: FeedPosition, isCancellable: Bool) async throws(Failure) {
-        guard let lease = part.withLock(\.exclusiveLease) else {
-            return try await ask(acknowledging: position, isCancellable: isCancellable)
-        }
-        // The lease may have run out, which does no harm: everything before the position has been processed.
-        try await table.acknowledge(position, name, lease: lease, isCancellable: isCancellable)
-    }
-
-    /// Renews the lease while the reader processes a change.
-    func renewLease() async throws(Failure) {
-        guard part.withLock(\.hasJoined) else { return }
-        try await ask(acknowledging: nil, isCancellable: true)
-    }
-
-    private func ask(acknowledging position: FeedPosition?, isCancellable: Bool) async throws(Failure) {
-        let (attempt, command) = part.withLock { $0.ask(at: .now, acknowledging: position) }
-        let assignment = try await table.share(command, of: name, isCancellable: isCancellable)
-        let isInTime = part.withLock { $0.noteRenewal(assignment, for: attempt, at: .now) }
-        guard position == nil || isInTime else { throw ConsumerTable.lateAcknowledgement(name) }
-    }
-
-    /// Gives up its shards.
-    package func leave() async throws(Failure) { try await table.leave(name, id) }
-}
-
-/// A reader's share of a feed.
+/// A reader that ends without leaving loses its shards after `ConsumerRecord.Share.length`.
 struct ReaderShare: Sendable {
     let feed: String
     let reader: String
@@ -132,7 +31,11 @@ struct ReaderShare: Sendable {
     var hasJoined: Bool { lease != nil }
     var exclusiveLease: UInt64? { isExclusive ? lease : nil }
 
-    struct Attempt {
+    func mayHaveLapsed(at now: ContinuousClock.Instant) -> Bool {
+        hasLapsed || now - lastRenewed >= ConsumerRecord.Share.length
+    }
+
+    struct Attempt: Sendable {
         fileprivate var number: Int
         /// When the request was sent. The new lease lasts at least `Share.length` from then on.
         fileprivate var sent: ContinuousClock.Instant
@@ -145,7 +48,7 @@ struct ReaderShare: Sendable {
 
     init(
         feed: String, reader: String, member: String, origin: FeedPosition, start: FeedPosition?,
-        every interval: Duration, isExclusive: Bool = false, now: ContinuousClock.Instant = .now
+        every interval: Duration, isExclusive: Bool = false, now: ContinuousClock.Instant
     ) {
         self.isExclusive = isExclusive
         self.interval = interval
@@ -164,7 +67,7 @@ struct ReaderShare: Sendable {
         Attempt, ConsumerRecord.Share
     ) {
         newest += 1
-        if now - lastRenewed >= ConsumerRecord.Share.length { hasLapsed = true }
+        hasLapsed = mayHaveLapsed(at: now)
         return (Attempt(number: newest, sent: now), renewal(acknowledging: position))
     }
 
@@ -231,8 +134,9 @@ struct ReaderShare: Sendable {
         _ assignment: ConsumerRecord.Assignment, for attempt: Attempt, at now: ContinuousClock.Instant
     ) -> Bool {
         let own = shards(in: assignment)
-        if now - lastRenewed >= ConsumerRecord.Share.length, !shards.isSubset(of: own) {
-            hasLostShards = true
+        if now - lastRenewed >= ConsumerRecord.Share.length {
+            hasLapsed = true
+            if !shards.isSubset(of: own) { hasLostShards = true }
         }
         lastRenewed = max(lastRenewed, attempt.sent)
         if attempt.number == newest {
@@ -244,23 +148,4 @@ struct ReaderShare: Sendable {
     private func shards(in assignment: ConsumerRecord.Assignment) -> Set<Int> {
         isExclusive && !assignment.shards.isEmpty ? Set(origin.cursors.indices) : Set(assignment.shards)
     }
-}
-
-/// Renews the lease of a reader of a shared consumer as long as this object exists, however long one change takes.
-///
-/// Runs on an event loop, as an application may block all threads of Swift's cooperative pool.
-package final class ConsumerPresence: Sendable {
-    private let task: RepeatedTask
-
-    init(of membership: ConsumerMembership, every interval: Duration, on loop: any EventLoop) {
-        let executor = LoopExecutor(loop)
-        let interval = TimeAmount.nanoseconds(interval.span.nanoseconds)
-        task = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak membership] _ in
-            guard let membership, membership.isDue, !membership.isIdle else { return }
-            // A reader that has lost the name gets the error from its next request.
-            executor.run { try? await membership.renewLease() }
-        }
-    }
-
-    deinit { task.cancel() }
 }
