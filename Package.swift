@@ -315,7 +315,8 @@ let package = Package(
         // An application with a bug, run in its own processes.
         .target(name: "Fragile", dependencies: ["Holdfast"], path: "Tests/Support/Fragile"),
         .executableTarget(
-            name: "FragileNode", dependencies: ["Fragile", "Holdfast", .logging], path: "Tests/Support/FragileNode"),
+            name: "FragileNode", dependencies: ["Fragile", "Holdfast", "HoldfastReadModels", .logging],
+            path: "Tests/Support/FragileNode"),
         // An application and its next version, whose accounts are those of the tutorial. The first has the example's.
         .application(
             "BankBefore", in: "Bank/Before", ["HoldfastLedger", "HoldfastReadModels", "HoldfastS3", "HoldfastWebhooks"]),

@@ -154,7 +154,9 @@ import Testing
             let source = RowSource<Store>(Counter.self, erased: nil) { change, _ in
                 applied.withLock { $0.append(change.revision) }
             }
-            let follower = RowFollower(source: source, store: Store(), cluster: stale, logger: node.logger) { _ in
+            let follower = RowFollower(
+                source: source, callSource: 0, store: Store(), cluster: stale, logger: node.logger
+            ) { _ in
                 isFollowing.store(true, ordering: .relaxed)
             }
             let task = Task { try await follower.run() }

@@ -221,6 +221,37 @@ import Testing
         }
     }
 
+    private struct Crane: Entity {
+        static let kind = "crane"
+        static let commands: Commands<Self> = ["lift": Lift.self]
+        enum Event: Codable, Sendable { case lifted }
+        mutating func apply(_ event: Event) {}
+        struct Lift: Command {
+            func decide(_: Crane) -> Decision<Event, Done> { Decision(.lifted, .lifted, .lifted) }
+        }
+    }
+
+    @Test func `two failing events of one command can both be skipped`() async throws {
+        try await folder.withNode { node, _ in
+            let receipt = try await node.entities(Crane.self, shards: 1)["a"].send(Crane.Lift())
+            let lifts = Projection("lifts") { try $0.execute(sql: "CREATE TABLE lifts(revision INTEGER)") }
+                .following(Crane.self) { change, database in
+                    guard change.revision == 3 else { throw Broken() }
+                    try database.execute(sql: "INSERT INTO lifts VALUES (?)", arguments: [change.revision])
+                }
+            let all = ReadModels([lifts], in: models)
+            let model = try ReadModel(lifts, in: models, of: node, logger: Log().logger)
+            try await running(model) {
+                for revision: Int64 in 1...2 {
+                    try await wait("the stop") { try await all.standings().first?.stops.first?.revision == revision }
+                    _ = try await all.skip("lifts")
+                }
+                try await model.wait(for: receipt, timeout: hangLimit)
+                #expect(try await model.read { try Int.fetchAll($0, sql: "SELECT revision FROM lifts") } == [3])
+            }
+        }
+    }
+
     private struct OldLamp: Entity {
         static let kind = "lamp"
         static let commands: Commands<Self> = [:]

@@ -36,7 +36,7 @@ public struct PostgreSQLProjection: Sendable {
     ) {
         self.name = name
         self.version = version
-        self.makeTables = makeTables
+        self.makeTables = recordingTraps(ofProjection: name, version: version, makeTables)
     }
 
     /// Returns the projection with another kind to follow.

@@ -33,7 +33,7 @@ public struct Projection: Sendable {
     public init(_ name: String, version: Int = 1, makeTables: @escaping @Sendable (Database) throws -> Void) {
         self.name = name
         self.version = version
-        self.makeTables = makeTables
+        self.makeTables = recordingTraps(ofProjection: name, version: version, makeTables)
     }
 
     /// Adds a kind to follow.

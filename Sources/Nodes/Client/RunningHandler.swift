@@ -46,7 +46,7 @@ package enum HandlerCall: Hashable, Sendable {
 
     /// Runs the handler, so that a trap in its task, or in a task that inherits from it, is attributed to this call.
     package func run(_ handler: () async throws -> Void) async throws {
-        let running = RunningHandler(self)
+        let running = RunningHandler(encoded)
         defer { running.hasEnded.store(true, ordering: .relaxed) }
         try await RunningHandler.current.withValue(running) { try await handler() }
     }
@@ -63,13 +63,19 @@ package final class RunningHandler: @unchecked Sendable {
     /// Never changes after `init`.
     private let bytes = UnsafeMutableRawBufferPointer.allocate(byteCount: HandlerCall.byteCount, alignment: 1)
 
-    fileprivate init(_ call: HandlerCall) {
-        let encoded = call.encoded
+    fileprivate init(_ encoded: [UInt8]) {
         bytes.initializeMemory(as: UInt8.self, repeating: 0)
         if encoded.count <= bytes.count { encoded.withUnsafeBytes { bytes.copyMemory(from: $0) } }
     }
 
     deinit { bytes.deallocate() }
+
+    /// Runs synchronous code, so that a trap in it is attributed to the encoded call. It needs no task.
+    package static func run(_ encoded: [UInt8], _ body: () throws -> Void) rethrows {
+        let running = RunningHandler(encoded)
+        defer { running.hasEnded.store(true, ordering: .relaxed) }
+        try current.withValue(running, operation: body)
+    }
 
     /// The encoded call of the current task; nil outside of a handler. Only the first use takes a lock or allocates.
     package static var encodedCall: UnsafeRawPointer? {

@@ -1,6 +1,7 @@
 import Foundation
 import Fragile
 import Holdfast
+import HoldfastReadModels
 import Logging
 import Synchronization
 
@@ -30,8 +31,21 @@ import Synchronization
             }
             Task { try await service.run() }
         }
+        if let directory = ProcessInfo.processInfo.environment["FRAGILE_MODELS"] {
+            let model = try ReadModel(numbers, in: directory, of: node, logger: configuration.logger)
+            Task { try await model.run() }
+        }
         FileHandle.standardOutput.write(Data("ready\n".utf8))
         try await node.run()
+    }
+
+    private static let numbers = Projection("numbers") { database in
+        if ProcessInfo.processInfo.environment["FRAGILE_TABLES"] != nil { fatalError("a bug in a projection's tables") }
+        try database.execute(sql: "CREATE TABLE numbers(number INTEGER)")
+    }
+    .following(Fragile.self) { change, database in
+        guard case .added(let number) = change.event, number != 13 else { fatalError("a bug in a projection") }
+        try database.execute(sql: "INSERT INTO numbers VALUES (?)", arguments: [number])
     }
 
     private static let isAuditing = Atomic(false)

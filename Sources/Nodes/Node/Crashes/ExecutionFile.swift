@@ -19,7 +19,8 @@ internal import HoldfastShards
 /// Layout: byte 0 is 0 for nothing, 2 for a query, 3 for a load, 4 for a command, 1 for a command of release 0.1,
 /// without its payload's hash. Bytes 8 to 15 count the executions. From byte 16 on: kind, entity and name, each with
 /// two bytes of length, the request id, the payload's hash. The second quarter begins with the `HandlerCall` that has
-/// trapped, which the signal handler writes. The second half keeps what was last found, with the time in seconds in
+/// trapped, or the `ProjectionCall`, which the signal handler writes. A list of earlier `ProjectionCall`s follows it.
+/// The second half keeps what was last found, with the time in seconds in
 /// place of the count. The last quarter has digests of refused executions, each with its time.
 ///
 /// If the file cannot be written, the page is in memory alone and byte 1 is not 0 (see `execution_file.h`).
@@ -63,6 +64,7 @@ final class ExecutionFile: ExecutionRecorder {
         let call = UnsafeRawBufferPointer(start: page + Self.handler, count: HandlerCall.byteCount)
         crashedHandler = HandlerCall(encoded: Array(call))
         holdfast_register_page(page, file)
+        updateCrashedProjections(adding: ProjectionCall(encoded: Array(call)))
     }
 
     deinit {
@@ -143,6 +145,29 @@ final class ExecutionFile: ExecutionRecorder {
     }
 
     func forgetCrashedHandlerAtRestart() { wipe(from: Self.handler, to: Self.handler + HandlerCall.byteCount) }
+
+    /// The calls that have crashed the last processes, oldest first.
+    private(set) var crashedProjections: [ProjectionCall] = []
+
+    private static let projectionSlots = Array(
+        stride(from: handler + HandlerCall.byteCount, to: half, by: ProjectionCall.byteCount))
+
+    /// The list grows for as long as each process ends in a handler, because two bad events would otherwise take turns
+    /// at ending the node. Any other start empties it, so that repaired code gets its events.
+    private func updateCrashedProjections(adding call: ProjectionCall?) {
+        guard call != nil || crashedHandler != nil else {
+            return wipe(from: Self.handler + HandlerCall.byteCount, to: Self.half)
+        }
+        let earlier = Self.projectionSlots.compactMap {
+            ProjectionCall(encoded: Array(UnsafeRawBufferPointer(start: page + $0, count: ProjectionCall.byteCount)))
+        }
+        crashedProjections = (earlier + [call].compactMap { $0 }).suffix(Self.projectionSlots.count)
+        for (slot, call) in zip(Self.projectionSlots, crashedProjections) {
+            let bytes = call.encoded
+            page.advanced(by: slot).copyMemory(from: bytes, byteCount: bytes.count)
+        }
+        if call != nil { forgetCrashedHandlerAtRestart() }
+    }
 
     // MARK: Refused executions
 

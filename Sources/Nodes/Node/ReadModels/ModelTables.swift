@@ -84,12 +84,6 @@ extension ModelTables {
         for shard in shards { try query("DELETE FROM holdfast_stopped WHERE kind = $1 AND shard = $2", kind, shard) }
     }
 
-    func skippedChanges(of kind: String) throws -> Set<SkippedChange> {
-        let rows = try query("SELECT shard, id, revision FROM holdfast_stopped WHERE kind = $1 AND skip", kind)
-        return Set(
-            rows.map { SkippedChange(shard: $0.number("shard"), id: $0.text("id"), revision: $0.number("revision")) })
-    }
-
     /// Fills in the status of a read model from its tables.
     package func status(from empty: ReadModelStanding) throws -> ReadModelStanding {
         var status = empty
@@ -115,6 +109,17 @@ extension RowStore {
     func stoppedShards(of kind: String) async throws -> Set<Int> {
         let rows = try await run { try $0.query("SELECT shard FROM holdfast_stopped WHERE kind = $1", kind) }
         return Set(rows.map { $0.number("shard") })
+    }
+
+    func skippedChanges(of kind: String) async throws -> [SkippedChange] {
+        let rows = try await run {
+            try $0.query("SELECT shard, log_index, id, revision FROM holdfast_stopped WHERE kind = $1 AND skip", kind)
+        }
+        return rows.map {
+            SkippedChange(
+                shard: $0.number("shard"), index: $0.number("log_index"), id: $0.text("id"),
+                revision: $0.number("revision"))
+        }
     }
 
     /// Compares and sets the position, so that several writers apply each change once.

@@ -131,6 +131,8 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
             }
             defer { recovery.cancel() }
             do {
+                let creation = ProjectionCall(creatingTablesOf: name, version: version)
+                guard try await !cluster.crashedProjections().contains(creation) else { throw ProjectionCall.Crashed() }
                 if let store = try await storage.open() {
                     defer { store.close() }
                     try await write(store)
@@ -174,7 +176,10 @@ package final class ReadModelWriter<Storage: RowStorage>: Sendable {
 
     private func follow(_ store: Store, isEnding: Bool = false, in group: inout ThrowingTaskGroup<Void, any Error>) {
         for source in sources {
-            let follower = RowFollower(source: source, store: store, cluster: cluster, logger: logger) { [self] in
+            let callSource = ProjectionCall.source(name, version: version, kind: source.kind)
+            let follower = RowFollower(
+                source: source, callSource: callSource, store: store, cluster: cluster, logger: logger
+            ) { [self] in
                 report($0, kind: source.kind, isRebuild: isEnding)
             }
             group.addTask { try await follower.run(isEnding: isEnding) }

@@ -9,6 +9,8 @@ internal import Logging
 /// Keeps a read model's rows up to date with the feed of one kind.
 struct RowFollower<Store: RowStore>: Sendable {
     let source: RowSource<Store.Database>
+    /// The `source` of its `ProjectionCall`s.
+    let callSource: UInt64
     let store: Store
     let cluster: any ClusterAccess
     let logger: Logger
@@ -56,7 +58,11 @@ struct RowFollower<Store: RowStore>: Sendable {
     private func follow(isEnding: Bool) async throws {
         let questions = try await cluster.questions(about: source.kind, timeout: .seconds(10)).reading(
             as: source.version)
+        let crashes = try await cluster.crashedProjections().filter { $0.source == callSource }.map(\.place)
+        let source = source.recordingTraps(as: callSource, failingAt: crashes)
         var stops = Stops(try await store.stoppedShards(of: source.kind))
+        // The table has one row for each shard, but a command may have several events that must be skipped.
+        var skipped: Set<SkippedChange> = []
         var position = try await store.position(of: source.kind, from: questions.beginning)
         var feed = KindFeed(
             questions, from: .after(position), types: source.hasErasures ? [FeedEvent.erased] : [],
@@ -67,6 +73,9 @@ struct RowFollower<Store: RowStore>: Sendable {
         while true {
             // The rows stay behind the batch in a shard whose change has failed.
             (feed.start, feed.resting) = (.after(position), stops.resting)
+            // After a second crash, every other shard may have such an event too, and would cost another process.
+            let crashed = crashes.filter { !$0.isBefore(position) }.map(\.shard)
+            if crashed.count > 1 { feed.resting.formUnion(Set(position.cursors.indices).subtracting(crashed)) }
             if feed.start != follower.events.start || feed.resting != follower.events.resting {
                 follower.resume(with: feed)
             }
@@ -82,9 +91,9 @@ struct RowFollower<Store: RowStore>: Sendable {
                 continue
             }
             let retried = stops.shards.filter { batch.position.cursors[$0] != position.cursors[$0] }
-            let written = try await store.write(batch, from: position, by: source, retried: retried)
+            let written = try await store.write(batch, from: position, by: source, retried: retried, skipping: skipped)
             log(stops.note(written.stopped, retried: retried, version: source.version))
-            position = written.position
+            (position, skipped) = (written.position, written.skipped)
             report(Monitor.Progress(position: position, error: stops.error))
         }
     }
@@ -155,7 +164,7 @@ package struct RowSource<Database>: Sendable {
     package let kind: String
     /// The version of the kind's code in this program.
     let version: UInt32
-    let apply: @Sendable (FeedItem, _ shards: Int, Database) throws -> Void
+    private(set) var apply: @Sendable (FeedItem, _ shards: Int, Database) throws -> Void
     /// Whether it handles erasures.
     let hasErasures: Bool
 
@@ -176,6 +185,17 @@ package struct RowSource<Database>: Sendable {
                 for change in changes { try apply(change, database) }
             }
         }
+    }
+
+    /// The same source, whose traps are recorded, and which fails instead of applying the events that have trapped.
+    fileprivate func recordingTraps(as callSource: UInt64, failingAt crashes: [EventPlace]) -> RowSource {
+        var source = self
+        source.apply = { [apply] item, shards, database in
+            let call = ProjectionCall(source: callSource, place: EventPlace(item))
+            guard !crashes.contains(call.place) else { throw ProjectionCall.Crashed() }
+            try RunningHandler.run(call.encoded) { try apply(item, shards, database) }
+        }
+        return source
     }
 
     /// Why a read model cannot have this name and follow these kinds; nil if it can.

@@ -63,6 +63,7 @@ package struct StoppedChange: Error {
 /// A change that an operator has skipped.
 struct SkippedChange: Hashable, Sendable {
     var shard: Int
+    var index: Int64
     var id: String
     var revision: Int64
 }
@@ -70,7 +71,8 @@ struct SkippedChange: Hashable, Sendable {
 extension SkippedChange {
     fileprivate init(_ item: FeedItem) {
         self.init(
-            shard: item.shard, id: String(decoding: item.event.entity, as: UTF8.self),
+            shard: item.shard, index: Int64(clamping: item.event.cursor.index.rawValue),
+            id: String(decoding: item.event.entity, as: UTF8.self),
             revision: Int64(clamping: item.event.revision))
     }
 }
@@ -80,6 +82,8 @@ struct WrittenBatch: Sendable {
     var position: FeedPosition
     /// By shard: the change that failed; nothing after it was applied.
     var stopped: [Int: StoppedChange] = [:]
+    /// All changes that an operator is known to have skipped.
+    var skipped: Set<SkippedChange> = []
 
     fileprivate func isAtOrAfterStop(_ item: FeedItem) -> Bool {
         guard let stop = stopped[item.shard] else { return false }
@@ -95,17 +99,20 @@ extension RowStore {
     /// - Parameters:
     ///   - start: the start of the batch, which must still be the rows' position.
     ///   - retried: shards whose failed change is in the batch again.
+    ///   - earlier: skipped changes that the table of stops may no longer have.
     /// - Throws: `.overtaken` if another writer has moved the position; errors of the store.
     func write(
-        _ batch: FeedBatch, from start: FeedPosition, by source: RowSource<Database>, retried: Set<Int>
+        _ batch: FeedBatch, from start: FeedPosition, by source: RowSource<Database>, retried: Set<Int>,
+        skipping earlier: Set<SkippedChange> = []
     ) async throws -> WrittenBatch {
+        let skipped = earlier.union(retried.isEmpty ? [] : try await skippedChanges(of: source.kind))
         var stopped: [Int: StoppedChange] = [:]
         while true {
-            let written = WrittenBatch(position: batch.position(from: start, before: stopped), stopped: stopped)
+            let written = WrittenBatch(
+                position: batch.position(from: start, before: stopped), stopped: stopped, skipped: skipped)
             do {
                 try await transact { database in
                     try move(source.kind, from: start, to: written.position, in: database)
-                    let skipped = try retried.isEmpty ? [] : database.skippedChanges(of: source.kind)
                     for item in batch.events
                     where !written.isAtOrAfterStop(item) && !skipped.contains(SkippedChange(item)) {
                         begin(item, in: database)
