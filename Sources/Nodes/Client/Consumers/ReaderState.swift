@@ -109,9 +109,8 @@ package struct ReaderState: Sendable {
     /// No acknowledgement shows a reset or another reader during a pause, so a sole reader checks afterwards.
     private var mustCheckLease = false
 
-    // Each check counts for the next delivery even if it is due again at once, so that a slow cluster cannot keep the
-    // reader checking forever.
-    private var isControlNew = false
+    /// A renewal counts for the next delivery even if it is due again at once, so that a slow cluster cannot keep the
+    /// reader renewing forever.
     private var isRenewed = false
 
     private var nextRecordCheck: Instant
@@ -157,7 +156,6 @@ package struct ReaderState: Sendable {
     // MARK: Deciding
 
     mutating func next(at now: Instant) -> Step {
-        defer { isControlNew = false }
         while !hasEnded {
             if let due = progress.due, due <= now, let step = acknowledgement(at: now) { return step }
             let isOutside = policy.isService && share?.hasJoined == false
@@ -184,7 +182,7 @@ package struct ReaderState: Sendable {
     }
 
     private mutating func pause(at now: Instant) -> Step? {
-        if controlExpiry <= now, !isControlNew { return .readControl }
+        if controlExpiry <= now { return .readControl }
         guard control.pause != nil else {
             isPaused = false
             return nil
@@ -288,7 +286,6 @@ package struct ReaderState: Sendable {
     mutating func noteControl(_ control: ConsumerControl, at now: Instant) {
         self.control = control
         controlExpiry = now + Self.controlInterval
-        isControlNew = true
     }
 
     /// - Throws: `.consumerTaken` or `.notFound` if a sole reader has lost its name.
