@@ -50,8 +50,8 @@ import Testing
         }
     }
 
-    private static func batch(of count: Int) -> String {
-        let items = Array(repeating: #"{"kind":"counter","id":"a","query":"balance"}"#, count: count)
+    private static func batch(of count: Int, to id: String = "a") -> String {
+        let items = Array(repeating: #"{"kind":"counter","id":"\#(id)","query":"balance"}"#, count: count)
         let body = #"{"requests":[\#(items.joined(separator: ","))]}"#
         return "POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Type: application/json\r\nConnection: close\r\n"
             + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)"
@@ -70,6 +70,51 @@ import Testing
     }
 
     private static let arrived = Response.failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
+
+    /// Sends two requests while the lane's window is full. The second one's client leaves before there is room.
+    private static func queue(
+        _ patient: String, and impatient: String, in lane: Lane, of backend: ScriptedBackend
+    ) async throws {
+        try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
+            let admission = gateway.responder.admission
+            func waiting() -> Int { admission.used(.requests) + admission.used(.lists) }
+            // Work of this size never counts as stalled during the test.
+            let ticket = try #require(admission.startAtOnce([nil: 1 << 30], in: lane))
+            try await HTTPConnection.with(address) { reader, writer in
+                try await writer.send(patient)
+                try await wait("the first request's arrival") { waiting() == 1 }
+                try await HTTPConnection.with(address) { _, writer in
+                    try await writer.send(impatient)
+                    try await wait("the second request's arrival") { waiting() == 2 }
+                }
+                try await wait("the second request's end") { waiting() == 1 }
+                admission.finish(ticket, in: lane, wasServed: false)
+                #expect(try await reader.read(until: "it arrived"))
+            }
+        }
+    }
+
+    @Test func `a batch that waits for its turn is never sent if its client leaves`() async throws {
+        let sent = Mutex<Set<[UInt8]>>([])
+        let backend = ScriptedBackend { request in
+            if let entity = request.subject?.entity { _ = sent.withLock { $0.insert(entity) } }
+            return Self.arrived
+        }
+        try await Self.queue(
+            Self.batch(of: 3, to: "patient"), and: Self.batch(of: 3, to: "gone"), in: .small, of: backend)
+        #expect(sent.withLock { $0 } == [Array("patient".utf8)])
+    }
+
+    @Test(arguments: ["/v1/aggregates/counter", "/v1/entities/counter"])
+    func `a scan waits for its turn, and is dropped if its client leaves`(path: String) async throws {
+        let scans = Atomic(0)
+        let backend = ScriptedBackend { request in
+            if case .cluster(.shardMap) = request { scans.add(1, ordering: .relaxed) }
+            return Self.arrived
+        }
+        try await Self.queue(Self.get(path), and: Self.get(path), in: .lists, of: backend)
+        #expect(scans.load(ordering: .relaxed) == 1)
+    }
 
     @Test(arguments: [Lane.lists, .events])
     func `a thread's long delay rejects the newcomers of its own lane, and only while it lasts`(delayed: Lane)
