@@ -67,6 +67,7 @@ let package = Package(
         .module(
             "Core/Protocol",
             ["HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", .dequeModule, .heapModule]),
+        .module("Core/Expressions", ["HoldfastJSON", "HoldfastEntities", "HoldfastProtocol"]),
         .module("Core/Schemas", ["HoldfastJSON", "HoldfastEntities"]),
         .module(
             "Core/Shards",
@@ -99,8 +100,8 @@ let package = Package(
         .module(
             "Shells/Queries",
             [
-                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastProtocol", "HoldfastShards",
-                "CHoldfastSQLite",
+                "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastExpressions", "HoldfastProtocol",
+                "HoldfastShards", "CHoldfastSQLite",
             ]),
         .module(
             "Shells/Journal",
@@ -120,8 +121,8 @@ let package = Package(
             "Nodes/Client",
             [
                 "HoldfastPrimitives", "HoldfastJSON", "HoldfastEntities", "HoldfastDirectory", "HoldfastProtocol",
-                "HoldfastSchemas", "CHoldfastPlatform", "HoldfastTransport", "HoldfastTestSwitches", .dequeModule,
-                .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing,
+                "HoldfastExpressions", "HoldfastSchemas", "CHoldfastPlatform", "HoldfastTransport",
+                "HoldfastTestSwitches", .dequeModule, .nioCore, .nioPosix, .logging, .serviceLifecycle, .tracing,
             ]),
         .target(name: "CHoldfastFork", path: "Sources/Nodes/Fork"),
         .module(
@@ -166,8 +167,8 @@ let package = Package(
             "Testing/CrashTesting",
             core(
                 "CHoldfastPlatform",
-                "CHoldfastSQLite", "HoldfastJournal", "HoldfastLinearizability", "HoldfastNode", "HoldfastProcesses",
-                "HoldfastTestSwitches", .logging)),
+                "CHoldfastSQLite", "HoldfastJournal", "HoldfastLedger", "HoldfastLinearizability", "HoldfastNode",
+                "HoldfastProcesses", "HoldfastTestSwitches", .logging)),
         // The files that `holdfast init` writes. The entity and its tests are compiled and run here as well.
         .target(
             name: "HoldfastStarter", path: "Sources/Programs/Starter", sources: ["Starter.swift"],
@@ -183,7 +184,7 @@ let package = Package(
         .module(
             "Programs/CLI",
             core(
-                "CHoldfastPlatform",
+                "CHoldfastPlatform", "HoldfastExpressions",
                 "Holdfast", "HoldfastArchive", "HoldfastGateway", "HoldfastJournal", "HoldfastLedger",
                 "HoldfastLinearizability", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses", "HoldfastSchemas",
                 "HoldfastSimulator", "HoldfastStarter", "HoldfastTestSwitches", "HoldfastTypedClients", .argumentParser,
@@ -287,7 +288,8 @@ let package = Package(
         .suite(
             "JournalTests",
             core(
-                "CFaultyDisk", "CHoldfastSQLite", "HoldfastJournal", "HoldfastMigrations", "HoldfastQueries", .logging),
+                "CFaultyDisk", "CHoldfastSQLite", "HoldfastExpressions", "HoldfastJournal", "HoldfastMigrations",
+                "HoldfastQueries", .logging),
             exclude: ["Golden"]),
         .suite(
             "TransportTests", ["HoldfastPrimitives", "HoldfastTransport", .logging, .nioCore, .nioEmbedded, .nioPosix]),
@@ -330,7 +332,7 @@ let package = Package(
         .suite(
             "CrashTestingTests",
             core("CHoldfastSQLite", "HoldfastCrashTesting", "HoldfastMigrations", "HoldfastProcesses")),
-        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastSimulator", "HoldfastTesting")),
+        .suite("HoldfastTestingTests", core("Holdfast", "HoldfastExpressions", "HoldfastSimulator", "HoldfastTesting")),
         .target(name: "Venue", dependencies: ["HoldfastMacros"], path: "Tests/Support/Venue"),
         .suite(
             "MacrosTests",

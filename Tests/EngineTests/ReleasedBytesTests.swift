@@ -107,10 +107,8 @@ import Testing
     }
 
     @Test func `a list with parameters has a zero byte in its condition, which an older leader refuses`() throws {
-        #expect(!EntitySelection([.condition: "path GLOB 'a/**/b'"], limit: 1).hasParameters)
-        let query: ListQuery = try [.select: "total > :n", .parameters: #"{"n":"20"}"#].bound()
-        var selection = EntitySelection(query, limit: 1)
-        selection.needsTypes = selection.hasParameters
+        var selection = EntitySelection([.select: "total > /**/'20' "], limit: 1)
+        selection.needsTypes = true
         let sent = request(.read(.entities(selection)))
         var writer = ByteWriter()
         writer.write(sent, version: 7)

@@ -134,6 +134,8 @@ import Testing
                 let response = try await ask("DELETE", path("entities/counter?count=4&where=\(condition)", params))
                 #expect(response.errorCode == code, "\(condition) \(params)")
             }
+            let openRange = path("entities/counter?count=9&where=date(id)%3E=:first", #"{"first":""}"#)
+            #expect(try await ask("DELETE", openRange).errorCode == "count-mismatch")
             #expect(try await ask("DELETE", path("entities/counter?count=4", "{}")).status == 400)
             #expect(
                 try await ask("DELETE", path("entities/counter?count=3&where=id!=:id", #"{"id":"b"}"#)).status == 200)

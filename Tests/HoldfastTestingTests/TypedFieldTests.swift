@@ -1,5 +1,6 @@
 import Foundation
 import Holdfast
+import HoldfastExpressions
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -404,8 +405,8 @@ extension Invoice {
         var rewritten = 0
         for _ in 0..<2_000 {
             let text = (0..<Int.random(in: 0...10, using: &random)).map { _ in words.randomElement(using: &random)! }
-            let typed = try? TypedExpression(text.joined(separator: " "), schema: schema, for: .sorted)
-            if typed?.isRewritten == true { rewritten += 1 }
+            let checked = CheckedExpression(text.joined(separator: " "), schema: schema, for: .sorted)
+            if checked.sql != checked.text.sql { rewritten += 1 }
         }
         #expect(rewritten > 0)
     }

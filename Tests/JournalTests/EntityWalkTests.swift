@@ -1,4 +1,5 @@
 import HoldfastEntities
+import HoldfastExpressions
 import HoldfastJSON
 import HoldfastProtocol
 import HoldfastShards
@@ -88,6 +89,13 @@ import Testing
                     #expect(throws: ConditionError.self) { try page(result, where: condition, rows) }?.code
                         == .quarantined)
             }
+            var walk = try EntityWalk(EntitySelection([.select: EntitySelection.wholeState], as: .revisions, limit: 9))
+            try walk.take(rows[0], isHidden: false, StaleStates())
+            #expect(walk.page(endingAt: nil).entities.map { $0.state?.description } == [#"{"n":1}"#])
+            let error = #expect(throws: ConditionError.self) {
+                try walk.take(unreadable, isHidden: false, StaleStates())
+            }
+            #expect(error?.code == .quarantined)
             #expect(try page(.aggregate(), rows).aggregate?.count == 2)
             #expect(try page(.aggregate(sum: "n"), where: "id != 'b'", rows).aggregate?.sum == 1)
             #expect(try page(.revisions, rows).entities.map(\.revision) == [1, 2])
@@ -143,7 +151,7 @@ import Testing
     private func ids(where condition: String, members: [String] = ["n", "tip"], _ values: [String] = ["1", "2"]) throws
         -> String
     {
-        var selection = EntitySelection(condition: ExpressionText(condition).sql, limit: 9)
+        var selection = EntitySelection(condition: CheckedExpression(condition).text.sql, limit: 9)
         selection.stateMembers = members
         var walk = try EntityWalk(selection)
         for (id, value) in zip(["a", "b"], values) { try walk.take(row(id, value), isHidden: false, StaleStates()) }
@@ -211,6 +219,7 @@ import Testing
         }
         #expect(throws: ConditionError.self) { try walk("state->>'m' IS NULL", as: .revisions) }
         #expect(throws: Never.self) { try walk("state->>'m' IS NULL", as: .states) }
+        #expect(throws: Never.self) { try walk("ifnull(state->>'m', 0) = 0", as: .revisions) }
         #expect(throws: Never.self) { try walk("state->>'$.n.any' IS NULL", as: .revisions) }
     }
 

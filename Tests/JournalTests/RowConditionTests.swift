@@ -1,4 +1,5 @@
 import CHoldfastSQLite
+import HoldfastExpressions
 import HoldfastJSON
 import HoldfastPrimitives
 import HoldfastProtocol
@@ -112,7 +113,7 @@ import Testing
         for _ in 0..<5_000 {
             let text = (0..<Int.random(in: 0...9, using: &random)).map { _ in words.randomElement(using: &random)! }
                 .joined(separator: " ")
-            #expect(ExpressionText(text).sql == text)
+            #expect(CheckedExpression(text).text.sql == text)
         }
     }
 
@@ -120,8 +121,14 @@ import Testing
         func nested(_ depth: Int) -> String {
             String(repeating: "ifnull(", count: depth) + "n" + String(repeating: ",0)", count: depth) + " < '1'"
         }
-        #expect(ExpressionText(nested(100)).comparedMembers.map(\.name) == ["n"])
-        #expect(ExpressionText(nested(10_000)).comparedMembers.isEmpty)
+        #expect(CheckedExpression(nested(100)).text.comparedMembers.map(\.name) == ["n"])
+        #expect(CheckedExpression(nested(10_000)).text.comparedMembers.isEmpty)
+    }
+
+    @Test func `a string with the mark of a bound value is no parameter`() throws {
+        var parameters = ExpressionParameters(["n": JSONText(checked: Array("20".utf8))])
+        #expect(CheckedExpression(try parameters.bind("total > :n", as: .condition)).text.hasParameters)
+        #expect(!CheckedExpression("path GLOB 'a/**/b'").text.hasParameters)
     }
 
     @Test func `a number in JSON text is ranked as a number`() throws {

@@ -2,6 +2,12 @@ import Foundation
 import Holdfast
 import HoldfastPrimitives
 
+protocol OrderedByDeclaration: CaseIterable, Comparable {}
+
+extension OrderedByDeclaration {
+    static func < (left: Self, right: Self) -> Bool { allCases.prefix { $0 != right }.contains(left) }
+}
+
 /// A state for `SelectionTests`. The types that are hard to describe come first, so that they would hide the others.
 struct Rental: Entity {
     static let kind = "rental"
@@ -33,6 +39,13 @@ struct Rental: Entity {
     enum Status: String, Codable { case open, paid }
     enum Level: Int, Codable { case low = 1, high = 10 }
 
+    // `Risk`, `Urgency` and `Load` are not stored in their order, but `Grade` and `Floor` are.
+    enum Risk: String, Codable, OrderedByDeclaration { case low, medium, high, extreme }
+    enum Urgency: Int, Codable, OrderedByDeclaration { case low = 3, high = 1 }
+    enum Load: Codable, Hashable, Comparable { case empty, partial(percent: Int), full }
+    enum Grade: String, Codable, OrderedByDeclaration { case good = "a", poor = "b" }
+    enum Floor: Int, Codable, OrderedByDeclaration { case ninth = 9, tenth = 10 }
+
     struct Terms: Codable, Hashable {
         var notice = Duration.zero
         var fee: Decimal = 0
@@ -40,6 +53,8 @@ struct Rental: Entity {
         var stage = Stage.draft
         var status = Status.open
         var zip = "10115"
+        var risk = Risk.low
+        var nights = 1...7
     }
 
     /// The initial state has no `Seal`, so nothing can be learnt about the fields after it.
@@ -102,6 +117,11 @@ struct Rental: Entity {
     var history: [Terms] = []
     var deposit: Deposit?
     var area = Area()
+    var risk = Risk.low
+    var urgency: Urgency?
+    var load = Load.empty
+    var grade = Grade.good
+    var floor = Floor.ninth
 
     enum Event: Codable { case put(seed: UInt64) }
     mutating func apply(_ event: Event) { if case .put(let seed) = event { self = Rental(seed: seed) } }
@@ -154,5 +174,11 @@ extension Rental {
         history = pick([], [anyTerms()])
         deposit = pick(nil, Deposit(before: decimal(), after: decimal(), stage: anyStage(), count: pick(9, 10)))
         area = Area(side: pick(3, 4))
+        risk = pick(.low, .medium, .high, .extreme)
+        terms?.risk = pick(.low, .medium, .high, .extreme)
+        urgency = pick(nil, .low, .high)
+        load = pick(.empty, .partial(percent: 9), .partial(percent: 10), .full)
+        grade = pick(.good, .poor)
+        floor = pick(.ninth, .tenth)
     }
 }

@@ -79,6 +79,47 @@ private struct ConditionMaker {
         try add(field, relation, limit, mayBeRejected: mayBeRejected) { value($0).map { compare($0, limit) } ?? false }
     }
 
+    /// Adds a comparison of two operands of one type.
+    mutating func compare<Value: Comparable>(
+        _ left: String, _ right: String, _ values: @escaping (Rental) -> (Value?, Value?)
+    ) {
+        addDoubtful("\(sql: left) < \(sql: right)", "\(left) < \(right)") { state in
+            guard case (let left?, let right?) = values(state) else { return false }
+            return left < right
+        }
+    }
+
+    /// Adds the difference of two dates, which Swift gives in seconds.
+    mutating func subtract(_ left: String, _ right: String, _ dates: @escaping (Rental) -> (Date?, Date?)) {
+        let limit = [3_600.5, 86_400.5].randomElement(using: &random)!
+        func holds(_ state: Rental) -> Bool {
+            guard case (let left?, let right?) = dates(state) else { return false }
+            return abs(left.timeIntervalSince(right)) > limit
+        }
+        addDoubtful("abs(\(sql: left) - \(sql: right)) > \(limit)", "\(left) - \(right)", holds: holds)
+    }
+
+    /// Adds tests for a value in a bound range.
+    mutating func contain<Value: Encodable & Comparable>(_ field: String, _ value: @escaping (Rental) -> Value?) {
+        let values = states.compactMap(value)
+        let (low, high) = (values.min()!, values.max()!)
+        func add(_ range: some Encodable & RangeExpression<Value>) {
+            let holds = { (state: Rental) in value(state).map(range.contains) ?? false }
+            addDoubtful("\(sql: field) IN \(range)", "\(field) IN \(range)", holds: holds)
+            addDoubtful("\(sql: field) IN (\(Optional(range)))", "\(field) IN (\(range))", holds: holds)
+            addDoubtful(
+                "\(sql: field) IN (SELECT value FROM json_each(\(range)))", "json_each(\(range))", holds: holds)
+        }
+        add(low...high)
+        add(low..<high)
+        add(low...)
+    }
+
+    /// Adds a condition that may be rejected.
+    mutating func addDoubtful(_ expression: EntityExpression, _ text: String, holds: @escaping (Rental) -> Bool) {
+        conditions.append(Condition(expression: expression, text: text, mayBeRejected: true, holds: holds))
+    }
+
     /// Adds a combination of two earlier conditions.
     mutating func combine() {
         let (left, right) = (conditions.randomElement(using: &random)!, conditions.randomElement(using: &random)!)
@@ -181,7 +222,30 @@ private struct ConditionMaker {
             try maker.equate("terms") { $0.terms }
             try maker.equate("terms->>'stage'") { $0.terms?.stage }
             try maker.equate("terms->>'status'") { $0.terms?.status }
+            try maker.order("grade") { $0.grade }
+            try maker.order("floor") { $0.floor }
+            try maker.equate("risk") { $0.risk }
+            try maker.equate("terms->>'nights'") { $0.terms?.nights }
             for _ in 0..<20 { maker.combine() }
+            try maker.order("risk", mayBeRejected: true) { $0.risk }
+            try maker.order("urgency", mayBeRejected: true) { $0.urgency }
+            try maker.order("load", mayBeRejected: true) { $0.load }
+            try maker.order("terms->>'risk'", mayBeRejected: true) { $0.terms?.risk }
+            try maker.order("ifnull(terms->>'risk', risk)", mayBeRejected: true) { $0.terms?.risk ?? $0.risk }
+            maker.compare("risk", "terms->>'risk'") { ($0.risk, $0.terms?.risk) }
+            maker.subtract("due", "paidAt") { ($0.due, $0.paidAt) }
+            maker.subtract("terms->>'until'", "ifnull(paidAt, due)") { ($0.terms?.until, $0.paidAt ?? $0.due) }
+            maker.subtract("datetime(due)", "datetime(paidAt)") { ($0.due, $0.paidAt) }
+            maker.subtract("(SELECT value->>'until' FROM json_each(history))", "stay->>'start'") {
+                ($0.history.first?.until, $0.stay?.start)
+            }
+            maker.contain("count") { $0.count }
+            maker.contain("terms->>'fee'") { $0.terms?.fee }
+            maker.addDoubtful("5 IN (SELECT value FROM json_each(guests))", "in a range") { $0.guests.contains(5) }
+            maker.addDoubtful("EXISTS (SELECT 1 FROM json_each(terms, '$.nights') WHERE value = 5)", "nested range") {
+                $0.terms?.nights.contains(5) == true
+            }
+            maker.addDoubtful("name + name = name || name", "joined strings") { _ in true }
             for condition in maker.conditions { await stored.check(condition) }
         }
     }
@@ -203,10 +267,12 @@ private struct ConditionMaker {
                 ("count * \("0,5") < 1", "not a number"), ("count < abs(\(""))", "not a number"),
                 ("id != \(ids)", "after IN"), ("name != \(ids)", "after IN"), ("id NOT IN (\(ids), 'r3')", "after IN"),
                 ("id NOT IN \([ids])", "after IN"), ("id NOT LIKE \(ids)", "after IN"),
-                ("instr(\(ids), id) = 0", "after IN"), ("lower(name) != ifnull(\(ids), '')", "after IN"),
+                ("lower(name) != ifnull(\(ids), '')", "after IN"),
                 ("\(field) != \("Ann")", "“name”"), ("due < \("30d")", "is a date"), ("due < \("90")", "is a date"),
                 ("date(due) < \("3600s")", "is a date"), ("due < 'x'", "is a date"),
-                ("due < '2026-31-01'", "is a date"),
+                ("risk < \(Rental.Risk.high)", "WHEN 'high' THEN 2"), ("urgency > 1", "WHEN 3 THEN 0"),
+                ("due - paidAt > 60", "unixepoch(due)"), ("count IN \(2...5)", "BETWEEN"),
+                ("terms->>'notice' + period > 1", "neither a number"), ("status * 2 = 0", "neither a number"),
                 ("terms->>'zip' != 10115", "is a string"), ("terms->>'zip' IN \([10115])", "is a string"),
                 ("ifnull(level, count) < \("5")", "is a number"), ("state->>'$.byStatus.paid' IS NULL", "an array"),
             ]
@@ -215,6 +281,12 @@ private struct ConditionMaker {
                 await stored.expectRejection(saying: advice) { try await stored.rentals.count(matching: condition) }
                 await stored.expectRejection(saying: advice) {
                     try await stored.rentals.prepareErasure(matching: condition)
+                }
+            }
+            for field in ["risk", "load", "terms->>'risk'"] {
+                await stored.expectRejection(saying: "CASE") { try await stored.rentals.list(orderBy: field, limit: 1) }
+                await stored.expectRejection(saying: "CASE") {
+                    try await stored.rentals.maximum(of: field, as: String.self)
                 }
             }
             let seconds = "(period->>0) * 18.446744073709552 + (period->>1) / 1e18"
@@ -234,7 +306,8 @@ private struct ConditionMaker {
                     try await stored.rentals.prepareErasure(matching: condition)
                 }
             }
-            #expect(try await stored.rentals.prepareErasure(matching: "name IN \(text)").count == 0)
+            #expect(
+                try await stored.rentals.prepareErasure(matching: "id NOT LIKE 'x%' AND name IN \(text)").count == 0)
             #expect(try await stored.rentals.prepareErasure(matching: "id NOT IN \([text])").count > 0)
         }
     }
@@ -259,7 +332,13 @@ private struct ConditionMaker {
                 ("date(due) <= '2026-12-32'", { $0.due.timeIntervalSince1970 < 1_798_761_600 }),
                 ("date(due) || ':' >= date(due)", { _ in true }), ("'all' IN ('all', date(due))", { _ in true }),
                 ("due > '2026' AND due >= '2026-12' AND due < '2027-13' AND due < '2027~'", { _ in true }),
-                ("due > '0'", { _ in true }),
+                ("due > '0'", { _ in true }), ("date(due) <= \("9999-99-99")", { _ in true }),
+                ("date(due) < \("2027-13-01")", { _ in true }), ("ifnull(state->>'tip', 0) = 0", { _ in true }),
+                ("coalesce(terms->>'tip', count) = 9", { $0.count == 9 }), ("+paidAt IS NULL", { $0.paidAt == nil }),
+                ("paidAt AND count = 9", { $0.paidAt != nil && $0.count == 9 }), ("name + 0 = 9", { $0.name == "9" }),
+                ("terms->>'risk' > ''", { $0.terms != nil }), ("floor * 2 = 20", { $0.floor == .tenth }),
+                ("guests->>1 = 2", { $0.guests.upperBound == 2 }), ("guests IN \([1...2])", { $0.guests == 1...2 }),
+                ("CASE risk WHEN 'low' THEN 0 WHEN 'medium' THEN 1 ELSE 2 END < 2", { $0.risk < .high }),
                 ("terms->>'zip' IN (10115, '10115')", { $0.terms != nil }), ("byYear->>'$.2026' = 3", { _ in true }),
                 ("byStatus->>1 = 3", { _ in true }), ("ifnull(level, '') = ''", { $0.level == nil }),
                 ("\("") = '' OR status != \("")", { _ in true }), ("price IS DISTINCT FROM 25", { $0.price != 25 }),
@@ -278,6 +357,9 @@ private struct ConditionMaker {
                 ("status != \("payed")", "'open', 'paid'"), ("NOT status IN \(["open", "payed"]) OR 1 = 1", "'paid'"),
                 ("state->>'paidOn' IS NULL", "“paidOn”"), ("status != \("")", "'open', 'paid'"),
                 ("status != 'None'", "'open', 'paid'"), ("stage != \("None")", "'draft'"), ("due > \("")", "is a date"),
+                ("date(due) >= \("")", "is a date"), ("date(due) = \("bob") OR id != \("bob")", "is a date"),
+                ("date(due) NOT IN \(["2026-11-31"])", "is a date"), ("instr(\(["x"]), id) = 0", "after IN"),
+                ("id NOT IN (SELECT value FROM json_each(lower(\(["X"]))))", "after IN"),
             ]
             for (condition, advice) in cases {
                 #expect(try await stored.list(condition).count == stored.states.count)
@@ -304,6 +386,7 @@ private struct ConditionMaker {
             #expect(groups.flatMap { Array(repeating: $0.key, count: $0.count) } == discounts.sorted())
             #expect(groups.count == Set(discounts).count)
             try await check("stage") { $0.stage }
+            try await check("risk") { $0.risk }
             try await check("isSold") { $0.isSold }
             try await check("terms") { $0.terms }
             try await check("period") { $0.period }
@@ -316,14 +399,15 @@ private struct ConditionMaker {
     @Test func `a collation that sorting and grouping would ignore is rejected`() async throws {
         try await store { (stored) async throws in
             let rentals = stored.rentals
-            for value in ["name COLLATE NOCASE", "ifnull(name COLLATE RTRIM, '')", "substr(id COLLATE NOCASE, 2)"] {
+            for value in ["name COLLATE NOCASE", "ifnull(name COLLATE RTRIM, '') || ' '", "upper(id COLLATE NOCASE)"] {
                 await stored.expectRejection(saying: "lower(") { try await rentals.list(orderBy: value, limit: 1) }
                 await stored.expectRejection(saying: "lower(") { try await rentals.groups(by: value, as: String.self) }
                 await stored.expectRejection(saying: "lower(") { try await rentals.maximum(of: value, as: String.self) }
             }
             for (value, plain) in [
                 ("name COLLATE BINARY", "name"), ("count COLLATE NOCASE", "count"),
-                ("lower(name) COLLATE NOCASE", "lower(name)"),
+                ("lower(name) COLLATE NOCASE", "lower(name)"), ("id COLLATE NOCASE", "id"),
+                ("name COLLATE RTRIM", "name"),
                 ("iif(name = 'ann lee' COLLATE NOCASE, 'a', 'b')", "name != 'Ann Lee'"),
             ] {
                 let expected = try await rentals.list(orderBy: plain, limit: 20).map(\.id)

@@ -64,7 +64,8 @@ package typealias ListQuery = [ListParameter: String]
 package enum ListResult: Hashable, Sendable {
     /// Each with its state, or with what `EntitySelection.select` takes from it.
     case states
-    /// Each without its state, for changes that expect a revision.
+    /// For changes that expect a revision. Each comes without its state, unless `select` is `EntitySelection.wholeState`.
+    /// Unlike `states`, it then fails for a state that is quarantined or that other code has made.
     case revisions
     /// Like `states`, but only the first ones in an order, as in `balance desc`.
     case ranking(order: String)
@@ -124,6 +125,9 @@ public struct EntitySelection: Hashable, Sendable {
     /// The longest condition, in bytes.
     public static let conditionBytesMax = 1_024
 
+    /// The `select` that adds the states to `ListResult.revisions`. Release 0.9 and older ones ignore it there.
+    package static let wholeState = "state"
+
     /// Takes the prefix, the tag, the condition and `select` from the query.
     package init(_ query: ListQuery, as result: ListResult = .states, after: [UInt8] = [], limit: UInt32) {
         self.init(
@@ -133,22 +137,8 @@ public struct EntitySelection: Hashable, Sendable {
         self.result = result
     }
 
-    /// `stateMembers`, or else those of the schema, which describes more types than a kind's form.
-    package var knownMembers: [String]? { stateMembers ?? stateSchema.flatMap { StateField($0).names } }
-
-    /// `stateSchema`. The built-in kinds have none, so for an erasure it lists their members, to have every path checked.
-    package var knownSchema: JSONValue? {
-        guard stateSchema == nil, result == .revisions, let stateMembers else { return stateSchema }
-        return .object(["$names": .array(stateMembers.map(JSONValue.string))])
-    }
-
     /// All of its SQLite expressions and members' names.
     package var expressions: [String] { [condition, select] + result.texts }
-
-    /// Whether an expression contains the value of a parameter.
-    package var hasParameters: Bool {
-        expressions.contains { ExpressionToken.all(in: Array($0.utf8)).contains(where: \.isBound) }
-    }
 
     /// Whether the list may need the entity's state.
     package func takes(_ entity: [UInt8]) -> Bool {

@@ -4,10 +4,12 @@ package import HoldfastJSON
 extension Schema {
     /// The schema by which expressions compare a state's fields. It is never stored, so it may change between releases.
     ///
-    /// A type that cannot be described affects only its own field. A `UUID` has the format `uuid`, and there are three
+    /// A type that cannot be described affects only its own field. A `UUID` has the format `uuid`, and there are five
     /// keywords beyond JSON Schema, which `StateField` reads:
     /// - `$names`: all keys that an object can have, if they are certain.
     /// - `$comparable`: the name of a type that has its own `<`.
+    /// - `$order`: the cases of such an enum in ascending order, unless its stored values are known to sort like that.
+    /// - `$range`: the type is a range, which is stored as an array of its bounds.
     /// - `$unknown`: the field exists, but its decoder could not be reached.
     /// - Parameter isThorough: if false, only the decoders of a `KindForm` are run, with the same values. One type that
     ///   cannot be described then makes the whole schema `{}`.
@@ -43,7 +45,9 @@ extension Derivation {
         if let cases = rawCases(type)?.values {
             // A custom encoder may store something other than the raw values.
             let stored = cases.compactMap { Self.stored($0) }.filter { $0.string != nil || $0.integer != nil }
-            return (cases[0], stored.count == cases.count ? ["enum": .array(stored)] : [:])
+            var schema: JSONObject = stored.count == cases.count ? ["enum": .array(stored)] : [:]
+            schema["$order"] = Self.ownOrder(of: type, samples: cases)
+            return (cases[0], .object(schema))
         }
         let first = inner.decode(type, chosenCase: 0)
         if Self.isUUID(type) { return (first.value, Self.uuid) }
@@ -53,7 +57,35 @@ extension Derivation {
         }
         var schema = schemas.count == 1 ? schemas[0].object ?? [:] : ["oneOf": .array(schemas)]
         if type is any Comparable.Type { schema["$comparable"] = .string(String(describing: type)) }
-        return (cases.compactMap { $0.value }.first ?? standIn, .object(schema))
+        if type is any RangeExpression.Type { schema["$range"] = true }
+        let samples = cases.compactMap { $0.value }
+        if let order = Self.ownOrder(of: type, samples: first.recorder.caseCount > 0 ? samples : []) {
+            schema["$order"] = order
+        }
+        return (samples.first ?? standIn, .object(schema))
+    }
+
+    /// The value of `$order`; nil for any type but a `Comparable` enum.
+    /// - Parameter samples: one value for each case. They are used if there are associated values, whose order is unknown.
+    private static func ownOrder<Value>(of type: Value.Type, samples: [Value]) -> JSONValue? {
+        func order<Case: Comparable>(_: Case.Type) -> JSONValue? {
+            let all = EnumCases.all(of: Case.self)
+            let ascending = (all.isEmpty ? samples.compactMap { $0 as? Case } : all).sorted().compactMap { stored($0) }
+            let names = ascending.map { $0.object?.keys.first.map(JSONValue.string) ?? $0 }
+            let isStoredOrder = !all.isEmpty && zip(names, names.dropFirst()).allSatisfy { precedes($0, $1) }
+            guard !isStoredOrder, !names.isEmpty else { return .none }
+            return .array(names)
+        }
+        guard let comparable = type as? any Comparable.Type else { return .none }
+        return order(comparable)
+    }
+
+    /// Whether SQLite sorts the first of two stored values before the second.
+    private static func precedes(_ left: JSONValue, _ right: JSONValue) -> Bool {
+        if let left = left.string, let right = right.string { return left.utf8.lexicographicallyPrecedes(right.utf8) }
+        if let left = left.integer, let right = right.integer { return left < right }
+        guard let left = Double(left.description), let right = Double(right.description) else { return false }
+        return left < right
     }
 
     private func decode<Value: Decodable>(_ type: Value.Type, chosenCase: Int) -> (value: Value?, recorder: Recorder) {

@@ -66,7 +66,7 @@ extension KindQuestions {
 
     /// Passes every page of every shard to `take`. A page begins after an id, so each entity is seen once, also if its
     /// shard changes owners in between.
-    func scan(_ selection: EntitySelection, take: (_ shard: Int, EntityPage) throws(Failure) -> Void)
+    func scan(_ selection: EntitySelection, take: (_ shard: Int, EntityPage) async throws(Failure) -> Void)
         async throws(Failure)
     {
         var cursors = shards(with: selection.tag).map { (shard: $0, after: [UInt8]()) }
@@ -79,7 +79,7 @@ extension KindQuestions {
             }
             for (cursor, result) in zip(asked, pages) {
                 let page = try result.get()
-                try take(cursor.shard, page)
+                try await take(cursor.shard, page)
                 if let next = page.next { cursors.append((cursor.shard, Array(next.utf8))) }
             }
         }

@@ -1,4 +1,5 @@
 public import HoldfastEntities
+internal import HoldfastExpressions
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 
@@ -59,7 +60,7 @@ public struct BulkErasure: Sendable {
     }
 
     /// Erases each counted entity, as ``EntityReference/erase()`` does, unless it has had events since the count.
-    /// It also erases the matching ids that have no events, unless the condition reads more than the id.
+    /// It also erases the matching ids that have no events, unless a closure or the condition reads more than the id.
     ///
     /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
     /// safe: it completes what is missing, and reports on all counted entities.
@@ -189,39 +190,49 @@ extension EntityCollection {
 }
 
 extension KindQuestions {
-    /// - Parameter expected: the number of entities that the caller has confirmed.
+    /// - Parameters:
+    ///   - expected: the number of entities that the caller has confirmed. It also vouches for empty parameters.
+    ///   - isSelected: decides on each entity that matches the query, and gets it with its state.
     /// - Throws: `.countMismatch` if another number of them match.
-    package func prepareErasure(_ query: ListQuery, expecting expected: Int? = nil) async throws(Failure) -> BulkErasure
-    {
+    package func prepareErasure(
+        _ query: ListQuery, expecting expected: Int? = nil,
+        filter isSelected: (@Sendable (ListedEntity) async throws(Failure) -> Bool)? = nil
+    ) async throws(Failure) -> BulkErasure {
         try ListParameter.check(tag: query[.tag])
-        let query = try query.bound()
+        let query = try query.bound(trustsEmptyValues: expected != nil)
         guard query.values.contains(where: { !$0.isEmpty }) else {
             throw Failure(.malformed, "erasing many entities needs a tag, a prefix or a condition; nothing was erased")
         }
-        let text = ExpressionText(query[.condition] ?? "")
+        let text = CheckedExpression(query[.condition] ?? "").text
         guard !text.mayMeanList else {
             throw Failure(.badExpression, "\(ExpressionText.listAdvice); nothing was erased")
         }
-        guard !ExpressionParameters.mayExcludeJoinedList(query[.condition] ?? "") else {
+        guard !text.mayExcludeJoinedList else {
             throw Failure(
                 .badExpression,
-                "the condition has NOT, and a string that looks like a list after IN, where it counts as one value. "
+                "the condition has a string that looks like a list after NOT IN, where it counts as one value. "
                     + "\(ExpressionParameters.listAdvice); nothing was erased")
         }
         // An owner of release 0.3 cannot check an entity's revision before it erases it.
         try await requireFinalized(for: "erasing many entities")
         var erasure = BulkErasure(questions: self, tag: query[.tag])
         var count = 0
-        try await scan(EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)) { shard, page in
-            count += page.entities.count
-            if count <= (expected ?? .max) { erasure.entities += page.entities.map { ($0.id, $0.revision, shard) } }
+        var selection = EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)
+        if isSelected != nil { selection.select = EntitySelection.wholeState }
+        try await scan(selection) { (shard, page) async throws(Failure) in
+            for entity in page.entities {
+                if let isSelected, try await !isSelected(entity) { continue }
+                count += 1
+                if count <= (expected ?? .max) { erasure.entities.append((entity.id, entity.revision, shard)) }
+            }
         }
         try BulkErasure.require(count, toBe: expected)
-        if text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
+        if isSelected == nil, text.readsOnlyID { try await addIDsWithoutEvents(query, to: &erasure) }
         for entity in erasure.allTargets where erasure.traces[entity.shard] == nil {
             erasure.traces[entity.shard] = try await response(entity.shard, .traces(of: Array(entity.id.utf8))).body()
         }
-        if let tag = erasure.tag, sharding.isTagged, query.allSatisfy({ $0.key == .tag || $0.value.isEmpty }) {
+        let isOnlyByTag = isSelected == nil && query.allSatisfy { $0.key == .tag || $0.value.isEmpty }
+        if let tag = erasure.tag, sharding.isTagged, isOnlyByTag {
             let bytes = Array(tag.utf8)
             let (name, home) = (TagErasure.name(of: bytes[...]), sharding.shard(of: bytes))
             erasure.wholeTag = (name, home)

@@ -1,5 +1,6 @@
 internal import Foundation
 internal import HoldfastEntities
+internal import HoldfastExpressions
 internal import HoldfastJSON
 internal import HoldfastProtocol
 
@@ -12,18 +13,25 @@ internal import HoldfastProtocol
 /// ```
 ///
 /// A value is encoded as it would be in a state, so a `Date`, a `Decimal` or an enum can be compared with a field of the
-/// same type. An array after `IN` is a list of values. To compare with a value that may be nil, use `IS` instead of `=`.
+/// same type. An array after `IN` is a list of values, but a range needs `BETWEEN`. To compare with a value that may be
+/// nil, use `IS` instead of `=`.
 ///
 /// The methods of ``EntityCollection`` that have the argument `matching:` take all their expressions as this type.
 /// Those with `where:` take a plain `String`, into which Swift pastes interpolated values.
 public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
     private enum Part {
         case sql(String)
-        case value(JSONText)
+        case value(Argument)
+    }
+
+    private struct Argument: Equatable {
+        var json: JSONText
+        /// A range is encoded as an array of its bounds, so only its type tells it from a list.
+        var isRange: Bool
     }
 
     private var parts: [Part] = []
-    private var named: [String: JSONText] = [:]
+    private var named: [String: Argument] = [:]
     /// The call that uses the expression throws it.
     private var failure: Failure?
 
@@ -33,7 +41,7 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
     ///   - parameters: the value of each parameter, by its name without the colon.
     public init(sql: String, parameters: [String: any Encodable] = [:]) {
         parts = [.sql(sql)]
-        for (name, value) in parameters { named[name] = encoded(value) }
+        for (name, value) in parameters { named[name] = argument(value) }
     }
 
     /// An expression without values.
@@ -54,12 +62,12 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
 
         /// Binds a value.
         public mutating func appendInterpolation(_ value: some Encodable) {
-            if let json = expression.encoded(value) { expression.parts.append(.value(json)) }
+            if let argument = expression.argument(value) { expression.parts.append(.value(argument)) }
         }
 
         /// Binds a value, or null. Compare it with `IS`, because `=` never holds for null.
         public mutating func appendInterpolation<Value: Encodable>(_ value: Value?) {
-            if let json = expression.encoded(value) { expression.parts.append(.value(json)) }
+            if let argument = expression.argument(value) { expression.parts.append(.value(argument)) }
         }
 
         /// Adds another expression in parentheses, together with its values.
@@ -74,6 +82,10 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
 
         /// Adds SQL that is not a value, such as a field's name. It must not be anything that your users have written.
         public mutating func appendInterpolation(sql: String) { appendLiteral(sql) }
+    }
+
+    private mutating func argument(_ value: some Encodable) -> Argument? {
+        encoded(value).map { Argument(json: $0, isRange: value is any RangeExpression) }
     }
 
     private mutating func encoded(_ value: some Encodable) -> JSONText? {
@@ -96,13 +108,14 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
         for part in parts {
             switch part {
             case .sql(let text): sql += text
-            case .value(let json):
+            case .value(let argument):
                 let name = "holdfast_value_\(values.count)"
-                values[name] = json
+                values[name] = argument
                 sql += ":\(name) "
             }
         }
-        var parameters = ExpressionParameters(values)
+        let ranges = Set(values.filter(\.value.isRange).keys)
+        var parameters = ExpressionParameters(values.mapValues(\.json), ranges: ranges)
         let bound = try parameters.bind(sql, as: parameter)
         guard let name = parameters.unused.first else { return bound }
         let subject = named[name] == nil ? "an interpolated value" : "the parameter :\(name)"

@@ -1,4 +1,5 @@
 public import HoldfastEntities
+internal import HoldfastExpressions
 internal import HoldfastJSON
 internal import HoldfastPrimitives
 package import HoldfastProtocol
@@ -286,9 +287,11 @@ extension KindQuestions {
         var selection = selection
         selection.after = after
         // A 0.7 leader would compare a bound decimal as a string. The built-in kinds have no field of such a type.
-        selection.needsTypes = !["counter", "ledger"].contains(kind) && selection.hasParameters
+        selection.needsTypes =
+            !["counter", "ledger"].contains(kind)
+            && selection.expressions.contains { CheckedExpression($0).text.hasParameters }
         // An owner does this too, unless it is of release 0.4.
-        selection.condition = ExpressionText(selection.condition).sql
+        selection.condition = CheckedExpression(selection.condition).text.sql
         do throws(Failure) { return try await entities(in: shard, selection) } catch {
             // Both travel after a zero byte in the condition.
             guard !selection.tag.isEmpty || selection.needsTypes, error.code == .badExpression,

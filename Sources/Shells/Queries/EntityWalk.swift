@@ -1,3 +1,4 @@
+import HoldfastExpressions
 import HoldfastJSON
 package import HoldfastProtocol
 package import HoldfastShards
@@ -9,7 +10,7 @@ package struct EntityWalk {
     private let tagged: EntitySelection?
     private let isExact: Bool
     private let condition: RowCondition?
-    /// Whether any expression uses the state.
+    /// Whether the result depends on the state of each entity that matches.
     private let needsStates: Bool
     private let select: RowCondition?
     private var result: Result
@@ -43,18 +44,20 @@ package struct EntityWalk {
     /// - Parameter timer: ends the page early. Without one, the page ends only when it is full.
     package init(_ selection: EntitySelection, timer: PageTimer? = nil) throws(ConditionError) {
         self.timer = timer
-        let (members, schema) = (selection.knownMembers, selection.knownSchema)
+        let (members, schema) = (selection.stateMembers, selection.stateSchema)
         func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition? {
             text.isEmpty ? nil : try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
         }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
         tagged = selection.tag.isEmpty ? nil : selection
-        let use: TypedExpression.Use = selection.result == .revisions ? .erasure : .value
+        let use: CheckedExpression.Use = selection.result == .revisions ? .erasure : .value
         condition =
             selection.condition.isEmpty
             ? nil : try RowCondition(selection.condition, among: members, schema: schema, for: use)
+        let isForFilter = selection.result == .revisions && selection.select == EntitySelection.wholeState
         select =
-            selection.select.isEmpty ? nil : try RowCondition(select: selection.select, among: members, schema: schema)
+            selection.select.isEmpty || isForFilter
+            ? nil : try RowCondition(select: selection.select, among: members, schema: schema)
         func key(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition {
             // In SQL it would be the number of a column.
             guard Int(text.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
@@ -63,7 +66,7 @@ package struct EntityWalk {
         var values: [RowCondition?] = []
         switch selection.result {
         case .states: result = .list
-        case .revisions, .idsWithoutEvents: result = .revisions
+        case .revisions, .idsWithoutEvents: result = isForFilter ? .list : .revisions
         case .ranking(let text):
             let order = ListOrder(text)
             // Ties go by id, which is the first column. So these mean the same as a constant and as a column's number.
@@ -80,9 +83,9 @@ package struct EntityWalk {
             values = try [value(sum, isSorted: false), value(min), value(max), groupKey]
             result = .aggregate(sum: values[0], min: values[1], max: values[2])
         }
-        isExact = if case .list = result { false } else { true }
+        isExact = selection.result != .states
         self.values = values.compactMap { $0 }
-        needsStates = self.values.contains(where: \.usesState)
+        needsStates = isForFilter || self.values.contains(where: \.usesState)
     }
 
     /// How the condition requires IDs to begin. The walk need not be given other entities.
@@ -204,9 +207,9 @@ package struct EntityWalk {
     private var orders: PageOrders? {
         switch result {
         case .list, .revisions: nil
-        case .ranking(let key): PageOrders(keys: key.typed.order, min: nil, max: nil, groups: nil)
+        case .ranking(let key): PageOrders(keys: key.checked.order, min: nil, max: nil, groups: nil)
         case .aggregate(_, let min, let max):
-            PageOrders(keys: nil, min: min?.typed.order, max: max?.typed.order, groups: groupKey?.typed.order)
+            PageOrders(keys: nil, min: min?.checked.order, max: max?.checked.order, groups: groupKey?.checked.order)
         }
     }
 }

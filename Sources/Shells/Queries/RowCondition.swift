@@ -1,8 +1,9 @@
 import CHoldfastSQLite
 package import HoldfastEntities
+package import HoldfastExpressions
 package import HoldfastJSON
 import HoldfastPrimitives
-package import HoldfastProtocol
+import HoldfastProtocol
 
 #if canImport(Darwin)
     import Darwin
@@ -46,11 +47,9 @@ package final class RowCondition {
     private let statement: OpaquePointer
     private let table: RowTable
     private let budget: ExpressionBudget
-    private let text: ExpressionText
-    /// What SQLite evaluates: `text`, with comparisons by the fields' declared types.
-    let typed: TypedExpression
-    /// The members that the kind's states can have; nil if they are unknown.
-    private let known: [String]?
+    let checked: CheckedExpression
+    private var text: ExpressionText { checked.text }
+    private var known: [String]? { checked.members }
     /// The members that it names like columns.
     private let members: [String]
     /// The last result of `scalarUnlessRepeated`, if that was a string.
@@ -67,7 +66,7 @@ package final class RowCondition {
     /// A condition, for `holds`.
     package convenience init(
         _ expression: String, among known: [String]? = nil, schema: JSONValue? = nil,
-        for use: TypedExpression.Use = .value
+        for use: CheckedExpression.Use = .value
     ) throws(ConditionError) {
         // The line breaks end any comment in the expression.
         try self.init(expression, known, schema, use, isCondition: true) { "(\n\($0)\n) IS TRUE" }
@@ -97,7 +96,7 @@ package final class RowCondition {
         try self.init(member.map { "state->>'$.\($0)'" } ?? text, known, schema, isSorted ? .sorted : .value) {
             "(\n\($0)\n)"
         }
-        plainMember = typed.isRewritten ? nil : member.map(PlainMember.init)
+        plainMember = checked.sql == checked.text.sql ? member.map(PlainMember.init) : nil
         guard !self.text.hasLoneConstant else { throw .loneConstant }
     }
 
@@ -112,7 +111,7 @@ package final class RowCondition {
 
     /// - Parameter column: makes the statement's only column of the expression.
     private init(
-        _ expression: String, _ known: [String]?, _ schema: JSONValue?, _ use: TypedExpression.Use,
+        _ expression: String, _ known: [String]?, _ schema: JSONValue?, _ use: CheckedExpression.Use,
         isCondition: Bool = false, column: (String) -> String
     ) throws(ConditionError) {
         guard expression.utf8.count <= EntitySelection.conditionBytesMax else {
@@ -120,11 +119,11 @@ package final class RowCondition {
                 "it has \(expression.utf8.count) bytes, and \(EntitySelection.conditionBytesMax) are allowed")
         }
         guard !expression.utf8.contains(0) else { throw .zeroByte }
-        let text = ExpressionText(expression, members: known, isCondition: isCondition)
-        if let mistake = text.mistake { throw ConditionError(mistake) }
+        let checked = CheckedExpression(expression, members: known, schema: schema, for: use, isCondition: isCondition)
+        if let mistake = checked.mistake { throw ConditionError(mistake) }
         let connection = try MemoryDatabase()
-        typed = try TypedExpression(text.sql, schema: schema, for: use, in: connection)
-        let column = column(typed.sql)
+        if checked.sql != checked.text.sql { try connection.addTypedFunctions() }
+        let column = column(checked.sql)
         // SQLite creates these virtual tables on first use, which the authorizer would forbid.
         try connection.execute("SELECT 1 FROM json_each('[]'), json_tree('[]')")
         let handle = connection.handle
@@ -134,8 +133,7 @@ package final class RowCondition {
             handle, { _, action, first, second, _, _ in RowCondition.authorize(action, first, second) }, nil)
         let (prepared, members) = try Self.prepare(column, in: handle)
         self.members = members
-        self.known = known
-        self.text = text
+        self.checked = checked
         self.connection = connection
         usesState = !members.isEmpty || column.lowercased().utf8.firstRange(of: "state".utf8) != nil
         try Self.checkForm(of: column, prepared, members, in: handle)
@@ -216,7 +214,7 @@ package final class RowCondition {
 
     /// How the ID of every entity that satisfies this condition begins, if a pattern in it says so.
     func requiredBeginning() -> IDBeginning? {
-        let sql = "SELECT 1 FROM \(Self.tableRow(with: members)) WHERE (\n\(typed.sql)\n)"
+        let sql = "SELECT 1 FROM \(Self.tableRow(with: members)) WHERE (\n\(checked.sql)\n)"
         guard let filter = try? Self.prepareOverTable(sql, in: connection.handle) else { return nil }
         defer { sqlite3_finalize(filter) }
         budget.begin(stateBytes: 0)
@@ -244,7 +242,7 @@ package final class RowCondition {
             throw .collection(name)
         }
         var isSettled = !(text.arrayMembers + text.numberMembers).contains { names.contains($0) && present[$0] == nil }
-        for member in text.comparedMembers where !typed.convertedFields.contains(member.name) {
+        for member in text.comparedMembers where !checked.convertedFields.contains(member.name) {
             guard let value = present[member.name]?.bytes, let first = value.first, first != UInt8(ascii: "n") else {
                 if names.contains(member.name) { isSettled = false }
                 continue
@@ -360,14 +358,23 @@ package final class RowCondition {
                 throw .value(of: row, "is not a text of at most \(Self.scalarBytesMax) bytes of UTF-8")
             }
             // Otherwise `state->'balance'` would rank 9 above 500.
-            if self.text.isJSONPath,
+            if checked.text.isJSONPath,
                 let number = Int64(text).map(JSONValue.integer) ?? Double(text).map(JSONValue.number)
             {
                 return number
             }
-            guard !self.text.isCollated else { throw .collation }
+            for collation in checked.text.collations where !Self.keeps(bytes, under: collation) { throw .collation }
             return .string(text)
         default: throw .value(of: row, "is neither a number nor a text")
+        }
+    }
+
+    /// Whether the collation compares the string as it is, so that ignoring the collation changes nothing.
+    private static func keeps(_ string: UnsafeBufferPointer<UInt8>, under collation: String) -> Bool {
+        switch collation {
+        case "nocase": !string.contains { (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains($0) }
+        case "rtrim": string.last != UInt8(ascii: " ")
+        default: collation == "binary"
         }
     }
 
@@ -430,9 +437,10 @@ public struct ConditionError: Error, Hashable, Sendable {
         message: "the expression cannot be used: it has an aggregate function, but sees one entity at a time. "
             + "For a sum, count, min or max of many, use `holdfast entity aggregate` or /v1/aggregates")
 
-    init(_ mistake: ExpressionText.Mistake) {
+    init(_ mistake: CheckedExpression.Mistake) {
         let reason =
             switch mistake {
+            case .mismatch(let reason): reason
             case .jsonWithNumber:
                 "-> gives a JSON text, which is greater than every number. Write ->> instead, or only the member's name"
             case .idWithNumber:
@@ -448,8 +456,6 @@ public struct ConditionError: Error, Hashable, Sendable {
             }
         self.init(message: "the expression cannot be used: \(reason)")
     }
-
-    init(_ mistake: TypedExpression.Mistake) { self.init(message: "the expression cannot be used: \(mistake.reason)") }
 
     static let loneConstant = ConditionError(
         message: "the expression cannot be used: it has a constant where it should read the entity. Remove quotes "

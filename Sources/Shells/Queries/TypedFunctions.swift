@@ -1,18 +1,15 @@
 import CHoldfastSQLite
+import HoldfastExpressions
 import HoldfastJSON
 import HoldfastProtocol
 
-extension TypedExpression {
-    /// Prepares an expression for the kind's types, and a connection for that expression.
-    init(_ text: String, schema: JSONValue?, for use: Use, in connection: MemoryDatabase) throws(ConditionError) {
-        do throws(Mistake) { try self.init(text, schema: schema, for: use) } catch {
-            throw ConditionError(error)
-        }
-        guard isRewritten else { return }
+extension MemoryDatabase {
+    /// Prepares the connection for an expression that the checker has rewritten.
+    func addTypedFunctions() throws(ConditionError) {
         for (index, function) in TypedFunction.allCases.enumerated() {
             // The function's position travels as the pointer to its data, so there is no memory to keep alive.
             let result = sqlite3_create_function_v2(
-                connection.handle, function.rawValue, Int32(function.argumentCount), SQLITE_UTF8 | SQLITE_DETERMINISTIC,
+                handle, function.rawValue, Int32(function.argumentCount), SQLITE_UTF8 | SQLITE_DETERMINISTIC,
                 UnsafeMutableRawPointer(bitPattern: index),
                 { context, count, values in
                     TypedFunction.all[Int(bitPattern: sqlite3_user_data(context))]
@@ -25,6 +22,45 @@ extension TypedExpression {
 
 extension TypedFunction {
     fileprivate static let all = allCases
+
+    fileprivate var argumentCount: Int {
+        [.rejectCollection, .rejectNumber, .rejectString, .rejectAmbiguous, .rejectWord].contains(self) ? 2 : 1
+    }
+
+    private enum Outcome {
+        case unchanged, rejected
+        case value(JSONValue)
+    }
+
+    /// - Parameter value: the first argument, which is a number or a string.
+    private func callAsFunction(_ value: JSONValue) -> Outcome {
+        func outcome(_ text: String?) -> Outcome { text.map { .value(.string($0)) } ?? .unchanged }
+        switch self {
+        case .decimalKey: return outcome(ValueOrder.decimal.sortKey(of: value))
+        case .decimalValue: return .value(ValueOrder.decimal.value(of: value))
+        case .dateKey, .storedDateKey:
+            return outcome(ValueOrder.date.sortKey(of: value, isStored: self == .storedDateKey))
+        case .dateValue: return .value(ValueOrder.date.value(of: value))
+        case .caseName, .canonical:
+            guard let text = value.string, text.looksLikeCollection, let json = try? JSON.canonical(Array(text.utf8))
+            else { return .unchanged }
+            if let only = JSONText(checked: json).onlyMember, self == .caseName || only.value.description == "{}" {
+                return outcome(only.key)
+            }
+            return outcome(String(decoding: json, as: UTF8.self))
+        case .rejectCollection:
+            guard let text = value.string, text.looksLikeCollection else { return .unchanged }
+            return (try? JSON.validate(Array(text.utf8))) == nil ? .unchanged : .rejected
+        case .rejectAmbiguous:
+            let isDecimal = value.string.flatMap { DecimalDigits($0) } != nil
+            return isDecimal ? .rejected : Self.rejectCollection.callAsFunction(value)
+        case .rejectWord:
+            guard let text = value.string, !text.isEmpty else { return .unchanged }
+            return DecimalDigits(text) == nil ? .rejected : .unchanged
+        case .rejectNumber: return value.string == nil ? .rejected : .unchanged
+        case .rejectString: return value.string == nil ? .unchanged : .rejected
+        }
+    }
 
     fileprivate func call(with arguments: UnsafeBufferPointer<OpaquePointer?>, in context: OpaquePointer?) {
         switch Self.value(of: arguments[0]).map({ self($0) }) ?? .unchanged {

@@ -1,6 +1,6 @@
 import ArgumentParser
+import HoldfastExpressions
 import HoldfastJSON
-import HoldfastProtocol
 
 /// A value of `--param`. Its type follows from `=` or `:=`, so that a string such as `007` or `null` stays a string.
 struct ExpressionArgument {

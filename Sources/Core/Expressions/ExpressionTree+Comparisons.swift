@@ -13,6 +13,14 @@ extension ExpressionTree {
     /// Whether it is a function that compares its arguments, and returns one of them.
     var picksByComparing: Bool { level == .operand && has("max", "min", "nullif") }
 
+    /// Whether it calculates with its parts. A unary `+` leaves any value as it is.
+    var calculates: Bool {
+        level == .arithmetic
+            ? operators != ["+"] || parts.count > 1 : has("abs", "round", "sign", "sum", "avg", "total")
+    }
+
+    var isDateFunction: Bool { level == .operand && has("date", "datetime") }
+
     /// Whether it may return the value of this part unchanged.
     func passesOn(_ part: ExpressionTree) -> Bool {
         guard level == .operand else { return false }
@@ -40,6 +48,8 @@ extension ExpressionTree {
         guard let first = tokens.first, let last = tokens.last else { return nil }
         return first.range.lowerBound..<last.range.upperBound
     }
+
+    func text(in bytes: [UInt8]) -> String { String(decoding: bytes[range ?? 0..<0].prefix(200), as: UTF8.self) }
 
     /// The values of a list in parentheses, or itself.
     var listed: [ExpressionTree] { isSubquery ? [self] : items }

@@ -17,12 +17,19 @@ struct ExpressionToken: Equatable {
     static let boundMark = "/**/"
     /// Comes directly before the string of an array.
     static let arrayMark = "/*[]*/"
-    /// Comes directly before `boundMark`; see `ExpressionParameters.mayExcludeJoinedList`.
+    /// Comes directly before `boundMark`; see `ExpressionText.mayExcludeJoinedList`.
     static let joinedMark = "/*,*/"
 
     /// An operator, keyword or function, in small letters; empty for other tokens.
     var syntax: String { form == .keyword || form == .symbol ? text.lowercased() : "" }
     var isText: Bool { form == .text || form == .doubleQuoted }
+
+    /// Makes the tree split a subquery at each clause as it does at `WHERE`, so that no operand includes the next clause.
+    var markingClause: ExpressionToken {
+        let clauses = ["order", "group", "having", "limit", "union", "intersect", "except", "join", "on"]
+        let isClause = range.count == text.utf8.count && clauses.contains(text.lowercased())
+        return isClause ? ExpressionToken(form: .keyword, text: "where", range: range) : self
+    }
 
     private static let longSymbols = ["->>", "->", "<=", ">=", "<>", "!=", "==", "||", "<<", ">>"]
     private static let keywords: Set<String> = [

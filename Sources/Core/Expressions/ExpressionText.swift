@@ -1,3 +1,5 @@
+internal import HoldfastProtocol
+
 /// Finds the parts of a caller's SQLite expression that have two readings, of which SQLite would silently take one.
 ///
 /// SQLite takes an unknown name in double quotes as a text, and every text is greater than every number. So
@@ -20,30 +22,29 @@ package struct ExpressionText: Sendable {
     package private(set) var numberMembers: [String] = []
     /// Members in `json_array_length`, which is 0 for an object of any size.
     package private(set) var arrayMembers: [String] = []
-    package private(set) var mistake: Mistake?
+    private(set) var mistake: CheckedExpression.Mistake?
     /// Whether a constant stands in place of a comparison, as in `'balance > 100'` or `balance = 5 OR 50`.
     package private(set) var hasLoneConstant = false
     /// Whether it is nothing but a path like `state->'balance'`, whose value is JSON text.
     package private(set) var isJSONPath = false
-    /// Whether its value has a collation, which is lost when values are sorted or grouped outside SQLite.
-    package private(set) var isCollated = false
+    /// The collations of its value, which are lost when values are sorted or grouped outside SQLite.
+    package private(set) var collations: [String] = []
+    package private(set) var hasParameters = false
     package private(set) var readsOnlyID = false
     /// As `balance = 0 OR 1`, which holds for all. It runs, as scripts for release 0.4 write a switch like that.
     package private(set) var mayMeanList = false
+    /// Whether a negated `IN` has a bound string that may be a joined list, so that an erasure would keep too little.
+    package private(set) var mayExcludeJoinedList = false
 
     package static let columns = ["id", "revision", "state"]
 
     package static let listAdvice =
         "`= … OR 1` holds for every entity. For two values write `IN (0, 1)`, and for all entities `OR true`"
 
-    package enum Mistake: Sendable {
-        case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn, castToDate
-    }
-
     /// - Parameters:
     ///   - members: those that the kind's states declare, if they are known.
     ///   - isCondition: whether the whole is taken as true or false.
-    package init(_ text: String, members: [String]? = nil, isCondition: Bool = false) {
+    init(_ text: String, members: [String]?, isCondition: Bool) {
         sql = text
         // A longer one is refused.
         guard text.utf8.count <= EntitySelection.conditionBytesMax else { return }
@@ -51,12 +52,14 @@ package struct ExpressionText: Sendable {
         let tree = ExpressionTree(Array(sql.utf8))
         let nodes = tree.all
         isJSONPath = tree.type == .json
-        isCollated = tree.isCollated
+        collations = tree.collations
+        hasParameters = tree.tokens.contains(where: \.isBound)
         readsOnlyID = tree.tokens.allSatisfy { $0.form != .name || $0.text.lowercased() == "id" }
         hasLoneConstant = tree.hasLoneConstant
         let optional = nodes.flatMap(\.mayBeNull).compactMap(\.path)
         requiredMembers = nodes.compactMap(\.path).filter { Self.isName($0) && !optional.contains($0) }
         mayMeanList = nodes.contains(where: \.mayMeanList)
+        mayExcludeJoinedList = nodes.contains { $0.has("not") && $0.tokens.contains(where: \.mayBeJoined) }
         let operands = tree.deciding.filter { $0.isLogic || $0.level == .arithmetic }.flatMap(\.parts)
         numberMembers = (operands + (isCondition ? [tree] : [])).compactMap(\.member)
         arrayMembers = tree.deciding.compactMap(\.measuredMember)
@@ -169,16 +172,15 @@ package struct ExpressionText: Sendable {
 extension ExpressionTree {
     fileprivate var isOrder: Bool { has("<", "<=", ">", ">=", "between") }
 
-    /// A collation passes through functions and `||`. It changes nothing for a number, nor `NOCASE` for small letters.
+    /// A collation passes through functions and `||`. It changes nothing for a number.
     /// - SeeAlso: https://www.sqlite.org/datatype3.html#assigning_collating_sequences_from_sql
-    fileprivate var isCollated: Bool {
-        guard level >= .concatenation, type != .number else { return false }
+    fileprivate var collations: [String] {
+        guard level >= .concatenation, type != .number else { return [] }
         guard has("collate") else {
             let passed = parts.filter(passesOn)
-            return (passed.isEmpty ? parts : passed).contains(where: \.isCollated)
+            return (passed.isEmpty ? parts : passed).flatMap(\.collations)
         }
-        let names = zip(operators, parts.dropFirst()).filter { $0.0 == "collate" }.map { $0.1.spelling.lowercased() }
-        return names != ["binary"] && !(names == ["nocase"] && parts.count == 2 && parts[0].has("lower"))
+        return zip(operators, parts.dropFirst()).filter { $0.0 == "collate" }.map { $0.1.spelling.lowercased() }
     }
 
     /// As a script writes one. In quotes, `true` is none: SQLite reads every such word as false.

@@ -1,5 +1,6 @@
 package import HoldfastEntities
 package import HoldfastJSON
+package import HoldfastProtocol
 
 /// The values of the named parameters, such as `:limit`, in a request's expressions.
 ///
@@ -8,9 +9,14 @@ package import HoldfastJSON
 /// value can change an expression's structure.
 package struct ExpressionParameters: Sendable {
     private let values: [String: JSONText]
+    private let ranges: Set<String>
+    private let trustsEmptyValues: Bool
     private var used: Set<String> = []
 
-    package init(_ values: [String: JSONText]) { self.values = values }
+    /// - Parameter ranges: the names of the values that are Swift ranges, whose JSON is an array of their bounds.
+    package init(_ values: [String: JSONText], ranges: Set<String> = [], trustsEmptyValues: Bool = false) {
+        (self.values, self.ranges, self.trustsEmptyValues) = (values, ranges, trustsEmptyValues)
+    }
 
     /// The names of the parameters that have a value, but were in none of the expressions.
     package var unused: [String] { values.keys.filter { !used.contains($0) }.sorted() }
@@ -35,6 +41,9 @@ package struct ExpressionParameters: Sendable {
             let before = tokens[..<index].suffix(2).map(\.syntax)
             let isEnclosed = before == ["in", "("] && tokens.dropFirst(index + 2).first?.syntax == ")"
             let isList = isEnclosed || before.last == "in"
+            if ranges.contains(word.text), isList || before == ["json_each", "("] {
+                throw Failure(.badExpression, "`\(parameter.rawValue)` cannot be used: \(Rewriter.rangeAdvice)")
+            }
             let lone = isList ? (try? JSON.decode(String.self, from: value.bytes)) : nil
             if let lone, (try? JSON.decode([JSONText].self, from: Array(lone.utf8))) != nil {
                 throw Failure(
@@ -47,7 +56,8 @@ package struct ExpressionParameters: Sendable {
             if before.last == "in" { literal = "(\(literal))" }
             // The mark and the space also keep the literal from joining its neighbours, as in `x'00'` or `1--1`.
             let marks = (isDoubtful ? ExpressionToken.joinedMark : "") + ExpressionToken.boundMark
-            output += bytes[position..<colon.range.lowerBound] + "\(marks)\(literal) ".utf8
+            let isTrusted = trustsEmptyValues && literal == "''"
+            output += bytes[position..<colon.range.lowerBound] + "\(isTrusted ? " " : marks)\(literal) ".utf8
             position = word.range.upperBound
             if output.count > EntitySelection.conditionBytesMax { break }
         }
@@ -58,13 +68,6 @@ package struct ExpressionParameters: Sendable {
 
     package static let listAdvice =
         "Pass an array, on the command line as in --param 'ids:=[\"a\",\"b\"]'. For one value, write = or != instead"
-
-    /// Whether a bound condition has NOT, and later a string after IN that may be a joined list.
-    ///
-    /// Such a string can also be one real value, so only an erasure rejects it, where it would erase what it should keep.
-    package static func mayExcludeJoinedList(_ condition: String) -> Bool {
-        ExpressionToken.all(in: Array(condition.utf8)).contains(where: \.mayBeJoined)
-    }
 
     private static func tooLong(_ parameter: ListParameter) -> Failure {
         Failure(
@@ -91,31 +94,6 @@ package struct ExpressionParameters: Sendable {
                 .badExpression, "the value of a parameter has the character U+0000, which SQLite cannot compare")
         }
         return (parsed.array == nil ? "" : ExpressionToken.arrayMark) + text.sqlLiteral
-    }
-}
-
-extension ListQuery {
-    /// The query without `params`, whose values are bound in all its expressions.
-    /// - Throws: also for a value that is not used. Its parameter may be in quotes, where it would be compared as a string.
-    package func bound() throws(Failure) -> ListQuery {
-        var query = self
-        guard let json = query.removeValue(forKey: .parameters), !json.isEmpty else { return query }
-        var parameters: ExpressionParameters
-        do throws(JSONError) {
-            parameters = ExpressionParameters(try JSON.decode([String: JSONText].self, from: Array(json.utf8)))
-        } catch {
-            throw Failure(.malformed, "`params` must be a JSON object, such as {\"limit\":10}: \(error)")
-        }
-        for parameter in ListParameter.allCases where ![.prefix, .tag].contains(parameter) {
-            if let text = query[parameter] { query[parameter] = try parameters.bind(text, as: parameter) }
-        }
-        if let name = parameters.unused.first?.prefix(100) {
-            throw Failure(
-                .badExpression,
-                "the parameter “\(name)” has a value, but no expression uses it. Write :\(name) without quotes around it"
-            )
-        }
-        return query
     }
 }
 

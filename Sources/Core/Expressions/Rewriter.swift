@@ -1,74 +1,8 @@
-package import HoldfastJSON
-
-/// An SQLite expression, rewritten so that it compares fields as the types that the kind's schema declares.
-///
-/// SQLite sees only JSON, in which a `Decimal` is a string and an enum is an object. Wherever such a field is compared,
-/// both sides are wrapped in a `TypedFunction`, so `price > 50` compares two sort keys. Everything else still sees the
-/// stored value: `CAST(price AS REAL)`, `due LIKE '2026-%'` and a JSON path into an enum are not changed.
-package struct TypedExpression: Sendable {
-    /// A name or comparison that the types do not allow. The reason says what to write instead.
-    package struct Mistake: Error {
-        package let reason: String
-    }
-
-    /// What the expression's value is needed for.
-    package enum Use: Sendable {
-        /// A condition, a term of a sum, or the key of a group.
-        case value
-        /// The values of different entities are compared. If `order` is set, `sql` gives their sort keys.
-        case sorted
-        /// A list's `select`.
-        case shown
-        /// The condition of an erasure.
-        case erasure
-
-        /// The strings that test for a missing value, as in `stage != ''`. An unset variable gives the same strings, and
-        /// would select everything. So an erasure has them only as literals, beside a value that can be missing.
-        func missingValues(among sides: [ExpressionTree], canBeMissing: Bool, isOrder: Bool) -> [String] {
-            if self == .erasure, !canBeMissing || sides.contains(where: { $0.token?.isBound == true }) { return [] }
-            return isOrder ? [""] : ["", "null", "NULL", "none", "None"]
-        }
-    }
-
-    package private(set) var sql: String
-    /// The type of the expression's value, if its strings do not sort like it.
-    package private(set) var order: ValueOrder?
-    /// The state's own fields that are compared by sort keys, whatever their JSON looks like.
-    package private(set) var convertedFields: Set<String> = []
-    /// Whether `sql` may call a `TypedFunction`.
-    package private(set) var isRewritten = false
-
-    /// - Parameter schema: of the kind's state. Without one, only the results of `date()` and `datetime()` have a type.
-    package init(_ text: String, schema: JSONValue?, for use: Use = .value) throws(Mistake) {
-        sql = text
-        let state = StateField(schema ?? [:])
-        var rewriter = Rewriter(bytes: Array(text.utf8), fieldNames: state.properties.map(\.name), use: use)
-        let tokens = ExpressionToken.all(in: rewriter.bytes)
-        guard schema != nil || tokens.contains(where: { $0.isBound || $0.syntax.hasPrefix("date") }) else { return }
-        let tree = ExpressionTree(tokens.map(Self.markingClause))
-        let scope = FieldScope(state: state)
-        order = tree.outcomes.compactMap { scope.field(of: $0)?.type }.min()?.order
-        let conversion = use == .sorted ? rewriter.conversion(comparing: [tree], isOrder: true, in: scope) : nil
-        rewriter.visit(tree, as: conversion?.order == nil ? nil : conversion, in: scope)
-        if let reason = rewriter.mistake { throw Mistake(reason: reason) }
-        try ExpressionCheck.run(tree, of: rewriter.bytes, for: use, in: scope)
-        convertedFields = Set(state.properties.filter { $0.field.type?.order != nil }.map(\.name))
-        isRewritten = !rewriter.edits.isEmpty
-        sql = rewriter.result
-    }
-
-    /// Makes the tree split a subquery at each clause as it does at `WHERE`, so that no operand includes the next clause.
-    private static func markingClause(_ token: ExpressionToken) -> ExpressionToken {
-        let clauses = ["order", "group", "having", "limit", "union", "intersect", "except", "join", "on"]
-        guard token.range.count == token.text.utf8.count, clauses.contains(token.text.lowercased()) else {
-            return token
-        }
-        return ExpressionToken(form: .keyword, text: "where", range: token.range)
-    }
-}
+internal import HoldfastJSON
+internal import HoldfastProtocol
 
 /// What is done to each side of a comparison.
-private enum Conversion: Equatable {
+enum Conversion: Equatable {
     case sortKey(ValueOrder)
     case function(TypedFunction)
     /// Swift stores a `UUID` in capitals, and most other languages write it in small letters.
@@ -79,13 +13,19 @@ private enum Conversion: Equatable {
     var order: ValueOrder? { if case .sortKey(let order) = self { order } else { nil } }
 }
 
-private struct Rewriter {
+/// Makes an expression compare fields as the types that the kind's schema declares, and rejects what they do not allow.
+///
+/// SQLite sees only JSON, in which a `Decimal` is a string and an enum is an object. Wherever such a field is compared,
+/// both sides are wrapped in a `TypedFunction`, so `price > 50` compares two sort keys.
+struct Rewriter {
+    static let rangeAdvice = "a range would stand only for its two bounds. Compare with those, as in x BETWEEN 2 AND 5"
+
     let bytes: [UInt8]
     let fieldNames: [String]
-    let use: TypedExpression.Use
+    let use: CheckedExpression.Use
     /// Edits at one position apply in the order in which they were made.
-    private(set) var edits: [(range: Range<Int>, text: String)] = []
-    private(set) var mistake: String?
+    private var edits: [(range: Range<Int>, text: String)] = []
+    private(set) var mistake: CheckedExpression.Mistake?
     /// Set inside a part that constants may switch off, as in `'all' = 'all' OR stage = 'all'`.
     private var isSwitchedOff = false
     /// By the position of a field's first token: the function that fails if the field has its declared type. The check
@@ -94,10 +34,8 @@ private struct Rewriter {
     /// By the position of a subquery's first token: SQL that gives each of its results, or fails for a wrong one.
     private var checkedCells: [Int: String] = [:]
 
-    init(bytes: [UInt8], fieldNames: [String], use: TypedExpression.Use) {
-        self.bytes = bytes
-        self.fieldNames = fieldNames
-        self.use = use
+    init(bytes: [UInt8], fieldNames: [String], use: CheckedExpression.Use) {
+        (self.bytes, self.fieldNames, self.use) = (bytes, fieldNames, use)
     }
 
     var result: String {
@@ -147,18 +85,18 @@ private struct Rewriter {
     }
 
     private mutating func visitParts(of node: ExpressionTree, passing passed: Conversion?, in scope: FieldScope) {
-        if node.isLogic, !isSwitchedOff {
-            for part in node.parts where scope.field(of: part)?.type == .string && !part.isSubquery {
-                let name = String(decoding: bytes[part.range ?? 0..<0], as: UTF8.self)
-                let reason = "“\(name)” is a string, which is neither true nor false. Compare it, as in \(name) != ''"
-                rejections[part.tokens.startIndex] = (part.tokens.endIndex, .rejectWord, reason)
-            }
-        }
+        if node.isLogic || node.calculates, !isSwitchedOff { requireNumbers(in: node, scope) }
         var conversions: [Int: Conversion] = [:]
         for (sides, isOrder) in node.comparisons {
+            var tested = sides
+            if !isOrder, let text = string(in: sides[0]) {
+                // In an optional filter such as `'all' IN ('all', stage)`, the list's constants never meet the field.
+                if sides.dropFirst().contains(where: { string(in: $0) == text }) { continue }
+                tested = [sides[0]] + sides.filter { string(in: $0) == nil }
+            }
             let conversion =
-                self.conversion(comparing: sides, isOrder: isOrder, in: scope)
-                ?? self.conversion(comparingDateFunctionIn: sides, isOrder: isOrder)
+                self.conversion(comparing: tested, isOrder: isOrder, in: scope)
+                ?? self.conversion(comparingDateFunctionIn: tested, isOrder: isOrder)
             for side in sides { conversions[side.tokens.startIndex] = conversion }
         }
         for part in node.parts {
@@ -195,25 +133,41 @@ private struct Rewriter {
 
     // MARK: The rules of each type
 
+    /// SQLite reads an operand of arithmetic or logic as the number at its beginning: a date as its year, and a word as 0.
+    private mutating func requireNumbers(in node: ExpressionTree, _ scope: FieldScope) {
+        let joinsStrings = node.has("+") && node.parts.allSatisfy { $0.type == .text || scope.mayReadString($0) }
+        for part in node.parts.flatMap(\.outcomes) {
+            var field = scope.field(of: part)
+            field?.isJSON = false
+            let (name, type) = (part.text(in: bytes), part.isDateFunction ? .date : field?.type)
+            var reason = "“\(name)” is neither a number nor true or false. "
+            switch type {
+            case .date where node.calculates: reason += "For the seconds of a date, write unixepoch(\(name))"
+            case .string where joinsStrings: reason += "To join strings, write ||"
+            case .string where node.isLogic || field?.rawValues != nil: reason += "Compare it, as in \(name) != ''"
+            case .uuid, .enumeration, .collection: reason += "Compare it, or read a part, as in \(name)->>'name'"
+            default: continue
+            }
+            if !part.isSubquery { rejections[part.tokens.startIndex] = (part.tokens.endIndex, .rejectWord, reason) }
+            if part.isSubquery, type == .date { reject(reason) }
+        }
+    }
+
     /// Decides how values are compared with each other, and notes a comparison that their type does not allow.
     mutating func conversion(comparing sides: [ExpressionTree], isOrder: Bool, in scope: FieldScope) -> Conversion? {
-        let fields = sides.flatMap(\.outcomes).compactMap { node in
-            scope.field(of: node).flatMap { field in field.type.map { (node: node, field: field, type: $0) } }
+        var fields: [(node: ExpressionTree, field: StateField, type: StateField.DeclaredType)] = []
+        let isMissingTest = sides.count == 2 && sides.contains { $0.spelling.isEmpty }
+        for node in sides.flatMap(\.outcomes) {
+            guard let field = scope.field(of: node) else { continue }
+            if isOrder, !isMissingTest, let cases = field.ownOrder { rejectOrder(of: node.text(in: bytes), cases) }
+            if !isOrder, field.isBoundOfRange { reject(Self.rangeAdvice) }
+            if let type = field.type { fields.append((node, field, type)) }
         }
-        guard let (node, field, type) = fields.min(by: { $0.type < $1.type }), let range = node.range else {
-            return nil
-        }
-        let name = String(decoding: bytes[range], as: UTF8.self)
-        var sides = sides
+        guard let (node, field, type) = fields.min(by: { $0.type < $1.type }) else { return nil }
+        let name = node.text(in: bytes)
         if !isOrder, let subject = sides.first {
-            let list = sides.dropFirst()
-            if let text = string(in: subject) {
-                // In an optional filter such as `'all' IN ('all', stage)`, the list's constants never meet the field.
-                guard !list.contains(where: { string(in: $0) == text }) else { return nil }
-                sides = [subject] + list.filter { string(in: $0) == nil }
-            }
             // In `'ann' IN (customer, total)`, the string need not be a value of the other field's type.
-            let searched = string(in: subject) == nil ? [subject] : Array(list)
+            let searched = string(in: subject) == nil ? [subject] : Array(sides.dropFirst())
             if sides.contains(where: { string(in: $0) != nil }), searched.contains(where: scope.mayReadString) {
                 let isName = type == .enumeration && !sides.contains { string(in: $0)?.looksLikeCollection == true }
                 return isName ? .function(.caseName) : nil
@@ -289,19 +243,13 @@ private struct Rewriter {
     /// ID, it stays a string, because that string need not be a time.
     private mutating func conversion(comparingDateFunctionIn sides: [ExpressionTree], isOrder: Bool) -> Conversion? {
         let outcomes = sides.flatMap(\.outcomes)
-        let isDate = { (node: ExpressionTree) in node.level == .operand && node.has("date", "datetime") }
         let isConstant = { (node: ExpressionTree) in node.token != nil && !node.readsEntity }
-        guard let range = outcomes.first(where: isDate)?.range,
-            outcomes.allSatisfy({ isDate($0) || isConstant($0) || ($0.isSubquery && !isOrder) })
+        guard let name = outcomes.first(where: \.isDateFunction)?.text(in: bytes),
+            outcomes.allSatisfy({ $0.isDateFunction || isConstant($0) || ($0.isSubquery && !isOrder) })
         else { return nil }
+        guard isOrder || use == .erasure else { return .sortKey(.date) }
         let missingValues = use.missingValues(among: sides, canBeMissing: true, isOrder: isOrder)
-        var strings = sides.without(missingValues).compactMap(string(in:))
-        if !isOrder, let text = sides.first.flatMap(string(in:)) {
-            // In an optional filter such as `'all' IN ('all', date(due))`, the list's constants never meet the date.
-            strings = strings.filter { $0 == text }
-            guard strings.count < 2 else { return nil }
-        }
-        let name = String(decoding: bytes[range], as: UTF8.self)
+        let strings = sides.without(missingValues).compactMap(string(in:))
         return conversion(comparingDate: name, with: strings, isOrder: isOrder, hasNumber: false)
     }
 
@@ -329,9 +277,7 @@ private struct Rewriter {
             guard hasNumber || !names.isEmpty || sides.contains(where: { $0.token?.isBound == true }) else {
                 return nil
             }
-            // The caller expects the type's own `<`, which is not known.
-            let ranks = cases.prefix(30).enumerated().map { "WHEN \($1.sqlLiteral) THEN \($0)" }.joined(separator: " ")
-            reject("“\(name)” is an enum, whose order is not known. Give each case a rank: CASE \(name) \(ranks) END")
+            rejectOrder(of: name, cases.map(JSONValue.string))
         } else if hasNumber || !names.allSatisfy(cases.contains) {
             reject(
                 "“\(name)” is an enum. Compare it with the name of one of its cases: "
@@ -340,6 +286,12 @@ private struct Rewriter {
             rejectNamesWithValues(of: field, named: name, names, in: sides)
         }
         return .function(withValues.count > 1 ? .canonical : .caseName)
+    }
+
+    private mutating func rejectOrder(of name: String, _ cases: [JSONValue]) {
+        let ranks = cases.prefix(30).enumerated().map { "WHEN \($1.string?.sqlLiteral ?? $1.description) THEN \($0) " }
+        reject(
+            "“\(name)” is an enum, whose order SQLite does not know. Rank its cases: CASE \(name) \(ranks.joined())END")
     }
 
     /// Where whole values are compared, the name of a case with associated values would match nothing.
@@ -365,7 +317,9 @@ private struct Rewriter {
         }
     }
 
-    private mutating func reject(_ reason: String) { if !isSwitchedOff { mistake = mistake ?? reason } }
+    private mutating func reject(_ reason: String) {
+        if !isSwitchedOff { mistake = mistake ?? .mismatch(reason: reason) }
+    }
 }
 
 extension [ExpressionTree] {
@@ -388,14 +342,13 @@ extension String {
     /// The string as the beginning of a stored time, such as `2026-03`; nil if it is none. A last character that sorts
     /// after `T`, such as `Z` or `~`, makes it an upper bound. `datetime()` writes a space in place of the `T`.
     ///
-    /// It needs a whole year without a unit, so `30d` and `3600s` are none. `0` and a day after the end of its month
-    /// are common bounds, but a month above 12 before a day means that the two are swapped.
+    /// It needs a whole year without a unit, so `30d` and `3600s` are none. It need not exist, as `0` and
+    /// `9999-99-99` are common bounds.
     fileprivate var asBeginningOfTime: String? {
         let spelling = String(map { $0 == " " ? "T" : $0 })
         let text = (utf8.last ?? 0) > UInt8(ascii: "T") ? spelling.dropLast() : spelling[...]
         let hasUnit = text.count == 4 && last?.isLetter == true && last?.lowercased() != "z"
-        let isSwapped = text.count > 8 && text.dropFirst(5).prefix(2) > "12"
-        guard text.count >= 4 || self == "0", !hasUnit, !isSwapped else { return nil }
+        guard text.count >= 4 || self == "0", !hasUnit else { return nil }
         let pattern = "0000-00-00T00:00:00." + String(repeating: "0", count: text.count)
         return zip(text, pattern).allSatisfy { $1 == "0" ? ("0"..."9").contains($0) : $0 == $1 } ? spelling : nil
     }

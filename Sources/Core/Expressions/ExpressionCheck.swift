@@ -1,38 +1,44 @@
 internal import HoldfastJSON
+internal import HoldfastProtocol
 
 /// Rejects the names and values in an expression that SQLite would accept, but that would silently select other entities
 /// than they seem to: a misspelt case or path, and a parameter that does not fit its place.
 struct ExpressionCheck {
-    typealias Mistake = TypedExpression.Mistake
+    typealias Mistake = CheckedExpression.Mistake
 
     private let bytes: [UInt8]
-    private let use: TypedExpression.Use
+    private let use: CheckedExpression.Use
     /// The comparisons that can only select less if a value matches nothing.
     private let narrowing: [Range<Int>]
 
-    /// - Throws: the first mistake.
-    static func run(_ tree: ExpressionTree, of bytes: [UInt8], for use: TypedExpression.Use, in scope: FieldScope)
-        throws(Mistake)
-    {
+    static func firstMistake(
+        in tree: ExpressionTree, of bytes: [UInt8], for use: CheckedExpression.Use, in scope: FieldScope
+    ) -> Mistake? {
         let check = Self(bytes: bytes, use: use, narrowing: tree.requiredEqualities.compactMap(\.range))
-        try check.visit(tree, takesArray: false, isSwitchedOff: false, in: scope)
+        do throws(Mistake) { try check.visit(tree, in: scope) } catch { return error }
+        return nil
     }
 
-    /// - Parameter isSwitchedOff: whether constants may keep it from being evaluated, as in `:n = '' OR total > :n * 2`.
-    private func visit(_ node: ExpressionTree, takesArray: Bool, isSwitchedOff: Bool, in scope: FieldScope)
-        throws(Mistake)
-    {
+    /// - Parameters:
+    ///   - isSwitchedOff: whether constants may keep it from being evaluated, as in `:n = '' OR total > :n * 2`.
+    ///   - mayBeMissing: whether it is inside `ifnull` or `coalesce`, which allow for a field that the kind lacks.
+    private func visit(
+        _ node: ExpressionTree, takesArray: Bool = false, isSwitchedOff: Bool = false, mayBeMissing: Bool = false,
+        in scope: FieldScope
+    ) throws(Mistake) {
+        let mayBeMissing = mayBeMissing || node.has("ifnull", "coalesce")
         let isSwitchedOff = isSwitchedOff || node.isSwitchedOff || node.choosesByConstant
         let scope = node.isSubquery ? scope.entering(node) : scope
         let equalities = node.comparisons.filter { !$0.isOrder }.map(\.sides)
         if !isSwitchedOff {
             if node.token?.isArray == true, !takesArray {
-                throw Mistake(
+                throw .mismatch(
                     reason: "a parameter is an array, which would be used as one string here. Write it directly after "
                         + "IN, as in id IN :ids, or test whether it equals a field that is a collection")
             }
             try checkNumbers(in: node)
-            try checkPaths(in: node, scope)
+            // `select` shows a missing field as null.
+            if !mayBeMissing, use != .shown { try checkPaths(in: node, scope) }
             for sides in equalities {
                 try checkCases(of: sides, in: node, scope)
                 try checkQuotes(of: sides, scope)
@@ -48,35 +54,34 @@ struct ExpressionCheck {
                 let fields = node.outcomes.filter(\.readsEntity)
                 fits = takesArray || (!fields.isEmpty && fields.allSatisfy(scope.mayEqualArray))
             } else {
-                fits = node.readsAsJSON(item)
+                fits = node.readsAsJSON(item) || (node.level == .operand && use != .erasure)
             }
-            try visit(item, takesArray: fits, isSwitchedOff: isSwitchedOff, in: scope)
+            try visit(item, takesArray: fits, isSwitchedOff: isSwitchedOff, mayBeMissing: mayBeMissing, in: scope)
         }
     }
 
     /// SQLite would calculate with the digits at the beginning of a string, so `0,5` would be 0.
     private func checkNumbers(in node: ExpressionTree) throws(Mistake) {
-        guard node.level == .arithmetic || node.has("abs", "round", "sign") else { return }
+        guard node.calculates else { return }
         for token in node.parts.flatMap(\.unguardedOutcomes).compactMap(\.token) where token.isBound && token.isText {
             let words = token.text.split(whereSeparator: \.isWhitespace)
             guard words.count != 1 || DecimalDigits(String(words[0])) == nil else { continue }
-            throw Mistake(
+            throw .mismatch(
                 reason: "it calculates with the parameter “\(token.text.prefix(100))”, which is not a number. Pass a "
                     + "number such as 0.5, or write unixepoch(…) around a time")
         }
     }
 
     private func checkPaths(in node: ExpressionTree, _ scope: FieldScope) throws(Mistake) {
-        // `select` shows a missing field as null.
-        guard use != .shown else { return }
         for (parent, path) in scope.paths(in: node) {
             guard let (name, owner) = parent.unknownName(in: path) else { continue }
             // `RowCondition.checkNames` decides this. A list may test for a field that only another version has.
-            if use != .erasure, owner.depth == 0, node.testedMember == name { continue }
+            let tested = node.has("json_type") ? node.memberInState : node.path
+            if use != .erasure, owner.depth == 0, tested == name { continue }
             let advice =
                 owner.names.map { "there it has: \($0.prefix(30).joined(separator: ", "))" }
                 ?? "it has an array there. Give an index, as in [0], or read the elements with json_each"
-            throw Mistake(reason: "the state has no member “\(name)” in \(text(of: node)); \(advice)")
+            throw .mismatch(reason: "the state has no member “\(name)” in \(node.text(in: bytes)); \(advice)")
         }
     }
 
@@ -98,8 +103,9 @@ struct ExpressionCheck {
             // In double quotes, it is a field if the state has one of that name.
             if side.token?.form == .doubleQuoted, scope.hasField(side.spelling) { continue }
             let listed = cases[0].prefix(30).map { $0.string?.sqlLiteral ?? $0.description }
-            throw Mistake(
-                reason: "“\(text(of: field))” is an enum without the value \(text(of: side)). Compare it with one of: "
+            throw .mismatch(
+                reason:
+                    "“\(field.text(in: bytes))” is an enum without the value \(side.text(in: bytes)). Compare it with one of: "
                     + listed.joined(separator: ", "))
         }
     }
@@ -117,11 +123,8 @@ struct ExpressionCheck {
         guard sides.count == 2 || sides[0].readsEntity, !strings.allSatisfy(missing.contains),
             !strings.contains(where: { $0.hasPrefix("\"") })
         else { return }
-        throw Mistake(reason: "“\(text(of: read[0]))” is JSON, in which a string has quotes. Write ->> in place of ->")
-    }
-
-    private func text(of node: ExpressionTree) -> String {
-        String(decoding: bytes[node.range ?? 0..<0].prefix(200), as: UTF8.self)
+        throw .mismatch(
+            reason: "“\(read[0].text(in: bytes))” is JSON, in which a string has quotes. Write ->> in place of ->")
     }
 }
 
@@ -147,30 +150,18 @@ extension ExpressionTree {
         return passed.isEmpty ? [self] : passed.flatMap(\.unguardedOutcomes)
     }
 
-    fileprivate var testedMember: String? { has("json_type") ? memberInState : path }
-
-    private var isJSONFunction: Bool { level == .operand && operators.first?.hasPrefix("json") == true }
-
     /// Whether it reads the part as JSON, or only tests whether it is null.
     fileprivate func readsAsJSON(_ part: ExpressionTree) -> Bool {
         let isTest = has("isnull", "notnull", "typeof") || (has("is", "not") && parts.last?.token?.syntax == "null")
         let isPath = operators.first?.hasPrefix("->") == true && part.range == parts.first?.range
-        return isTest || isPath || isJSONFunction
-    }
-
-    /// Whether its value comes from JSON, and so may be of any type.
-    fileprivate var mayBeJSON: Bool {
-        if case .member = type { return true }
-        let isColumn = parts.isEmpty && readsEntity && !["id", "revision"].contains(spelling.lowercased())
-        let isPath = operators.last?.hasPrefix("->") == true
-        return isColumn || isPath || isSubquery || (isJSONFunction && type != .number)
+        return isTest || isPath || operators.first?.hasPrefix("json") == true
     }
 }
 
 extension FieldScope {
     fileprivate func mayEqualArray(_ node: ExpressionTree) -> Bool {
         guard node.readsEntity else { return true }
-        guard var field = field(of: node) else { return node.mayBeJSON }
+        guard var field = field(of: node) else { return ![.id, .text, .number].contains(node.type) }
         field.isJSON = false
         return [nil, .collection, .unknown].contains(field.type)
     }

@@ -1,4 +1,5 @@
 internal import HoldfastJSON
+internal import HoldfastProtocol
 
 /// A part of a state that an expression reads, with the JSON Schema that the kind declares for it.
 struct StateField {
@@ -21,6 +22,8 @@ struct StateField {
     var isJSON: Bool
     /// Whether it is optional, or inside a value that may lack it.
     let canBeMissing: Bool
+    /// Whether `json_each` takes it from a range, which has only its bounds in JSON.
+    var isBoundOfRange = false
 
     init(_ schema: JSONValue, depth: Int = 0) {
         canBeMissing = depth > 1 || schema["anyOf"] != nil
@@ -49,23 +52,27 @@ struct StateField {
         }
     }
 
+    private var cases: [JSONValue] { schema["oneOf"]?.array ?? [schema] }
+
     /// A struct's fields, or an enum's cases in the order of their declaration.
     var properties: [(name: String, field: StateField)] {
-        (schema["oneOf"]?.array ?? [schema]).flatMap { $0["properties"]?.object?.members ?? [] }
+        cases.flatMap { $0["properties"]?.object?.members ?? [] }
             .map { ($0.key, StateField($0.value, depth: depth + 1)) }
     }
 
     /// All keys that a struct or an enum can have; nil if they are not certain.
-    var names: [String]? {
-        let cases: [JSONValue] = schema["oneOf"]?.array ?? [schema]
-        return cases.compactMap { $0["$names"]?.array }.first?.compactMap(\.string)
-    }
+    var names: [String]? { cases.compactMap { $0["$names"]?.array }.first?.compactMap(\.string) }
 
     /// The values of an enum with raw values, as the expression reads them.
     var rawValues: [JSONValue]? { schema["enum"]?.array?.map { isJSON ? .string($0.description) : $0 } }
 
     /// The name of a type with its own `<`, unless it only wraps a string, so that its JSON sorts in the same way.
     var comparableType: String? { properties.map(\.field.type) == [.string] ? nil : schema["$comparable"]?.string }
+
+    /// The cases of a `Comparable` enum in ascending order, if its stored values do not sort like that.
+    var ownOrder: [JSONValue]? { schema["$order"]?.array }
+
+    var isRange: Bool { schema["$range"] != nil }
 
     /// Any element of an array, set or range, or any value of a dictionary.
     var element: StateField? {
@@ -77,8 +84,7 @@ struct StateField {
     }
 
     func property(_ name: String) -> StateField? {
-        let cases: [JSONValue] = schema["oneOf"]?.array ?? [schema]
-        return cases.compactMap { $0["properties"]?[name] }.first.map { StateField($0, depth: depth + 1) }
+        cases.compactMap { $0["properties"]?[name] }.first.map { StateField($0, depth: depth + 1) }
     }
 
     /// - Parameter path: a JSON path, or the short form that `->` and `->>` accept.
@@ -169,7 +175,9 @@ struct FieldScope {
         var elements: [StateField?] = []
         for (index, part) in subquery.parts.enumerated() where part.tokens.first?.syntax == "json_each" {
             guard let end = part.tokens.lastIndex(where: { $0.syntax == ")" }) else { continue }
-            let element = field(following: ExpressionTree(Array(part.tokens[...end])).parts)?.element
+            let source = field(following: ExpressionTree(Array(part.tokens[...end])).parts)
+            var element = source?.element
+            element?.isBoundOfRange = source?.isRange == true
             elements.append(element)
             let next = subquery.parts.dropFirst(index + 1).first.flatMap {
                 subquery.word(before: $0) == "as" ? $0 : nil

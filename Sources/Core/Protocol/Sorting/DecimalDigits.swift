@@ -1,7 +1,7 @@
 internal import HoldfastJSON
 
 /// An exact decimal number: 0.`digits` times ten to the power of `exponent`. `Core` cannot use Foundation's `Decimal`.
-struct DecimalDigits {
+package struct DecimalDigits {
     private(set) var isNegative = false
     /// Values from 0 to 9, of which the first and the last are not 0. Empty for zero.
     private(set) var digits: [UInt8] = []
@@ -23,7 +23,7 @@ struct DecimalDigits {
     }
 
     /// Reads a number as JSON or SQL writes it.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         let isNegative = text.utf8.first == UInt8(ascii: "-")
         let unsigned = Array(text.utf8.dropFirst(isNegative || text.utf8.first == UInt8(ascii: "+") ? 1 : 0))
         let halves = unsigned.split(maxSplits: 1, omittingEmptySubsequences: false) { "eE".utf8.contains($0) }
