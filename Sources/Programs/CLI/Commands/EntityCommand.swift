@@ -1,6 +1,7 @@
 public import ArgumentParser
 import Foundation
 public import HoldfastEntities
+import HoldfastExpressions
 import HoldfastGateway
 import HoldfastJSON
 import HoldfastNode
@@ -396,7 +397,7 @@ struct FilterOptions: ParsableArguments {
     var parameters: [ExpressionArgument] = []
 
     func noteDoubt(_ output: OutputOptions) {
-        guard let condition, ExpressionText(condition).mayMeanList else { return }
+        guard let condition, CheckedExpression(condition).text.mayMeanList else { return }
         StandardError.note(ExpressionText.listAdvice, asJSON: output.json)
     }
 
