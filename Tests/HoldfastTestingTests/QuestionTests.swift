@@ -225,6 +225,22 @@ import Testing
         }
     }
 
+    @Test func `a closure selects nothing on a leader that sends no states`() async throws {
+        try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
+            let real = try await cluster.entities(Counter.self)
+            try await fill(real, [("a", 1)])
+            // Release 0.9 ignores `select` in a list of revisions.
+            let older = counters(behind: real) { question in
+                guard case .entities(var selection) = question.topic else { return nil }
+                selection.select = ""
+                var question = question
+                question.topic = .entities(selection)
+                return await real.channel.perform(.shard(question), timeout: real.timeout)
+            }
+            #expect(await code { try await older.prepareErasure { _ in true } } == .badExpression)
+        }
+    }
+
     @Test func `erasures without an answer are unknown, and end the run if none has one`() async throws {
         try await TestCluster.run(nodes: 1, kinds: [Counter.self], shards: 1) { cluster in
             let real = try await cluster.entities(Counter.self)

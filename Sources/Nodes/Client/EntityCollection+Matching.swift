@@ -126,7 +126,7 @@ extension EntityCollection {
         return try await questions().prepareErasure(query)
     }
 
-    private typealias Expressions = KeyValuePairs<ListParameter, EntityExpression?>
+    typealias Expressions = KeyValuePairs<ListParameter, EntityExpression?>
 
     private func aggregate(_ expressions: Expressions, _ tag: String?, _ prefix: String) async throws(Failure)
         -> AggregateDocument
@@ -135,8 +135,7 @@ extension EntityCollection {
         return try await questions().aggregate(query)
     }
 
-    private static func query(_ expressions: Expressions, _ tag: String?, _ prefix: String) throws(Failure) -> ListQuery
-    {
+    static func query(_ expressions: Expressions, _ tag: String?, _ prefix: String) throws(Failure) -> ListQuery {
         var query: ListQuery = [.prefix: prefix]
         query[.tag] = tag
         for (parameter, expression) in expressions {
