@@ -118,6 +118,25 @@ import Testing
     }
 
     @Test(arguments: [true, false])
+    func `the settlement of an ordinary hold keeps its own key`(isAtomic: Bool) async throws {
+        try await run { (address) async throws in
+            for hold in ["input", "output"] {
+                let (path, payload) = ("/v1/entities/ledger/a:@t/", #"{"hold":"\#(hold)","by":-3}"#)
+                func settle(_ fields: [String]) async throws -> HTTPAnswer {
+                    guard isAtomic else {
+                        return try await HTTPAnswer.to("POST", path + "settle", fields, body: payload, at: address)
+                    }
+                    let part = item("a:@t", #""command":"settle","payload":\#(payload)"#)
+                    return try await post([part], kind: "ledger", fields, at: address)
+                }
+                _ = try await HTTPAnswer.to("POST", path + "reserve", [], body: payload, at: address)
+                #expect(try await settle(["Idempotency-Key: \(hold)", "Settlement-Key: call"]).status == 200)
+                #expect(try await settle(["Idempotency-Key: \(hold)"]).fields["idempotent-replayed"] == "true")
+            }
+        }
+    }
+
+    @Test(arguments: [true, false])
     func `a settlement that release 0.8 has stored under its Idempotency-Key counts once`(isAtomic: Bool) async throws {
         try await run { (address) async throws in
             let (own, both) = (["Idempotency-Key: own"], ["Idempotency-Key: own", "Settlement-Key: call"])

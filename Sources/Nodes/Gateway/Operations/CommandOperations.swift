@@ -103,7 +103,9 @@ private func command(_ request: APIRequest) throws -> AnswerStep {
         if let limits = request.caller?.limits {
             command.hasUncheckedTargets = try limits.checkTargets(of: target.name, payload, to: target.id, request.kind)
         }
-        if target.name == "settle", let text = request.fields[.settlementKey], request.kind.code == Ledger.self {
+        if target.name == "settle", let text = request.fields[.settlementKey], request.kind.code == Ledger.self,
+            SettlementKey.applies(toSettlement: payload)
+        {
             let settlementKey = try SettlementKey(text)
             return .task { [command] in
                 try await settlementKey.settle(beside: key, on: [target.id], for: request) { finalKey in

@@ -1,5 +1,6 @@
 internal import HoldfastClient
 internal import HoldfastEntities
+internal import HoldfastJSON
 internal import HoldfastLedger
 internal import HoldfastNode
 internal import HoldfastPrimitives
@@ -9,9 +10,10 @@ extension Parameter {
     static let settlementKey = Parameter(
         "Settlement-Key", in: .header,
         """
-        For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. A settlement, \
-        also a single `settle` command, is stored under this key instead of its `Idempotency-Key`. The field `payment` \
-        of a reservation's response, or of an error, then says whether another attempt has paid for the call.
+        For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. The \
+        settlement of a hold named `attempt~CALL~…`, also by a single `settle` command, is stored under this key \
+        instead of its `Idempotency-Key`. The field `payment` of a reservation's response, or of an error, then says \
+        whether another attempt has paid for the call.
         """,
         Parameter.idempotencyKey.schema, isDeclared: false)
 }
@@ -27,6 +29,12 @@ struct SettlementKey: Sendable {
                     + "nothing happened")
         }
         id = try RequestID(key: text)
+    }
+
+    /// Whether a `settle` command with this payload ends an attempt of a call. Any other keeps its own key, because a
+    /// caller may send the header with all its requests.
+    static func applies(toSettlement payload: [UInt8]) -> Bool {
+        (try? JSONValue.parse(payload))?["hold"]?.string.flatMap(Ledger.call(ofHold:)) != nil
     }
 
     /// Sends a settlement, with the key that it is to be stored under.

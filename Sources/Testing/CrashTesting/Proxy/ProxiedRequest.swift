@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastJSON
+import HoldfastLedger
 
 /// A command that passes the proxy. Attempts under the same key are equal.
 struct ProxiedCommand: Hashable, Sendable {
@@ -81,11 +82,11 @@ struct ProxiedRequest {
             parseAtomic(queries: queries)
         } else if path.starts(with: ["v1", "entities"]), path.count >= 4 {
             if message.method == "DELETE" {
-                commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: "erase", key: key(of: "erase"))
+                commands[0] = ProxiedCommand(kind: path[2], id: path[3], name: "erase", key: key(of: "erase", []))
             } else if message.method == "POST", path.count == 5, queries[path[2]]?.contains(path[4]) != true {
+                let payload = try? JSONValue.parse(message.body)
                 commands[0] = ProxiedCommand(
-                    kind: path[2], id: path[3], name: path[4], key: key(of: path[4]),
-                    payload: try? JSONValue.parse(message.body))
+                    kind: path[2], id: path[3], name: path[4], key: key(of: path[4], [payload]), payload: payload)
             } else if ["GET", "POST"].contains(message.method), !message.target.contains("consistency=local") {
                 read = message.path
             }
@@ -97,12 +98,13 @@ struct ProxiedRequest {
         guard let body = try? JSONValue.parse(message.body), let kind = body["kind"]?.string,
             let items = body["commands"]?.array
         else { return }
+        let payloads = items.map { $0["payload"] }
         let parts = items.compactMap { item -> ProxiedCommand? in
             guard let id = item["id"]?.string, let name = item["command"]?.string ?? item["query"]?.string else {
                 return nil
             }
             return ProxiedCommand(
-                kind: kind, id: id, name: name, key: key(of: name), payload: item["payload"], isAtomic: true)
+                kind: kind, id: id, name: name, key: key(of: name, payloads), payload: item["payload"], isAtomic: true)
         }.sorted { $0.id < $1.id }
         guard parts.count == items.count, !parts.isEmpty else { return }
         for (position, command) in parts.filter({ queries[kind]?.contains($0.name) != true }).enumerated() {
@@ -112,8 +114,10 @@ struct ProxiedRequest {
     }
 
     /// The key under which a node stores a command that is not in a batch.
-    private func key(of command: String) -> String? {
-        (command == "settle" ? message["settlement-key"] : nil) ?? message["idempotency-key"]
+    /// - Parameter payloads: of all commands in the request.
+    private func key(of command: String, _ payloads: [JSONValue?]) -> String? {
+        let isAttempt = payloads.contains { $0?["hold"]?.string.flatMap(Ledger.call(ofHold:)) != nil }
+        return (command == "settle" && isAttempt ? message["settlement-key"] : nil) ?? message["idempotency-key"]
     }
 
     var isRead: Bool { read != nil }
