@@ -115,6 +115,10 @@ private struct ConditionMaker {
         add(low...)
     }
 
+    mutating func addCertain(_ expression: EntityExpression, _ text: String, holds: @escaping (Rental) -> Bool) {
+        conditions.append(Condition(expression: expression, text: text, holds: holds))
+    }
+
     /// Adds a condition that may be rejected.
     mutating func addDoubtful(_ expression: EntityExpression, _ text: String, holds: @escaping (Rental) -> Bool) {
         conditions.append(Condition(expression: expression, text: text, mayBeRejected: true, holds: holds))
@@ -240,6 +244,11 @@ private struct ConditionMaker {
                 ($0.history.first?.until, $0.stay?.start)
             }
             maker.contain("count") { $0.count }
+            for range in [2...3, 0...6] {
+                maker.addCertain("count IN \(range)", "count IN \(range)") { range ~= $0.count }
+            }
+            maker.addCertain("count NOT IN \(1..<4)", "count NOT IN 1..<4") { !(1..<4).contains($0.count) }
+            maker.addDoubtful("count IN \(Int.min...Int.max)", "count IN all integers") { _ in true }
             maker.contain("terms->>'fee'") { $0.terms?.fee }
             maker.addDoubtful("5 IN (SELECT value FROM json_each(guests))", "in a range") { $0.guests.contains(5) }
             maker.addDoubtful("EXISTS (SELECT 1 FROM json_each(terms, '$.nights') WHERE value = 5)", "nested range") {

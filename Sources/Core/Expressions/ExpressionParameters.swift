@@ -9,12 +9,13 @@ package import HoldfastProtocol
 /// value can change an expression's structure.
 package struct ExpressionParameters: Sendable {
     private let values: [String: JSONText]
-    private let ranges: Set<String>
+    private let ranges: [String: JSONText?]
     private let trustsEmptyValues: Bool
     private var used: Set<String> = []
 
-    /// - Parameter ranges: the names of the values that are Swift ranges, whose JSON is an array of their bounds.
-    package init(_ values: [String: JSONText], ranges: Set<String> = [], trustsEmptyValues: Bool = false) {
+    /// - Parameter ranges: for each value that is a Swift range, an array of its elements, if they can be listed. Its
+    ///   own JSON is an array of its bounds.
+    package init(_ values: [String: JSONText], ranges: [String: JSONText?] = [:], trustsEmptyValues: Bool = false) {
         (self.values, self.ranges, self.trustsEmptyValues) = (values, ranges, trustsEmptyValues)
     }
 
@@ -33,7 +34,7 @@ package struct ExpressionParameters: Sendable {
         where bytes[colon.range].elementsEqual(":".utf8) && colon.range.upperBound == word.range.lowerBound
             && word.range.count == word.text.utf8.count && ExpressionText.isName(word.text)
         {
-            guard let value = values[word.text] else {
+            guard var value = values[word.text] else {
                 throw Failure(
                     .badExpression, "`\(parameter.rawValue)` has the parameter :\(word.text), which has no value")
             }
@@ -41,8 +42,11 @@ package struct ExpressionParameters: Sendable {
             let before = tokens[..<index].suffix(2).map(\.syntax)
             let isEnclosed = before == ["in", "("] && tokens.dropFirst(index + 2).first?.syntax == ")"
             let isList = isEnclosed || before.last == "in"
-            if ranges.contains(word.text), isList || before == ["json_each", "("] {
-                throw Failure(.badExpression, "`\(parameter.rawValue)` cannot be used: \(Rewriter.rangeAdvice)")
+            if let elements = ranges[word.text], isList || before == ["json_each", "("] {
+                guard let elements else {
+                    throw Failure(.badExpression, "`\(parameter.rawValue)` cannot be used: \(Rewriter.rangeAdvice)")
+                }
+                value = elements
             }
             let lone = isList ? (try? JSON.decode(String.self, from: value.bytes)) : nil
             if let lone, (try? JSON.decode([JSONText].self, from: Array(lone.utf8))) != nil {

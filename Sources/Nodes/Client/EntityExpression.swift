@@ -13,8 +13,8 @@ internal import HoldfastProtocol
 /// ```
 ///
 /// A value is encoded as it would be in a state, so a `Date`, a `Decimal` or an enum can be compared with a field of the
-/// same type. An array after `IN` is a list of values, but a range needs `BETWEEN`. To compare with a value that may be
-/// nil, use `IS` instead of `=`.
+/// same type. An array or a short range of integers after `IN` is a list of values, and other ranges need `BETWEEN`. To
+/// compare with a value that may be nil, use `IS` instead of `=`.
 ///
 /// The methods of ``EntityCollection`` that have the argument `matching:` take all their expressions as this type.
 /// Those with `where:` take a plain `String`, into which Swift pastes interpolated values.
@@ -28,6 +28,8 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
         var json: JSONText
         /// A range is encoded as an array of its bounds, so only its type tells it from a list.
         var isRange: Bool
+        /// A range's elements as an array; nil if they are uncountable, or too many for a condition.
+        var elements: JSONText?
     }
 
     private var parts: [Part] = []
@@ -85,7 +87,21 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
     }
 
     private mutating func argument(_ value: some Encodable) -> Argument? {
-        encoded(value).map { Argument(json: $0, isRange: value is any RangeExpression) }
+        guard let json = encoded(value) else { return nil }
+        let elements = (value as? any RangeExpression & Collection).flatMap { Self.elements(of: $0) }
+        return Argument(json: json, isRange: value is any RangeExpression, elements: elements)
+    }
+
+    /// It does not ask for the count, which overflows for the widest ranges.
+    private static func elements(of range: some Collection) -> JSONText? {
+        var elements: [JSONText] = []
+        for element in range {
+            guard elements.count < EntitySelection.conditionBytesMax, let value = element as? any Encodable,
+                let bytes = try? JSON.encode(value)
+            else { return nil }
+            elements.append(JSONText(checked: bytes))
+        }
+        return (try? JSON.encode(elements)).map { JSONText(checked: $0) }
     }
 
     private mutating func encoded(_ value: some Encodable) -> JSONText? {
@@ -114,7 +130,7 @@ public struct EntityExpression: Sendable, ExpressibleByStringInterpolation {
                 sql += ":\(name) "
             }
         }
-        let ranges = Set(values.filter(\.value.isRange).keys)
+        let ranges = values.filter(\.value.isRange).mapValues(\.elements)
         var parameters = ExpressionParameters(values.mapValues(\.json), ranges: ranges)
         let bound = try parameters.bind(sql, as: parameter)
         guard let name = parameters.unused.first else { return bound }
