@@ -49,6 +49,7 @@ import Testing
         let late = (0..<2 * JournalReads.listsMax).map { _ in node.ask(list) }
         try node.pass(.seconds(10)) { late.allSatisfy { node.responses[$0] != nil } }
         #expect(node.engine.reads.isEmpty && node.engine.admission.count == 0)
+        #expect(late.allSatisfy { node.responses[$0] == .failed(.expiredPage) })
         _ = node.ask(list)
         #expect(running().count == 1)
     }

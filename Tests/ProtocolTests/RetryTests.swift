@@ -126,7 +126,18 @@ import Testing
             program.resume()
         }
         #expect(program.failure(call)?.outcome == .notCommitted)
-        #expect(program.failure(call)?.failure.message.contains("nothing happened") == true)
+        #expect(program.failure(call)?.failure.message.contains("this attempt had no effect") == true)
+    }
+
+    @Test(arguments: [true, false])
+    func `only a scan reports overload if its deadline passes during a retry`(isScan: Bool) {
+        var program = Program()
+        let scan = Request.shard(ShardQuestion(kind: "counter", shard: 0, .read(.entities(EntitySelection(limit: 1)))))
+        let call = program.begin(isScan ? scan : .balance, timeout: .seconds(1))
+        program.answer(call, .failed(RequestFailure(.notCommitted, .overloaded, "too many")))
+        program.resume()
+        program.wait(.seconds(2))
+        #expect(program.failure(call)?.failure.code == (isScan ? .overloaded : .timedOut))
     }
 
     @Test(arguments: [Response.unknown, nil])

@@ -444,13 +444,17 @@ extension Engine {
         for pending in crashGuard.tick(now: now, oldest: oldest) { reject(pending, .untried) }
         if !reads.isEmpty {
             let oldestErasure = now - settings.erasureSearchTimeout
-            abandonReads(.unconfirmed) { !$0.isInquiry && $0.begun < ($0.isErasure ? oldestErasure : oldest) }
+            abandonReads(.expiredPage) { ($0.isList || $0.isWaitingList) && $0.begun < oldest }
+            abandonReads(.slowRead) { !$0.isInquiry && $0.begun < ($0.isErasure ? oldestErasure : oldest) }
         }
         expireFlowWaiters()
         for id in forwarded.ids(waitingSinceBefore: oldest) {
             guard let item = forwarded.take(id) else { continue }
             router.missed(item.group, at: item.to, now: now)
-            respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : .unconfirmed))
+            // This node's time limit ends before the leader's, which therefore cannot report its own queue.
+            let isQueuedPage = item.request.isScan && isReachable(item.to)
+            let failure: RequestFailure = isQueuedPage ? .expiredPage : .unansweredForwarded
+            respond(to: item.origin, .failed(item.isCommand ? .lostForwarded : failure))
         }
     }
 

@@ -218,7 +218,7 @@ public struct Refused: Hashable, Sendable {
 /// Why a request was not answered, and whether it may still have taken effect.
 public struct RequestFailure: Error, Hashable, Sendable {
     public enum Outcome: UInt8, Hashable, Sendable {
-        /// Nothing happened; the same request may be sent again.
+        /// This attempt had no effect; the same request may be sent again.
         case notCommitted = 0
         /// It may have happened: send it again with the same request id to find out.
         case unknown = 1
@@ -328,6 +328,11 @@ extension Request {
         case .history(let history): (history.kind, history.entity)
         case .shard, .cluster: nil
         }
+    }
+
+    /// Whether it asks for a page of a list or an aggregate.
+    package var isScan: Bool {
+        if case .shard(let question) = self, case .read(.entities) = question.content { true } else { false }
     }
 }
 

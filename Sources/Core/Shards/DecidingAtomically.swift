@@ -124,7 +124,7 @@ extension ShardMachine {
     }
 
     package static let notLoaded = Failure(
-        .overloaded, "an entity of the request is still being loaded; nothing happened. Send it again",
+        .overloaded, "an entity of the request is still being loaded; this attempt had no effect. Send it again",
         retryAfterMilliseconds: 20)
 
     // MARK: Decisions

@@ -4,6 +4,8 @@ internal import HoldfastProtocol
 internal import HoldfastShards
 
 /// The engine's error messages: what happened, whether anything was done, and what to do.
+///
+/// A failure that invites a retry speaks only of this attempt, because other nodes may have stored an earlier one.
 extension RequestFailure {
     /// A shard's reason for not executing a request.
     init(rejection: Failure, by shard: ShardMachine? = nil) {
@@ -22,16 +24,17 @@ extension RequestFailure {
 
     static let notLeader = RequestFailure(
         .notCommitted, .ownerChanged,
-        "the shard's leader changed before the response was confirmed; nothing happened. Send it again.",
+        "the shard's leader changed before the response was confirmed; this attempt had no effect. Send it again.",
         retryAfterMilliseconds: 20)
 
     static let moving = RequestFailure(
-        .notCommitted, .ownerChanged, "the shard is moving to another leader; nothing happened. Send it again.",
+        .notCommitted, .ownerChanged,
+        "the shard is moving to another leader; this attempt had no effect. Send it again.",
         retryAfterMilliseconds: 20)
 
     static let overloaded = RequestFailure(
         .notCommitted, .overloaded,
-        "the node has more requests than it can handle; nothing happened. Send it again a little later.",
+        "the node has more requests than it can handle; this attempt had no effect. Send it again a little later.",
         retryAfterMilliseconds: 100)
 
     /// Replies to commands are bounded when they are decided, so only reads get here.
@@ -49,13 +52,13 @@ extension RequestFailure {
 
     static let noOwner = RequestFailure(
         .notCommitted, .unavailable,
-        "no leader of the shard can be reached; nothing happened. Are a majority of its replicas up? "
+        "no leader of the shard can be reached; this attempt had no effect. Are a majority of its replicas up? "
             + "`holdfast cluster status` shows it.", retryAfterMilliseconds: 100)
 
     static func notCommitting(_ shard: String) -> RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,
-            "too few replicas of \(shard) are storing new commands; nothing happened. Send it again later. "
+            "too few replicas of \(shard) are storing new commands; this attempt had no effect. Send it again later. "
                 + "`holdfast cluster status` shows which nodes are down, have a stalled disk, or are catching up.")
     }
 
@@ -70,14 +73,14 @@ extension RequestFailure {
     static func noRunner(of kind: String, advice: String?) -> RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,
-            "no member that can be reached runs a program with the kind “\(kind)”; nothing happened. Start one, or wait until the rolling update "
+            "no member that can be reached runs a program with the kind “\(kind)”; this attempt had no effect. Start one, or wait until the rolling update "
                 + "has brought it." + (advice.map { " \($0)." } ?? ""), retryAfterMilliseconds: 500)
     }
 
     static func olderNode(_ node: NodeID) -> RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,
-            "node \(node) runs an older release, which cannot read this request; nothing happened. Upgrade it.",
+            "node \(node) runs an older release, which cannot read this request; this attempt had no effect. Upgrade it.",
             retryAfterMilliseconds: 500)
     }
 
@@ -93,7 +96,7 @@ extension RequestFailure {
         let nodes = lost.map { "node \($0)" }.joined(separator: ", ")
         return RequestFailure(
             .notCommitted, .noMajority,
-            "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; nothing happened. If those nodes are restarting, wait. "
+            "\(shard) has lost the majority of its replicas: \(nodes) cannot be reached; this attempt had no effect. If those nodes are restarting, wait. "
                 + "Otherwise start them. If they are lost for good, `holdfast cluster recover NODE…` shows which "
                 + "acknowledged commands may be lost by going on without them.")
     }
@@ -101,9 +104,9 @@ extension RequestFailure {
     static func versionUnreadable(_ shard: String, served: UInt32, own: UInt32) -> RequestFailure {
         let reason =
             own < served
-            ? "\(shard) is served by version \(served) of the kind's code, and only version \(own) can be reached; nothing happened. Start programs of "
+            ? "\(shard) is served by version \(served) of the kind's code, and only version \(own) can be reached; this attempt had no effect. Start programs of "
                 + "version \(served) again"
-            : "\(shard) is served by version \(served) of the kind's code, and version \(own) waits until a majority of its nodes run that; nothing happened. "
+            : "\(shard) is served by version \(served) of the kind's code, and version \(own) waits until a majority of its nodes run that; this attempt had no effect. "
                 + "Go on with the rollout"
         return RequestFailure(
             .notCommitted, .versionUnreadable, reason + "; `holdfast kinds` shows who runs what.",
@@ -113,7 +116,8 @@ extension RequestFailure {
     static func otherForm(_ shard: String, on node: NodeID, _ problem: String) -> RequestFailure {
         RequestFailure(
             .notCommitted, .versionUnreadable,
-            "no node can serve \(shard); nothing happened. Node \(node) \(problem).", retryAfterMilliseconds: 1_000)
+            "no node can serve \(shard); this attempt had no effect. Node \(node) \(problem).",
+            retryAfterMilliseconds: 1_000)
     }
 
     static func versionGoesBack(_ shard: String, to version: UInt32, from served: UInt32) -> RequestFailure {
@@ -136,17 +140,17 @@ extension RequestFailure {
 
     static let diskFull = RequestFailure(
         .notCommitted, .diskFull,
-        "the disk of the shard's leader is full, and no other replica has taken over yet; nothing happened. Free some space on "
+        "the disk of the shard's leader is full, and no other replica has taken over yet; this attempt had no effect. Free some space on "
             + "that disk.", retryAfterMilliseconds: 500)
 
     static let diskStuck = RequestFailure(
         .notCommitted, .unavailable,
-        "disk writes of the shard's leader are stalled, and no other replica has taken over yet; nothing happened. Is "
+        "disk writes of the shard's leader are stalled, and no other replica has taken over yet; this attempt had no effect. Is "
             + "another process holding a lock on its journal?", retryAfterMilliseconds: 500)
 
     static let joining = RequestFailure(
         .notCommitted, .unavailable,
-        "the node has not joined its cluster yet; nothing happened. Ask another node.",
+        "the node has not joined its cluster yet; this attempt had no effect. Ask another node.",
         retryAfterMilliseconds: 50)
 
     static let lostForwarded = RequestFailure(
@@ -156,7 +160,7 @@ extension RequestFailure {
 
     static let untried = RequestFailure(
         .notCommitted, .unavailable,
-        "a process that had this was lost, perhaps because of it, and it could not be tried safely here yet; nothing happened. Send it "
+        "a process that had this was lost, perhaps because of it, and it could not be tried safely here yet; this attempt had no effect. Send it "
             + "again a little later.", retryAfterMilliseconds: 500)
 
     static let fatalQuery = RequestFailure(
@@ -171,7 +175,21 @@ extension RequestFailure {
 
     static let unconfirmed = RequestFailure(
         .notCommitted, .timedOut,
-        "a majority of the shard's replicas did not respond in time; nothing happened. Send it again.")
+        "a majority of the shard's replicas did not respond in time; this attempt had no effect. Send it again.")
+
+    static let unansweredForwarded = RequestFailure(
+        .notCommitted, .timedOut,
+        "the node that the request was passed on to did not respond in time; this attempt had no effect. Send it again."
+    )
+
+    static let slowRead = RequestFailure(
+        .notCommitted, .timedOut,
+        "the node did not finish reading its journal in time; this attempt had no effect. Send it again.")
+
+    static let expiredPage = RequestFailure(
+        .notCommitted, .overloaded,
+        "the node has more lists and aggregates than it can handle, and a page has waited too long; this attempt had "
+            + "no effect. Send it again later, or run fewer of them at a time.")
 
     static func malformed(_ message: String) -> RequestFailure { RequestFailure(.invalid, .malformed, message) }
 
@@ -186,7 +204,7 @@ extension RequestFailure {
     static func unregistered(_ kind: String) -> RequestFailure {
         RequestFailure(
             .notCommitted, .unavailable,
-            "the kind “\(kind)” is not registered in the cluster yet; nothing happened. Send it again a little later.",
+            "the kind “\(kind)” is not registered in the cluster yet; this attempt had no effect. Send it again a little later.",
             retryAfterMilliseconds: 100)
     }
 

@@ -80,6 +80,7 @@ struct JournalReads {
 
     mutating func postpone(_ list: WaitingList, for origin: Origin, of group: GroupID, now: Instant) {
         let token = begin(for: origin, of: group, now: now)
+        byToken[token]?.isWaitingList = true
         waitingLists.append((token, list), now: now)
     }
 
@@ -122,6 +123,8 @@ struct OpenRead {
     var dropsOrder = false
     /// A running page of a list or an aggregate.
     var isList = false
+    /// A page of a list or an aggregate that has not begun.
+    var isWaitingList = false
     /// The search for an erasure has a longer time limit than a request, as a retry would start it over.
     var isErasure = false
 }

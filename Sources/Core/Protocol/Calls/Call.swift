@@ -25,7 +25,7 @@ struct Call: Sendable {
     private var overdue = 0
     private var renewals = 0
     /// Why the last attempt failed.
-    private var lastTrouble: String?
+    private var lastTrouble: Failure?
 
     init(_ request: Request, to shard: GroupID?, deadline: Instant) {
         self.request = request
@@ -85,7 +85,7 @@ struct Call: Sendable {
             guard failure.failure.code == .sessionExpired, let numbered, let sessionEpoch = failure.sessionEpoch else {
                 return .finish(.failed(failure))
             }
-            lastTrouble = failure.failure.message
+            lastTrouble = failure.failure
             return renewed(numbered, at: sessionEpoch, now: now, jitter: &jitter)
         case .notCommitted: break
         case .unknown:
@@ -96,7 +96,7 @@ struct Call: Sendable {
         if failure.failure.code == .noMajority || failure.failure.code == .versionUnreadable {
             return .finish(ended(by: failure))
         }
-        lastTrouble = failure.failure.message
+        lastTrouble = failure.failure
         return again(suggested: failure.failure.retryAfterMilliseconds, now: now, jitter: &jitter)
     }
 
@@ -148,7 +148,7 @@ struct Call: Sendable {
 
     /// The attempt could not be sent.
     mutating func unsent(_ failure: RequestFailure, now: Instant, jitter: inout RandomGenerator) -> Next {
-        lastTrouble = failure.failure.message
+        lastTrouble = failure.failure
         return again(suggested: 50, now: now, jitter: &jitter)
     }
 
@@ -157,10 +157,15 @@ struct Call: Sendable {
         // The current attempt may still take effect.
         if correlation != nil { noteUnknown() }
         guard mayHaveHappened else {
-            let last = lastTrouble ?? "no node responded"
+            // A page takes seconds to expire in a queue, so a scan's deadline passes after one or two attempts.
+            if request.isScan, let lastTrouble, lastTrouble.code == .overloaded {
+                return .failed(RequestFailure(.notCommitted, lastTrouble))
+            }
+            let last = lastTrouble?.message ?? "no node responded"
             return .failed(
                 RequestFailure(
-                    .notCommitted, .timedOut, "nothing happened before the deadline. The last attempt: \(last)"))
+                    .notCommitted, .timedOut,
+                    "the deadline passed, and this attempt had no effect. The last error: \(last)"))
         }
         return .failed(RequestFailure(.unknown, .timedOut, "no response came before the deadline; " + doubt))
     }

@@ -433,7 +433,7 @@ extension ShardMachine {
         guard !rebuildsWanted.isEmpty, rebuildsWanted.contains(entity) else { return }
         throw Failure(
             .overloaded,
-            "the state of “\(String(decoding: entity, as: UTF8.self))” is being rebuilt from its events; nothing happened. Try again in a moment",
+            "the state of “\(String(decoding: entity, as: UTF8.self))” is being rebuilt from its events; this attempt had no effect. Try again in a moment",
             retryAfterMilliseconds: 50)
     }
 

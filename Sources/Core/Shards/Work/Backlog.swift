@@ -83,7 +83,7 @@ extension ShardMachine {
                 }
             throw Failure(
                 .backlogFull,
-                "this shard of “\(runtime.name)” holds \(count) \(queue), and the bound is \(limit); nothing happened. "
+                "this shard of “\(runtime.name)” holds \(count) \(queue), and the bound is \(limit); this attempt had no effect. "
                     + advice, retryAfterMilliseconds: 1_000)
         }
     }

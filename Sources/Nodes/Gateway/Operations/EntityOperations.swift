@@ -223,7 +223,8 @@ private func beginReplay(_ request: APIRequest) async throws -> EntityReplay {
     }
     guard replays.acquire() else {
         throw GatewayError.overloaded(
-            "\(replays.limit) earlier states are being rebuilt already; nothing happened. Ask again a little later.")
+            "\(replays.limit) earlier states are being rebuilt already; this attempt had no effect. Ask again a little later."
+        )
     }
     return EntityReplay(runtime)
 }
@@ -240,7 +241,7 @@ private func state(at time: Moment, _ request: APIRequest) async throws -> Query
             throw Failure(
                 .timedOut,
                 "rebuilding the state only reached revision \(event.revision) in \(replayTimeout). "
-                    + "Nothing happened; `entity get --at` has no such limit.")
+                    + "This attempt had no effect; `entity get --at` has no such limit.")
         }
         try replay.apply(event.event.bytes, of: event.version ?? 1)
     }
@@ -259,7 +260,7 @@ private func replay(to revision: UInt64, _ request: APIRequest) async throws -> 
             throw Failure(
                 .timedOut,
                 "rebuilding revision \(revision) only reached revision \(replay.revision) in \(replayTimeout). "
-                    + "Nothing happened; `journal events` reads a copy of the journal without this limit.")
+                    + "This attempt had no effect; `journal events` reads a copy of the journal without this limit.")
         }
         let page = try await request.events(after: replay.revision, from: from, limit: 1_000, request.consistency())
         for event in page.events where replay.revision < revision {
@@ -269,7 +270,7 @@ private func replay(to revision: UInt64, _ request: APIRequest) async throws -> 
         }
         // With local reads, another replica may have reported a revision that this one has not applied yet.
         guard !page.isLast || replay.revision >= revision else {
-            throw Failure(.unavailable, "the replica that was asked is behind; nothing happened. Ask again.")
+            throw Failure(.unavailable, "the replica that was asked is behind; this attempt had no effect. Ask again.")
         }
     }
     return JSONText(checked: try replay.state())

@@ -50,8 +50,8 @@ package enum HTTPReference {
 
     private static let sharedStatuses = """
         A route can return 400 for an invalid request, 401 or 403 if access is denied, 404 for an unknown name, and \
-        503 if nothing happened and you should retry. Several routes also share the statuses in this table, and \
-        `/openapi.json` says which ones do.
+        503 if this attempt had no effect and you should retry. Several routes also share the statuses in this \
+        table, and `/openapi.json` says which ones do.
         """
 
     /// The lines that occur more than once, in the order of their first occurrence.

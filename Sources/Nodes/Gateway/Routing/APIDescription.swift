@@ -235,7 +235,7 @@ struct Responses: Sendable {
         413: "The body is too large",
         415: "The body is not JSON",
         500: "The entity cannot be read",
-        503: "Nothing happened; try again after Retry-After seconds",
+        503: "This attempt had no effect; try again after Retry-After seconds",
     ]
 }
 
