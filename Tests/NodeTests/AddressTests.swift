@@ -103,6 +103,23 @@ struct AddressTests {
         try? FileManager.default.removeItem(atPath: folder)
     }
 
+    @Test func `a request for one replica names the advertised address that cannot be reached`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        let closed = try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0))
+        defer { closed.end() }
+        var configuration = configuration("tunnel", listen: "127.0.0.1:0")
+        configuration.advertisedAddress = "127.0.0.1:\(closed.port)"
+        try await withNode(configuration) { node in
+            try await node.waitUntilReady()
+            let cluster = try await Cluster.connect(to: [node.address], timeout: hangLimit)
+            let failure = await #expect(throws: Failure.self) {
+                try await cluster.replicaStatus(of: .directory, on: node.id, timeout: .milliseconds(100))
+            }
+            #expect(failure?.message.contains("advertised address \(node.advertisedAddress)") == true)
+            await cluster.close()
+        }
+    }
+
     @Test func `a cluster is founded although a seed is slow to answer`() async throws {
         defer { try? FileManager.default.removeItem(atPath: folder) }
         let reservations = try (0..<2).map { _ in try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0)) }

@@ -13,6 +13,12 @@ package protocol CallCarrier: AnyObject {
     func send(_ request: Request, to shard: GroupID?, correlation: UInt64) -> Bool
     /// An attempt was not answered in time, or by a node that could not serve it.
     func attemptFailed(_ correlation: UInt64)
+    /// Why `send` has failed, if the reason is particular to this request.
+    func obstacle(to request: Request) -> RequestFailure?
+}
+
+extension CallCarrier {
+    package func obstacle(to request: Request) -> RequestFailure? { nil }
 }
 
 /// The caller of a request that this process makes for someone else, as the HTTP gateway does.
@@ -157,7 +163,7 @@ package final class Calls {
         switch output {
         case .send(let request, let shard, let correlation, _):
             if !(carrier?.send(request, to: shard, correlation: correlation) ?? false) {
-                table.unsent(correlation, because: obstacle, now: clock.now)
+                table.unsent(correlation, because: carrier?.obstacle(to: request) ?? obstacle, now: clock.now)
             }
         case .finish(let call, let response):
             let completion = exchange(&completions[call.slot], with: Completion())

@@ -32,6 +32,8 @@ final class ClusterLoop: CallCarrier {
         var backoff: Backoff
         /// Why TLS has failed since the connection was last open.
         var tlsError: TransportError?
+        /// Why it was last closed, or could not be opened.
+        var lastError: String?
 
         init(address: NetworkAddress, backoff: Backoff) {
             self.address = address
@@ -154,7 +156,11 @@ final class ClusterLoop: CallCarrier {
     }
 
     private func closed(_ link: NodeLink, _ error: TransportError) {
-        if case .closed = error.code {} else { lastError = error.message }
+        if case .closed = error.code {
+        } else {
+            lastError = error.message
+            link.lastError = error.message
+        }
         // A node that rejects this side's certificate may reset the connection before its alert is read.
         if error.code != .lost { note(tlsError: error.code == .untrusted ? error : nil, on: link) }
         link.connection = nil
@@ -224,6 +230,18 @@ final class ClusterLoop: CallCarrier {
             flushSoon()
         }
         return true
+    }
+
+    /// A tunnel or a load balancer may carry all other requests, so the address that failed must be named.
+    func obstacle(to request: Request) -> RequestFailure? {
+        guard case .cluster(.replica(let inquiry)) = request, let address = addresses[inquiry.node],
+            links[address]?.tlsError == nil
+        else { return nil }
+        let reason = links[address]?.lastError.map { " (\($0))" } ?? ""
+        return RequestFailure(
+            .notCommitted, .unavailable,
+            "this request needs a direct connection to node \(inquiry.node), which cannot be reached at its advertised "
+                + "address \(address)\(reason)")
     }
 
     /// Answers a list that the shard's owner is too old for, and an atomic request in a cluster with any older node. Other

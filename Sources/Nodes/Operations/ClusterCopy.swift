@@ -61,7 +61,8 @@ package struct ConsistentCut {
         throw OperationFailure(
             .unavailable, "no-cut",
             "the shards could not all be paused at the same time: \(last). Nothing was made. `holdfast cluster "
-                + "status` shows whether every shard has a leader; try again when it has settled.")
+                + "status` shows whether every shard has a leader. Try again when it has, from a machine that can "
+                + "reach every node.")
     }
 
     private static func attempt(_ cluster: Cluster, _ pause: Duration) async throws -> ConsistentCut {

@@ -52,8 +52,18 @@ package struct ClusterVerification: Sendable {
 
     private func verify(_ status: ClusterStatus) async throws -> Report {
         var report = Report(cluster: status.cluster.description, sound: true)
-        let silent = Set(status.members.filter { $0.status != .removed && !$0.isReachable }.map(\.node))
+        var silent = Set(status.members.filter { $0.status != .removed && !$0.isReachable }.map(\.node))
         for node in silent.sorted() { report.unchecked.append("node \(node) does not respond") }
+        // Otherwise a node that only its peers can reach would cost one timeout for each of its shards.
+        for member in status.members where member.status != .removed && member.isReachable {
+            do throws(Failure) {
+                _ = try await cluster.replicaStatus(of: .directory, on: member.node, timeout: limit)
+            } catch {
+                guard error.code == .timedOut else { continue }
+                silent.insert(member.node)
+                report.unchecked.append("node \(member.node) at \(member.address): \(error.message)")
+            }
+        }
         let total = status.shards.reduce(Int64(0)) { $0 &+ Int64(clamping: $1.commit?.rawValue ?? 0) }
         var done: Int64 = 0
         for shard in status.shards {
