@@ -1,3 +1,4 @@
+import Logging
 import NIOCore
 import NIOPosix
 import TestSupport
@@ -56,6 +57,29 @@ import Testing
             try await server.close()
         }
     #endif
+
+    @Test func `a connection to an open port waits for the server that takes it over`() async throws {
+        let group = MultiThreadedEventLoopGroup.singleton
+        let reservation = try PortReservation(NetworkAddress(host: "127.0.0.1", port: 0))
+        defer { reservation.end() }
+        let port = HeldPort(NetworkAddress(host: "127.0.0.1", port: reservation.port))
+        func connect() async throws -> any Channel {
+            try await ClientBootstrap(group: group).connect(host: "127.0.0.1", port: reservation.port).get()
+        }
+        try port.reserve()
+        await #expect(throws: (any Error).self) { try await connect() }
+        try port.open()
+        let early = try await connect()
+        let accepted = group.next().makePromise(of: Int?.self)
+        let listeners = try await Sockets.listen(
+            onSockets: try port.takeSockets(), group, gate: { AcceptGate(AcceptWatch(), logger: Logger(label: "test")) }
+        ) { channel in
+            accepted.succeed(channel.remoteAddress?.port)
+            return channel.eventLoop.makeSucceededVoidFuture()
+        }.get()
+        #expect(try await accepted.futureResult.get() == early.localAddress?.port)
+        for channel in listeners + [early] { try await channel.close() }
+    }
 
     @Test func `a host without an address is reported`() {
         #expect(throws: TransportError.unknownHost(NetworkAddress(host: "no-such-host.invalid", port: 0))) {

@@ -62,16 +62,8 @@ public final class Gateway: Service {
         let threads = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
         let listeners: [any Channel]
         do {
-            let reservation: PortReservation
-            if let made = httpPort.reservation {
-                reservation = made
-            } else {
-                reservation = try await threads.next().submit { [listen = httpPort.listen] in
-                    try PortReservation(listen)
-                }.get()
-            }
-            defer { reservation.end() }
-            listeners = try await self.listeners(on: threads, port: reservation.port).get()
+            let sockets = try await threads.next().submit { [port = httpPort.port] in try port.takeSockets() }.get()
+            listeners = try await self.listeners(on: threads, sockets: sockets).get()
         } catch {
             try? await threads.shutdownGracefully()
             throw GatewayPort.closed(httpPort.listen, error)
@@ -97,13 +89,13 @@ public final class Gateway: Service {
     }
 
     /// Accepts connections, each with TLS, if configured, and a `ConnectionHandler`.
-    private func listeners(on threads: any EventLoopGroup, port: Int) -> EventLoopFuture<[any Channel]> {
+    private func listeners(on threads: any EventLoopGroup, sockets: [CInt]) -> EventLoopFuture<[any Channel]> {
         let (responder, logger) = (responder, responder.configuration.logger)
         let loops = Dictionary(
             uniqueKeysWithValues: threads.makeIterator().map { (ObjectIdentifier($0), GatewayLoop($0, responder)) })
         for loop in loops.values { loop.startCheckingTimeouts() }
         return Sockets.listen(
-            on: NetworkAddress(host: httpPort.listen.host, port: port), threads,
+            onSockets: sockets, threads,
             gate: {
                 AcceptGate(
                     responder.accepting, connectionsMax: responder.configuration.connectionsMax, borrows: true,

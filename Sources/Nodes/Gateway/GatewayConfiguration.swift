@@ -75,17 +75,20 @@ package struct GatewayPort: Sendable {
     /// Nil if the port needs no tokens.
     let access: AccessList?
     let application: ApplicationRoutes
-    /// Nil if the port is only opened when the gateway runs.
-    private(set) var reservation: PortReservation?
+    let port: HeldPort
 
     /// Reads the tokens, and reserves the port until the gateway listens on it. Blocks.
     /// - Throws: `NodeError.configuration` for an invalid address or file of tokens, `.listen` for a port that cannot
     ///   be opened.
     package init(_ configuration: GatewayConfiguration) throws(NodeError) {
         try self.init(unreserved: configuration)
-        do throws(TransportError) { reservation = try PortReservation(listen) } catch {
-            throw Self.closed(listen, error)
-        }
+        do throws(TransportError) { try port.reserve() } catch { throw Self.closed(listen, error) }
+    }
+
+    /// Accepts connections from now on. Their requests wait until the gateway runs. Blocks.
+    /// - Throws: `NodeError.listen`.
+    package func open() throws(NodeError) {
+        do throws(TransportError) { try port.open() } catch { throw Self.closed(listen, error) }
     }
 
     /// Only reads the tokens: a running node has its port already.
@@ -94,6 +97,7 @@ package struct GatewayPort: Sendable {
         do throws(TransportError) { listen = try NetworkAddress(parsing: configuration.address) } catch {
             throw NodeError(.configuration, "the address for HTTP cannot be used: \(error.message)")
         }
+        port = HeldPort(listen)
         access = try Self.access(configuration)
         application = try ApplicationRoutes(configuration.routes)
     }

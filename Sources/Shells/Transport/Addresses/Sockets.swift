@@ -97,13 +97,40 @@ package enum Sockets {
         }
     }
 
+    /// Accepts the connections of a port, including those that are already waiting. Otherwise like the other `listen`.
+    /// - Parameter sockets: from `HeldPort.takeSockets`. The listeners close them.
+    package static func listen(
+        onSockets sockets: [CInt], _ group: any EventLoopGroup, gate: @escaping @Sendable () -> AcceptGate,
+        accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
+    ) -> EventLoopFuture<[any Channel]> {
+        let listeners = sockets.map { socket in
+            server(group, .zero, gate, accept).withBoundSocket(socket).flatMapThrowing { channel in
+                // NIO has set its default length, and ignores the option for a socket that it did not bind.
+                try startListening(socket)
+                return channel
+            }
+        }
+        return EventLoopFuture.whenAllSucceed(listeners, on: group.next())
+    }
+
+    /// How many connections may wait to be accepted.
+    fileprivate static let backlog: CInt = 1_024
+
     private static func bind(
         _ address: NetworkAddress, _ group: any EventLoopGroup, _ extraPatience: Span,
         _ gate: @escaping @Sendable () -> AcceptGate,
         _ accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
     ) -> EventLoopFuture<any Channel> {
+        server(group, extraPatience, gate, accept).bind(host: address.host, port: address.port)
+            .flatMapErrorThrowing { error in throw listenError(address, error) }
+    }
+
+    private static func server(
+        _ group: any EventLoopGroup, _ extraPatience: Span, _ gate: @escaping @Sendable () -> AcceptGate,
+        _ accept: @escaping @Sendable (any Channel) -> EventLoopFuture<Void>
+    ) -> ServerBootstrap {
         var bootstrap = ServerBootstrap(group: group)
-            .serverChannelOption(.backlog, value: 1_024)
+            .serverChannelOption(.backlog, value: backlog)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
@@ -115,9 +142,7 @@ package enum Sockets {
                 channel.eventLoop.makeCompletedFuture { try closeOnExec(channel) }.flatMap { accept(channel) }
             }
         for (option, value) in options(extraPatience) { bootstrap = bootstrap.childChannelOption(option, value: value) }
-        return bootstrap.bind(host: address.host, port: address.port).flatMapErrorThrowing { error in
-            throw listenError(address, error)
-        }
+        return bootstrap
     }
 
     /// Otherwise a child process of the host program would keep the port or the connection open.
@@ -196,6 +221,7 @@ public struct PortReservation: Sendable {
                 do {
                     let file = try check(holdfast_stream_socket(resolved.protocol.rawValue), "socket")
                     files.append(file)
+                    if resolved.protocol == .inet6 { allowIPv4(on: file) }
                     port = try bindReusable(file, to: resolved)
                 } catch let error as IOError
                     where position > 0 && [EADDRNOTAVAIL, EAFNOSUPPORT].contains(error.errnoCode)
@@ -208,6 +234,27 @@ public struct PortReservation: Sendable {
             for file in files { close(file) }
             throw error
         }
+    }
+
+    /// Opens a listening socket for each of the address's hosts. The caller owns them.
+    static func listeningSockets(on address: NetworkAddress) throws(TransportError) -> [CInt] {
+        var files: [CInt] = []
+        do {
+            files = try reserve(address).files
+            for file in files { try startListening(file) }
+            return files
+        } catch {
+            closeSockets(files)
+            throw Sockets.listenError(address, error)
+        }
+    }
+
+    /// Makes `::` mean all addresses of both families, as it does for NIO's sockets. Not every system can.
+    private static func allowIPv4(on file: CInt) {
+        var isOnlyIPv6: CInt = 0
+        _ = setsockopt(
+            file, NIOBSDSocket.OptionLevel.ipv6.rawValue, NIOBSDSocket.Option.ipv6_v6only.rawValue, &isOnlyIPv6,
+            socklen_t(MemoryLayout<CInt>.size))
     }
 
     /// Releases the port. Call it once.
@@ -270,6 +317,10 @@ public enum OwnHost {
         return try? localAddress(of: file)
     }
 }
+
+private func startListening(_ file: CInt) throws { try check(listen(file, Sockets.backlog), "listen") }
+
+func closeSockets(_ files: [CInt]) { for file in files { close(file) } }
 
 @discardableResult
 private func check(_ result: CInt, _ call: String) throws -> CInt {
