@@ -234,7 +234,11 @@ import Testing
         }
     }
 
-    @Test(arguments: [nil, #"{"tokens": ["#])
+    private static let misspelt =
+        #"{"tokens": [{"name": "a", "role": "read", "limit": {}, "created": "", "sha256": ""#
+        + String(repeating: "0", count: 64) + #""}]}"#
+
+    @Test(arguments: [nil, #"{"tokens": ["#, misspelt])
     func `a token file that cannot be used is a problem of the cluster until it is corrected`(text: String?)
         async throws
     {
@@ -265,6 +269,30 @@ import Testing
             }
             try await wait("the problem ends with the gateway", every: .milliseconds(50)) { try await message() == nil }
         }
+    }
+
+    @Test(arguments: ["limit", "Limits", "limtis"])
+    func `a token with a misspelt key is refused and reported, even after the file is rewritten`(key: String) throws {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: file) }
+        var tokens = AccessTokens()
+        let made = [
+            tokens.create(name: "shop", role: .write, limits: AccessLimits(kinds: ["order"]), created: ""),
+            tokens.create(name: "other", role: .write, created: ""),
+        ]
+        let edited = String(decoding: try JSON.encode(tokens), as: UTF8.self)
+            .replacing(#""limits""#, with: #""\#(key)""#).replacing(#""role""#, with: #""comment":"","role""#)
+        // As `token create` and `token revoke` do.
+        try Data(try JSON.encode(AccessTokens(json: Array(edited.utf8)))).write(to: URL(fileURLWithPath: file))
+        let log = InMemoryLogHandler()
+        let list = try AccessList(file: file, logger: Logger(label: "test") { _ in log })
+        list.reload()
+        let admitted = made.map { token in
+            "Bearer \(token ?? "")".withBytes { (try? list.admit($0, for: .write))?.name }
+        }
+        #expect(admitted == [nil, "other"])
+        let errors = log.entries.map { $0.metadata["error"]?.description ?? "" }
+        #expect(errors.count == 1 && ["“shop”", "“\(key)”", "“limits”"].allSatisfy { errors.joined().contains($0) })
     }
 
     @Test func `a missing token file is logged once each time that it disappears`() throws {

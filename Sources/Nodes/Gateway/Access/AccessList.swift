@@ -7,12 +7,18 @@ internal import Synchronization
 
 /// The tokens of a file, which is read again when it changes.
 final class AccessList: Sendable {
-    private struct State {
-        /// By digest. The time of a look-up may tell something about a digest, but no token can be found from that.
-        var callers: [SHA256.Digest: AccessCaller]
-        /// The contents from which `callers` came.
+    /// What a usable file contains.
+    private struct Contents {
         var bytes: [UInt8]
-        /// Why the file could not be used when it was last read.
+        /// By digest. The time of a look-up may tell something about a digest, but no token can be found from that.
+        var callers: [SHA256.Digest: AccessCaller] = [:]
+        /// Names a token that is refused, and says why; nil if there is none.
+        var refusal: String?
+    }
+
+    private struct State {
+        var contents: Contents
+        /// What was wrong with the file when it was last read, as `Node.report` takes it.
         var error: String?
         /// Reports `error` to the cluster.
         weak var node: Node?
@@ -28,8 +34,8 @@ final class AccessList: Sendable {
         self.file = file
         self.logger = logger
         isStream = FileKind.isStream(file)
-        let bytes = try Self.read(file)
-        state = Mutex(State(callers: try Self.callers(bytes, file), bytes: bytes))
+        state = Mutex(State(contents: try Self.contents(try Self.read(file), file)))
+        reportRefusal()
     }
 
     /// Reads the file again. If it cannot be used, the previous tokens stay, and the node reports a problem.
@@ -38,20 +44,23 @@ final class AccessList: Sendable {
         guard !isStream else { return }
         do throws(NodeError) {
             let bytes = try Self.read(file)
-            if state.withLock({ $0.bytes != bytes }) {
-                let callers = try Self.callers(bytes, file)
-                state.withLock { state in
-                    state.callers = callers
-                    state.bytes = bytes
-                }
-                logger.info("the tokens have been reloaded", metadata: ["tokens": "\(callers.count)"])
+            if state.withLock({ $0.contents.bytes != bytes }) {
+                let contents = try Self.contents(bytes, file)
+                state.withLock { $0.contents = contents }
+                logger.info("the tokens have been reloaded", metadata: ["tokens": "\(contents.callers.count)"])
             }
-            _ = replaceError(with: nil)
+            reportRefusal()
         } catch {
-            if replaceError(with: error.description) != error.description {
+            if replaceError(with: "keeps its previous tokens: \(error)") {
                 logger.error("the new tokens cannot be used; the old ones stay", metadata: ["error": "\(error)"])
             }
         }
+    }
+
+    private func reportRefusal() {
+        let refusal = state.withLock { $0.contents.refusal }
+        guard replaceError(with: refusal.map { "refuses \($0)" }), let refusal else { return }
+        logger.error("a token is refused", metadata: ["error": "\(refusal)"])
     }
 
     /// Nil withdraws the report, for when no more requests are admitted.
@@ -63,11 +72,11 @@ final class AccessList: Sendable {
         }
     }
 
-    /// - Returns: the previous error.
-    private func replaceError(with error: String?) -> String? {
+    /// - Returns: whether it differs from the previous error.
+    private func replaceError(with error: String?) -> Bool {
         state.withLock { state in
             state.node?.report(tokensFile: file, error: error)
-            return exchange(&state.error, with: error)
+            return exchange(&state.error, with: error) != error
         }
     }
 
@@ -92,20 +101,24 @@ final class AccessList: Sendable {
         }
     }
 
-    private static func callers(_ bytes: [UInt8], _ file: String) throws(NodeError) -> [SHA256.Digest: AccessCaller] {
-        do throws(JSONError) {
-            let callers: [AccessCaller] = try AccessTokens(json: bytes).tokens.compactMap { token in
-                // The name is stored with each command, where its length is limited. A name written by hand may be
-                // longer.
-                let name = String(decoding: token.name.utf8.prefix(AccessTokens.nameBytes.upperBound), as: UTF8.self)
-                return token.digest.map {
-                    AccessCaller(digest: $0, role: token.role, name: name, limits: token.limits ?? AccessLimits())
-                }
-            }
-            return Dictionary(callers.map { ($0.digest, $0) }) { $1 }
-        } catch {
+    /// A token with a flaw is left out. Refusing the whole file would keep revoked tokens valid, or stop a start.
+    private static func contents(_ bytes: [UInt8], _ file: String) throws(NodeError) -> Contents {
+        let tokens: [AccessTokens.Token]
+        do throws(JSONError) { tokens = try AccessTokens(json: bytes).tokens } catch {
             throw NodeError(.configuration, "the file of tokens \(file) cannot be used: \(error)")
         }
+        var contents = Contents(bytes: bytes)
+        for token in tokens {
+            // The name is stored with each command, where its length is limited. A name written by hand may be longer.
+            let name = String(decoding: token.name.utf8.prefix(AccessTokens.nameBytes.upperBound), as: UTF8.self)
+            if let flaw = token.flaw {
+                contents.refusal = contents.refusal ?? "the token “\(name)” of \(file), because \(flaw)"
+            } else if let digest = token.digest {
+                contents.callers[digest] = AccessCaller(
+                    digest: digest, role: token.role, name: name, limits: token.limits ?? AccessLimits())
+            }
+        }
+        return contents
     }
 
     // MARK: Requests
@@ -123,7 +136,7 @@ final class AccessList: Sendable {
             throw .unauthorized("the Authorization is not of the form Bearer TOKEN", problem: nil)
         }
         let digest = SHA256.hash(token)
-        guard let found = state.withLock({ $0.callers[digest] }) else {
+        guard let found = state.withLock({ $0.contents.callers[digest] }) else {
             throw .unauthorized("the token is not known here, or not any more", problem: "invalid_token")
         }
         try found.require(role)
@@ -132,7 +145,7 @@ final class AccessList: Sendable {
 
     /// Whether a caller's token is unchanged since it was admitted. For long requests and streams.
     func knows(_ caller: AccessCaller) -> Bool {
-        let known = state.withLock { $0.callers[caller.digest] }
+        let known = state.withLock { $0.contents.callers[caller.digest] }
         return known === caller || known?.hasSameRights(as: caller) == true
     }
 }

@@ -23,6 +23,9 @@ package struct AccessTokens: Codable, Hashable, Sendable {
         package var sha256: String
         /// ISO 8601.
         package var created: String
+        /// The fields whose keys resemble known ones. They are written back as they are, because dropping a misspelt
+        /// `limits` would make the token valid without its limits.
+        fileprivate var misspelt: [String: JSONValue] = [:]
     }
 
     package static let nameBytes = 1...64
@@ -83,6 +86,51 @@ package struct AccessTokens: Codable, Hashable, Sendable {
 }
 
 extension AccessTokens.Token {
+    private struct Key: CodingKey {
+        let stringValue: String
+        var intValue: Int? { nil }
+
+        init(_ name: String) { stringValue = name }
+        init(stringValue: String) { self.init(stringValue) }
+        init?(intValue: Int) { nil }
+    }
+
+    private static let keys = ["name", "role", "limits", "sha256", "created"]
+
+    /// Ignores other unknown keys, such as comments.
+    package init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: Key.self)
+        name = try fields.decode(String.self, forKey: Key("name"))
+        role = try fields.decode(AccessRole.self, forKey: Key("role"))
+        limits = try fields.decodeIfPresent(AccessLimits.self, forKey: Key("limits"))
+        sha256 = try fields.decode(String.self, forKey: Key("sha256"))
+        created = try fields.decode(String.self, forKey: Key("created"))
+        for key in fields.allKeys where Self.meant(by: key.stringValue) != nil {
+            misspelt[key.stringValue] = try fields.decode(JSONValue.self, forKey: key)
+        }
+    }
+
+    package func encode(to encoder: any Encoder) throws {
+        var fields = encoder.container(keyedBy: Key.self)
+        try fields.encode(name, forKey: Key("name"))
+        try fields.encode(role, forKey: Key("role"))
+        try fields.encodeIfPresent(limits, forKey: Key("limits"))
+        try fields.encode(sha256, forKey: Key("sha256"))
+        try fields.encode(created, forKey: Key("created"))
+        for (key, value) in misspelt.sorted(by: { $0.key < $1.key }) { try fields.encode(value, forKey: Key(key)) }
+    }
+
+    /// The known key that an unknown one resembles.
+    private static func meant(by key: String) -> String? {
+        keys.contains(key) ? nil : NearestName.misspelt(as: key, among: keys)
+    }
+
+    /// Why no request is admitted with this token; nil if it is valid.
+    package var flaw: String? {
+        guard let key = misspelt.keys.min(), let meant = Self.meant(by: key) else { return nil }
+        return "its key “\(key)” is not known: did you mean “\(meant)”?"
+    }
+
     /// Nil if the text is not a digest.
     var digest: SHA256.Digest? {
         let digits = sha256.utf8.compactMap(\.hexDigit)

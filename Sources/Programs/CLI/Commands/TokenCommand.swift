@@ -153,10 +153,13 @@ struct TokenList: ShowingCommand {
         let tokens = try TokenFile(path: options.file).read().tokens
         var table = TextTable(("NAME", .left), ("ROLE", .left), ("CREATED", .left), ("ONLY", .left))
         for token in tokens {
-            table.add(token.name, token.role.rawValue, token.created, Self.text(token.limits))
+            let limits = token.flaw.map { "refused, because \($0)" } ?? Self.text(token.limits)
+            table.add(token.name, token.role.rawValue, token.created, limits)
         }
         options.output.show(
-            tokens.map { Listed(name: $0.name, role: $0.role, limits: $0.limits, created: $0.created) }, table: table)
+            tokens.map {
+                Listed(name: $0.name, role: $0.role, limits: $0.limits, created: $0.created, problem: $0.flaw)
+            }, table: table)
     }
 
     /// `kinds order, cart; ids shop-7:`
@@ -174,6 +177,8 @@ struct TokenList: ShowingCommand {
         var role: AccessRole
         var limits: AccessLimits?
         var created: String
+        /// Why nodes refuse the token.
+        var problem: String?
     }
 }
 
