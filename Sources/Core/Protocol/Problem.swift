@@ -7,7 +7,7 @@ package struct Problem: Codable, Hashable, Sendable {
     package var name: String
     /// The nodes that cause it, or on which it occurs.
     package var nodes: [NodeID]
-    /// The kind, handler, consumer or read model that it concerns; empty if none.
+    /// The kind, handler, consumer, read model or other cluster that it concerns; empty if none.
     package var subject: String
     package var message: String
     /// ISO 8601; nil if no node has watched it, as with release 0.2.
@@ -32,7 +32,7 @@ package struct Problem: Codable, Hashable, Sendable {
     /// Stays the same while the problem lasts, whichever node reports it.
     package var id: String {
         switch type {
-        case .noMajority, .noOwner, .tooFewCopies, .clocksApart, .versionsDiffer: "\(name) \(subject)"
+        case .twoClusters, .noMajority, .noOwner, .tooFewCopies, .clocksApart, .versionsDiffer: "\(name) \(subject)"
         default: "\(name) \(subject) \(nodes)"
         }
     }
@@ -53,6 +53,7 @@ package struct Problem: Codable, Hashable, Sendable {
 
 /// All types of problem, the most urgent first. The alert rules and their runbook are printed from this list.
 package enum ProblemType: String, CaseIterable, Sendable {
+    case twoClusters = "two-clusters"
     case recoveryUnfinished = "recovery-unfinished"
     case noMajority = "no-majority"
     case noOwner = "no-owner"
@@ -91,10 +92,11 @@ package enum ProblemType: String, CaseIterable, Sendable {
     case readModelBehind = "read-model-behind"
     case readModelStopped = "read-model-stopped"
 
-    /// Whether requests are refused because of it.
+    /// Whether requests are refused because of it, or may reach the wrong data.
     package var isCritical: Bool {
         [
-            .recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled, .backlogFull, .keysFull,
+            .twoClusters, .recoveryUnfinished, .noMajority, .noOwner, .kindUnserved, .diskFull, .diskStalled,
+            .backlogFull, .keysFull,
             .openFiles,
         ]
         .contains(self)
@@ -132,6 +134,17 @@ package enum ProblemType: String, CaseIterable, Sendable {
 
     private var texts: (summary: String, advice: String) {
         switch self {
+        case .twoClusters:
+            (
+                "nodes of two different clusters expect to be in one, so clients may reach either cluster's data",
+                """
+                Decide which cluster has the data that you want to keep, and stop the nodes of the other. Do not run \
+                `holdfast cluster recover` on those. Set their data directories aside, because they may contain \
+                acknowledged commands, which `holdfast journal export` can read. Then start them with empty data \
+                directories and the seeds of the cluster that you keep. If both clusters are meant to exist, correct \
+                the seeds, or remove the member whose address the other cluster now uses.
+                """
+            )
         case .recoveryUnfinished:
             (
                 """
@@ -308,10 +321,11 @@ package enum ProblemType: String, CaseIterable, Sendable {
             )
         case .tokensUnusable:
             (
-                "a node cannot use its file of tokens, and still accepts its previous tokens, including revoked ones",
+                "a node cannot use its file of tokens, or one of the tokens in it",
                 """
                 The problem's message names the file and the reason. Correct the file, which the node then reloads \
-                without a restart. Do not restart the node before that, because it would not start.
+                without a restart. If the whole file is unusable, the node still accepts its previous tokens, \
+                including revoked ones. Do not restart it then, because it would not start.
                 """
             )
         case .certificateUnusable:

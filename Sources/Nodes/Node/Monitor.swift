@@ -24,7 +24,7 @@ final class Monitor: Sendable {
 
     /// The writers of read models keep it up to date.
     let models = Mutex<[Model: Progress]>([:])
-    /// By path, why a gateway of this process cannot reload its file of tokens.
+    /// By path, what is wrong with the file of tokens of a gateway in this process.
     let tokenErrors = Mutex<[String: String]>([:])
     /// As last measured.
     let lags = Mutex<[ReaderLag]>([])
@@ -44,7 +44,8 @@ final class Monitor: Sendable {
                 let files = Problem(.openFiles, nodes: [node.id], "node \(node.id) has reached its limit of open files")
                 // HTTP's listener and the application use the same descriptors.
                 let isShort = core.transport.accepting.isShort || !AcceptGate.hasDescriptors
-                if !core.hasStopped { core.turn { $0.findProblems(adding: found + (isShort ? [files] : [])) } }
+                let others = found + (isShort ? [files] : []) + core.otherClusterProblems()
+                if !core.hasStopped { core.turn { $0.findProblems(adding: others) } }
                 return core.engine.problems
             }
             guard let problems else { continue }
@@ -91,7 +92,7 @@ final class Monitor: Sendable {
 
     private func tokenProblems(on node: NodeID) -> [Problem] {
         tokenErrors.withLock { $0 }.values.sorted().map { error in
-            Problem(.tokensUnusable, nodes: [node], "node \(node) keeps its previous tokens: \(error)")
+            Problem(.tokensUnusable, nodes: [node], "node \(node) \(error)")
         }
     }
 

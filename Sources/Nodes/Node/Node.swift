@@ -146,15 +146,19 @@ public final class Node: ClusterAccess, Service {
 
     package static let shardsByDefault = 10
 
-    package static func start(_ configuration: NodeConfiguration, kinds: [any Entity.Type], defaultShards: Int)
-        async throws -> Node
-    {
+    /// - Parameter beforeListening: called once the node has recovered and knows its cluster, just before it listens as
+    ///   a member. An error ends the start.
+    package static func start(
+        _ configuration: NodeConfiguration, kinds: [any Entity.Type], defaultShards: Int,
+        beforeListening: @escaping @Sendable () throws -> Void = {}
+    ) async throws -> Node {
         for kind in kinds {
             if let flaw = kind.flawOfKind ?? kind.nameConflict(with: kinds) { throw NodeError(.configuration, flaw) }
         }
         var configuration = configuration
         configuration.engine.expectsArchive = configuration.archiver != nil
-        let starter = try await NodeStarter(configuration, defaultShards: defaultShards)
+        var starter = try await NodeStarter(configuration, defaultShards: defaultShards)
+        starter.beforeListening = beforeListening
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         do { return try await starter.start(kinds, on: group) } catch {
             try? await group.shutdownGracefully()
@@ -427,7 +431,8 @@ extension Node {
         }
     }
 
-    /// Reports why a file of tokens cannot be reloaded as a problem of the cluster. Nil ends that problem.
+    /// Reports what is wrong with a file of tokens as a problem of the cluster. Nil ends that problem.
+    /// - Parameter error: continues a sentence that begins with the node.
     package func report(tokensFile path: String, error: String?) { monitor.tokenErrors.withLock { $0[path] = error } }
 
     /// Whether the node's loop makes progress. Needs no other thread, so it works while the loop is stuck.

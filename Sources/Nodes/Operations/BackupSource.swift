@@ -2,6 +2,7 @@ import Foundation
 internal import HoldfastEngine
 import HoldfastJSON
 package import HoldfastJournal
+import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 package import HoldfastShards
@@ -132,8 +133,8 @@ public struct BackupManifest: Codable, Hashable, Sendable {
     }
 
     static let newestFormat = 1
-    package static let name = "manifest.json"
-    package static let journalName = "shards.db"
+    package static let name = BackupFiles.manifest
+    package static let journalName = BackupFiles.journal
 
     enum CodingKeys: String, CodingKey {
         case format, schema, cluster, file, shards

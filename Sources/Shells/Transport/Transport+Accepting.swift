@@ -23,7 +23,12 @@ extension Transport: ConnectionOwner {
 
     func admit(_ hello: Hello, on connection: Connection) -> Admission {
         guard let delegate else { return .reject(Rejection(.notReady, "this node is stopping")) }
-        if let rejection = identity.refusal(of: hello) { return .reject(rejection) }
+        if let rejection = identity.refusal(of: hello) {
+            if rejection.code == .otherCluster, hello.identity.node != nil {
+                delegate.dialedFromOtherCluster(by: hello.identity)
+            }
+            return .reject(rejection)
+        }
         switch hello.role {
         case .client, .joiner:
             if clientsConnected >= settings.connectionsMax {

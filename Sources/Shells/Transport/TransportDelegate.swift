@@ -40,12 +40,16 @@ public protocol TransportDelegate: AnyObject {
     /// tries again after growing pauses. Not called when this side rejects the other.
     func rejected(by peer: PeerEndpoint, _ rejection: Rejection)
 
+    /// A node of another cluster has dialed this one, and was rejected. Called for every attempt.
+    func dialedFromOtherCluster(by identity: HandshakeIdentity)
+
     /// Everything readable in this turn has been delivered: step the engine and flush.
     func readCycleEnded()
 }
 
 extension TransportDelegate {
     public func peerWritable(_ node: NodeID, isBulk: Bool) {}
+    public func dialedFromOtherCluster(by identity: HandshakeIdentity) {}
 }
 
 /// Which side dialed a stream between two nodes. A node sends only on the streams it dialed.

@@ -6,6 +6,10 @@ internal import HoldfastTransport
 /// `TransportDelegate` methods for handshakes.
 extension NodeLoop {
     func admit(_ hello: Hello) -> Admission {
+        // Nodes that check their seeds name no cluster. Peers and clients that know it can use other nodes meanwhile.
+        guard hasStarted || hello.identity.cluster == nil else {
+            return .reject(Rejection(.notReady, "this node is still checking its seeds"))
+        }
         let isPeer = hello.role == .peerMain || hello.role == .peerBulk
         // Before the version: a node of release 0.2 that a recovery gave up stops only on this rejection.
         if isPeer, hello.identity.node.map(engine.lineage.contains) ?? false, let rejection = meet(hello.identity) {
@@ -65,6 +69,8 @@ extension NodeLoop {
     }
 
     func rejected(by peer: PeerEndpoint, _ rejection: Rejection) {
+        // The rejection has no field for the other cluster's ID.
+        if rejection.code == .otherCluster { identify(peer.address) }
         // A single node's knowledge may be out of date. But these codes mean that our own file is in doubt, or that a
         // committed entry of the directory has removed this node forever. A node of another cluster may have got a dead
         // member's address.

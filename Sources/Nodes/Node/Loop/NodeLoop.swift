@@ -35,8 +35,10 @@ final class NodeLoop {
     /// How long waiting requests are handled before peers, the disk and ticks have their turn.
     private static let proceedingMax = Span.milliseconds(10)
     private var ticker: RepeatedTask?
-    /// Asked for their identity until this node is ready, as all members may have new addresses.
+    /// Asked for their identity until this node is ready, as all members may have new addresses. Afterwards they are
+    /// asked only to find other clusters.
     var seeds: [NetworkAddress] = []
+    private var otherClusters: OtherClusters
     private var seedsAsked: Instant?
     private static let seedInterval = Span.seconds(1)
     /// How many former addresses are asked at a time.
@@ -47,6 +49,8 @@ final class NodeLoop {
     private let reads: CallerReads
     /// From passing a batch to the journal until it is durable, in nanoseconds.
     private(set) var journalLatency = Histogram.latencies
+    /// False while the node checks its seeds. Until then it admits no peer, and its engine has no effect.
+    private(set) var hasStarted = false
     private(set) var hasStopped = false
     private var leadershipsLogged: (gained: UInt64, lost: UInt64) = (0, 0)
 
@@ -76,6 +80,7 @@ final class NodeLoop {
         self.engine = engine
         self.journal = journal
         self.logger = logger
+        otherClusters = OtherClusters(cluster: engine.cluster, node: engine.node)
         reads = CallerReads(journal: journal, loop: loop)
         calls = Calls(loop: loop, clock: clock, attemptTimeout: .seconds(6))
         calls.carrier = self
@@ -89,6 +94,8 @@ final class NodeLoop {
     }
 
     func start(tickInterval: Span) {
+        hasStarted = true
+        transport.resumeClients()
         let bound = NIOLoopBound(self, eventLoop: loop)
         ticker = loop.scheduleRepeatedTask(
             initialDelay: .zero, delay: .nanoseconds(tickInterval.nanoseconds)
@@ -122,15 +129,21 @@ final class NodeLoop {
         logLeaderships()
         reads.tick()
         node?.readDelays = ReadDelays(lists: engine.listDelay, events: reads.eventDelay())
-        guard !isReady else { return }
-        isReady = engine.isReady
-        if isReady { ready.open() } else { askSeeds() }
+        if !isReady, engine.isReady {
+            isReady = true
+            ready.open()
+        }
+        askSeeds()
     }
+
+    // MARK: Seeds and other clusters
 
     private func askSeeds() {
         let now = clock.now
         guard seedsAsked.map({ now - $0 >= Self.seedInterval }) ?? true else { return }
         seedsAsked = now
+        for seed in otherClusters.unexplained(among: seeds) { identify(seed) }
+        guard !isReady else { return }
         // If nodes have swapped addresses, they find each other at their own former ones.
         let former = engine.formerAddresses.shuffled().prefix(Self.formerAddressesMax).compactMap {
             try? NetworkAddress(parsing: $0)
@@ -145,6 +158,23 @@ final class NodeLoop {
         }
     }
 
+    /// Finds out whether a seed or a member's address belongs to another cluster.
+    func identify(_ address: NetworkAddress) {
+        SeedProbe.ask(address, transport.settings, on: loop, logger).assumeIsolated().whenSuccess { [self] identity in
+            guard let identity, !hasStopped else { return }
+            otherClusters.found(identity, at: address, now: clock.now)
+            // The other cluster must learn of this one too. A member's address is dialed anyway, but a seed is not.
+            guard identity.cluster(otherThan: engine.cluster) != nil, !otherClusters.isMember(address) else { return }
+            _ = SeedProbe.ask(address, transport.settings, as: transport.identity, on: loop, logger)
+        }
+    }
+
+    func dialedFromOtherCluster(by identity: HandshakeIdentity) { otherClusters.met(identity, now: clock.now) }
+
+    func otherClusterProblems() -> [Problem] { otherClusters.problems(now: clock.now) }
+
+    // MARK: Flushing
+
     /// Requests made in this process in one turn of the loop share a flush.
     func flushSoon() {
         guard !isFlushScheduled else { return }
@@ -154,7 +184,7 @@ final class NodeLoop {
 
     func flush() {
         isFlushScheduled = false
-        guard !hasStopped else { return }
+        guard hasStarted, !hasStopped else { return }
         engine.flush(into: &outputs)
         perform()
         proceedSoon()
@@ -362,6 +392,7 @@ final class NodeLoop {
         }
         transport.identity.lineage = engine.lineage
         transport.setPeers(known)
+        otherClusters.follow(known)
     }
 
     /// One line for all groups whose leadership this node has gained or lost since the last line: a start or failover
@@ -415,12 +446,14 @@ extension NodeLoop: CallCarrier {
 /// Handshakes are decided in `Handshakes.swift`.
 extension NodeLoop: TransportDelegate {
     func peerConnected(_ node: NodeID, startCounter: UInt64, version: UInt16, direction: PeerDirection) {
+        otherClusters.connected(node)
         beginTurn()
         engine.peerConnected(node, startCounter: startCounter, version: version)
         flushSoon()
     }
 
     func peerDisconnected(_ node: NodeID) {
+        otherClusters.lost(node)
         beginTurn()
         engine.peerDisconnected(node)
         flushSoon()

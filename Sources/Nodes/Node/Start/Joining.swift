@@ -20,9 +20,7 @@ struct Joiner: Sendable {
     var otherSeeds: [NetworkAddress] { seeds.filter { $0.description != advertised } }
 
     func findCluster(listeningOn address: NetworkAddress) async throws -> NodeStarter.Membership {
-        if let cluster = identity.cluster, let node = identity.node {
-            return .known(cluster: cluster, node: node, met: try await checkSeeds(belongTo: cluster))
-        }
+        if let cluster = identity.cluster, let node = identity.node { return .known(cluster: cluster, node: node) }
         guard !seeds.isEmpty else { return .founder(cluster: UniqueID.random()) }
         let blank = try await loop.flatSubmit {
             let own = HandshakeIdentity(
@@ -49,27 +47,31 @@ struct Joiner: Sendable {
         return .joined(map, node: member.id)
     }
 
-    /// A node with data finds its cluster without seeds, and does not wait for them. But a seed of another cluster
-    /// means that folder and command line do not match.
-    private func checkSeeds(belongTo cluster: UniqueID) async throws -> [HandshakeIdentity] {
-        let answers = try await probe(otherSeeds, within: .milliseconds(300))
+    /// Refuses a seed of another cluster, which means that the data directory and the command line do not match.
+    ///
+    /// Call it once the node listens, and before it serves. Of two nodes that start together, the one that begins to
+    /// listen later then sees the other. A node with data finds its cluster without seeds, so it hardly waits for one
+    /// that is down. But a seed that accepts the connection may be busy with its own start, and gets the full time.
+    /// - Returns: the nodes that responded.
+    func checkSeeds(belongTo cluster: UniqueID) async throws -> [HandshakeIdentity] {
+        let answers = try await probe(otherSeeds, connectingWithin: .milliseconds(300))
         for (seed, answer) in zip(otherSeeds, answers) {
-            // A node without a number has not founded its cluster yet.
-            guard let answer, answer.node != nil, let other = answer.cluster, other != cluster else { continue }
+            guard let other = answer?.cluster(otherThan: cluster) else { continue }
             throw NodeError(
                 .refused,
-                "the data directory \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) is a node of "
-                    + "another cluster, \(other). Start the node without that seed, or with the data directory of a node of that cluster"
-            )
+                "the data directory \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) "
+                    + "is a node of another cluster, \(other). Decide which cluster's data you want to keep. Stop the "
+                    + "nodes of the other one, set their data aside, and start each with an empty data directory, so "
+                    + "that it joins. A backup is restored on one node only")
         }
         return answers.compactMap { $0 }
     }
 
-    private func probe(_ seeds: [NetworkAddress], within timeout: Span = SeedProbe.timeout) async throws
+    private func probe(_ seeds: [NetworkAddress], connectingWithin limit: Span = SeedProbe.timeout) async throws
         -> [HandshakeIdentity?]
     {
         try await EventLoopFuture.whenAllSucceed(
-            seeds.map { SeedProbe.ask($0, network, within: timeout, on: loop, configuration.logger) }, on: loop
+            seeds.map { SeedProbe.ask($0, network, connectingWithin: limit, on: loop, configuration.logger) }, on: loop
         ).get()
     }
 
@@ -186,17 +188,18 @@ enum SeedProbe {
     static let timeout = Span.seconds(3)
 
     /// The node that answered; nil if there was none.
+    /// - Parameter identity: if it has a cluster, only nodes of that cluster answer.
     static func ask(
-        _ seed: NetworkAddress, _ network: TransportSettings, within timeout: Span = timeout,
-        on loop: any EventLoop, _ logger: Logger
+        _ seed: NetworkAddress, _ network: TransportSettings, connectingWithin connectTimeout: Span = timeout,
+        as identity: HandshakeIdentity = .client(), on loop: any EventLoop, _ logger: Logger
     ) -> EventLoopFuture<HandshakeIdentity?> {
         let promise = loop.makePromise(of: HandshakeIdentity?.self)
         loop.execute {
             var settings = network
-            settings.connectTimeout = timeout
+            settings.connectTimeout = connectTimeout
             settings.handshakeTimeout = timeout
             let connection = ClientConnection(
-                to: seed, hello: Hello(role: .client, identity: .client(of: nil)), loop: loop, settings: settings,
+                to: seed, hello: Hello(role: .client, identity: identity), loop: loop, settings: settings,
                 logger: logger)
             // The connection releases its closures at its end.
             connection.onOpen = { welcome in

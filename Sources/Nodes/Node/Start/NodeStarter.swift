@@ -21,12 +21,13 @@ struct NodeStarter: Sendable {
     private let seeds: [NetworkAddress]
     private let defaultShards: Int
     private var network = TransportSettings()
+    /// As in `Node.start`.
+    var beforeListening: @Sendable () throws -> Void = {}
 
     /// How this node gets into its cluster.
     enum Membership {
-        /// It is a member already. The members' addresses may have changed: `met` are the nodes that answered at the
-        /// seeds.
-        case known(cluster: UniqueID, node: NodeID, met: [HandshakeIdentity])
+        /// It is a member already.
+        case known(cluster: UniqueID, node: NodeID)
         /// No seeds, an empty file: the first node of a new cluster.
         case founder(cluster: UniqueID)
         /// The directory has accepted it.
@@ -34,12 +35,14 @@ struct NodeStarter: Sendable {
 
         var ids: (cluster: UniqueID, node: NodeID) {
             switch self {
-            case .known(let cluster, let node, _): (cluster, node)
+            case .known(let cluster, let node): (cluster, node)
             case .founder(let cluster): (cluster, NodeID(1))
             case .joined(let map, let node): (map.cluster, node)
             }
         }
     }
+
+    private var directory: DataDirectory { DataDirectory(path: configuration.dataDirectory) }
 
     /// Checks the configuration, without touching the folder or a port.
     init(_ configuration: NodeConfiguration, defaultShards: Int = Node.shardsByDefault) async throws(NodeError) {
@@ -89,6 +92,7 @@ struct NodeStarter: Sendable {
 
     /// - Parameter group: has one event loop.
     func start(_ kinds: [any Entity.Type], on group: MultiThreadedEventLoopGroup) async throws -> Node {
+        try directory.checkHoldsNoBackup()
         var (journal, recovery) = try await openJournal(completingOn: group.next())
         // A node that waits for its seeds reports no problems yet, and may be waiting for working certificates.
         for defect in network.security?.defects ?? [] {
@@ -98,6 +102,7 @@ struct NodeStarter: Sendable {
         let certificates = network.security.map { CertificateWatch($0, on: group.next(), logger: configuration.logger) }
         do {
             try await loadDirectory(journal, &recovery)
+            try directory.checkFormat(of: recovery)
             return try await start(kinds, journal, recovery, certificates, group)
         } catch {
             certificates?.stop()
@@ -146,7 +151,17 @@ struct NodeStarter: Sendable {
             core.seeds = joiner.otherSeeds
             return NIOLoopBound(core, eventLoop: loop)
         }.get()
-        try await loop.flatSubmit { startListening(core.value, on: reserved, recovery, advertised) }.get()
+        do {
+            try beforeListening()
+            try await loop.flatSubmit { startListening(core.value, on: reserved, recovery, advertised) }.get()
+            try await startServing(core, membership, joiner)
+        } catch {
+            try? await loop.flatSubmit {
+                core.value.stop()
+                return core.value.transport?.close() ?? loop.makeSucceededVoidFuture()
+            }.get()
+            throw error
+        }
         return Node(
             id: membership.ids.node, address: reserved.description, advertisedAddress: advertised, group: group,
             core: core, journal: journal, watchdog: watchdog, ready: ready, ended: ended, security: network.security,
@@ -302,9 +317,7 @@ struct NodeStarter: Sendable {
             seed: UInt64.random(in: .min ... .max), entropy: { entropy.next() }, now: clock.now, wall: clock.wall,
             recorder: recorder, lastExecution: last)
         switch membership {
-        case .known(_, _, let met):
-            engine.announceStart(address: address)
-            for identity in met { engine.meet(identity) }
+        case .known: engine.announceStart(address: address)
         case .founder: engine.found(name: configuration.name, address: address)
         case .joined(let map, _):
             engine.adopt(name: configuration.name)
@@ -337,6 +350,7 @@ struct NodeStarter: Sendable {
         return (recorder, found)
     }
 
+    /// The node then responds to handshakes, but does nothing else until `startServing`.
     private func startListening(
         _ core: NodeLoop, on address: NetworkAddress, _ recovery: Recovery, _ advertised: String
     ) -> EventLoopFuture<Void> {
@@ -346,12 +360,28 @@ struct NodeStarter: Sendable {
         identity.lineage = core.engine.lineage
         let transport = Transport(
             loop: core.loop, identity: identity, settings: network, delegate: core, logger: configuration.logger)
+        transport.pauseClients()
         core.transport = transport
-        return transport.listen(on: address).flatMapErrorThrowing { error in
+        return transport.listen(on: address).map { _ in }.flatMapErrorThrowing { error in
             throw NodeError(.listen, (error as? TransportError)?.message ?? "\(error)")
-        }.assumeIsolated().map { _ in
-            core.start(tickInterval: configuration.engine.tickInterval)
-        }.nonisolated()
+        }
+    }
+
+    private func startServing(_ core: NIOLoopBound<NodeLoop>, _ membership: Membership, _ joiner: Joiner) async throws {
+        var met: [HandshakeIdentity] = []
+        switch membership {
+        case .known(let cluster, _): met = try await joiner.checkSeeds(belongTo: cluster)
+        case .founder(let cluster):
+            configuration.logger.notice(
+                "creating a new cluster, because the data directory belongs to none",
+                metadata: ["cluster": "\(cluster)", "path": "\(directory.absolutePath)"])
+        case .joined: break
+        }
+        try await core.eventLoop.submit { [met] in
+            // The members' addresses may have changed.
+            for identity in met { core.value.engine.meet(identity) }
+            core.value.start(tickInterval: configuration.engine.tickInterval)
+        }.get()
     }
 }
 

@@ -250,8 +250,9 @@ struct ClusterFinalize: AsyncParsableCommand {
         abstract: "Finish an upgrade by enabling the new version's data formats.",
         discussion: """
             After a rolling upgrade, the cluster keeps writing the older formats so that nodes can be downgraded. \
-            After you finalize, it writes the new formats, and rejects nodes that run an older release. Every node \
-            must be up and run this version.
+            After you finalize, it writes the new formats, and rejects peers that do not support them. Never start \
+            such a release on one of its data directories: 0.9.0 and earlier may not notice the newer format. Every \
+            node must be up and run this version.
             """)
 
     @OptionGroup var cluster: ClusterOptions
@@ -260,7 +261,7 @@ struct ClusterFinalize: AsyncParsableCommand {
     func run() async throws {
         let floor = try await cluster.act { try await $0.finalizeFormat() }
         output.show(
-            ["format": floor], text: "the cluster runs on format \(floor); older programs are refused from now on")
+            ["format": floor], text: "the cluster runs on format \(floor), and rejects peers that do not support it")
     }
 }
 

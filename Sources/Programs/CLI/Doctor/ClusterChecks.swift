@@ -86,7 +86,7 @@ extension Finding {
     fileprivate init(_ problem: Problem) {
         let check: Check =
             switch problem.type {
-            case .nodeUnreachable: .members
+            case .twoClusters, .nodeUnreachable: .members
             case .recoveryUnfinished, .noMajority, .noOwner, .replicaBehind, .sharedHost: .shards
             case .diskFull, .diskStalled, .diskLow, .walHeld, .maintenanceBehind: .disks
             case .openFiles: .openFiles

@@ -70,7 +70,10 @@ struct NodeRun: Sendable {
     private func serve(_ stop: StopSignal, _ reload: ReloadSignal) async throws {
         // A signal must cancel both the start, which may still be looking for seeds, and the services.
         let starting = Task {
-            try await Node.start(configuration, kinds: kinds, defaultShards: shards ?? Self.shardsByDefault)
+            // A client that has reached the node at its cluster port must be able to connect to its HTTP port too.
+            try await Node.start(
+                configuration, kinds: kinds, defaultShards: shards ?? Self.shardsByDefault,
+                beforeListening: { try httpPort?.open() })
         }
         stop.onReceive { starting.cancel() }
         let node: Node
