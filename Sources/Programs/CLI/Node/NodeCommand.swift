@@ -16,9 +16,15 @@ struct NodeCommand: AsyncParsableCommand {
                 ? "Run a node that serves counters, and also ledgers if --kinds includes them."
                 : "Run a node with the entities of this program.",
             discussion: """
-                On an empty data directory, the node creates a new cluster, or joins the cluster of its --seed \
-                nodes, waiting for them if necessary. With --found, nodes that name each other as seeds create a \
-                cluster together. A node that already has data rejoins its cluster automatically.
+                A single node needs only --data. For several nodes, give each its own name, and give all of them \
+                --found and the same seeds. The first of three is started like this:
+
+                  \(Program.current.name) node --data data/1 --name node1 --listen 127.0.0.1:7400 \\
+                    --found --seed 127.0.0.1:7400 --seed 127.0.0.1:7401 --seed 127.0.0.1:7402
+
+                The first seed creates the cluster once all seeds are running without data, and the others join it. \
+                A node that already has data rejoins its cluster. Without seeds, a node that has lost its data \
+                creates a second cluster.
 
                 Options override environment variables (HOLDFAST_LISTEN for --listen), which override the \
                 configuration file. --print-config shows the result.

@@ -96,12 +96,20 @@ class LocalNode:
             raise RuntimeError(f"the node at {self.url} was killed: restart it first")
         return self._process
 
+    def _cluster_options(self) -> list[str]:
+        nodes = self._cluster.nodes
+        if len(nodes) == 1:
+            return []
+        words = ["--found", *(word for node in nodes for word in ("--seed", node.address))]
+        # A member keeps its name, so a node whose data a test has deleted must join under another one.
+        if not self.log.exists() and "--heal" not in self._cluster._arguments:
+            words += ["--name", f"node-{nodes.index(self) + 1}"]
+        return words
+
     def _start(self) -> None:
         cluster = self._cluster
         words = ["node", "--data", str(self.folder), "--listen", self.address]
-        words += ["--http", self.url.removeprefix("http://"), *cluster._arguments]
-        if self is not cluster.nodes[0]:
-            words += ["--seed", cluster.nodes[0].address]
+        words += ["--http", self.url.removeprefix("http://"), *self._cluster_options(), *cluster._arguments]
         self._port.release()
         self._http_port.release()
         with self.log.open("ab") as log:
