@@ -135,11 +135,11 @@ package struct Program: Sendable {
     private static let version = "0.10.0-dev"
 
     private static let firstSteps = """
-        Start a cluster, and talk to it:
+        Start a node, and talk to it:
           holdfast node --data data/1
-          holdfast node --data data/2 --listen 127.0.0.1:7401 --seed 127.0.0.1:7400
           holdfast counter increment alice --by 10
           holdfast counter get alice
+        To start several nodes as one cluster, see `holdfast node --help`.
         """
 }
 
