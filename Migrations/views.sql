@@ -199,6 +199,14 @@ UNION ALL
 SELECT position, shard, "index", term, kind, entity, revision, type, data, request_id, recorded_at FROM events
 WHERE position > (SELECT coalesce(max(last_position), 0) FROM index_runs WHERE is_complete);
 
+-- The rows of `entity_events`, with the name of the token or certificate that sent the command.
+CREATE VIEW entity_history AS
+SELECT
+  e.*,
+  (SELECT CAST(CASE WHEN json_valid(j.metadata) THEN json_extract(j.metadata, '$.caller') END AS TEXT)
+   FROM journal AS j WHERE j.position = e.position UNION ALL SELECT name FROM file) AS caller
+FROM entity_events AS e;
+
 -- Entity states as of each shard's newest checkpoint: its entry, its time, and how many entries were committed since.
 CREATE VIEW entity_states AS
 WITH shards AS MATERIALIZED (
@@ -342,6 +350,41 @@ FROM (
   WHERE kind = 'counter' AND is_current AND state != '{}' AND revision > 0
   UNION ALL
   SELECT entity, balance, newest FROM changed WHERE newest > 0);
+
+-- One row per change of a counter. Finds a counter as `entity_events` does.
+-- The cause and the balance follow from the event's own entry, by the rules of `CounterChange` in Swift. So trimming and
+-- erasure cannot make them wrong, and no rows have to be sorted.
+CREATE VIEW counter_history AS
+-- Step 1: classify the entries. Only `set` cancels the expiry, and the expiry is a counter's only timer.
+WITH changes AS (
+  SELECT
+    e.entity, e.revision, e.recorded_at, j.events, j.reply, j.request_key, j.metadata,
+    e.revision - j.first_revision AS place,
+    json_extract(j.events, '$[' || (e.revision - j.first_revision) || '].incremented.by') AS amount,
+    CASE
+      WHEN j.reply IS NOT CAST(CAST(j.reply AS INTEGER) AS TEXT) THEN CASE WHEN instr(j.actions, '[{"done":') = 1 THEN 'expire' END
+      WHEN instr(j.actions, '[{"cancel":"expiry"}') = 1 THEN 'set'
+      ELSE 'add' END AS cause
+  FROM entity_events AS e CROSS JOIN journal AS j ON j.position = e.position
+  WHERE e.kind = 'counter')
+-- Step 2: an addition replies with the new balance, `set` replies with the previous one, and an expiry ends at 0.
+-- If a change does not fit into 64 bits, `set` has up to three events, and an expiry has two.
+SELECT
+  entity,
+  revision,
+  (SELECT CAST(recorded_at AS TEXT) UNION ALL SELECT name FROM file) AS time,
+  (SELECT CAST(amount AS INTEGER) UNION ALL SELECT id FROM file) AS amount,
+  (SELECT CAST(CASE cause
+     WHEN 'add' THEN reply
+     WHEN 'set' THEN reply + iif(place > 0, json_extract(events, '$[0].incremented.by'), 0)
+       + iif(place > 1, json_extract(events, '$[1].incremented.by'), 0) + amount
+     WHEN 'expire' THEN -iif(place = 0, coalesce(json_extract(events, '$[1].incremented.by'), 0), 0)
+     END AS INTEGER) UNION ALL SELECT id FROM file) AS balance,
+  (SELECT CAST(cause AS TEXT) UNION ALL SELECT name FROM file) AS cause,
+  request_key AS key,
+  (SELECT CAST(CASE WHEN json_valid(metadata) THEN json_extract(metadata, '$.caller') END AS TEXT)
+   UNION ALL SELECT name FROM file) AS caller
+FROM changes;
 
 -- The balances of changed ledgers. Every event has the balance after it, so the row with the newest revision counts.
 -- An event is an object whose only field is named after the event's type, and contains its data.

@@ -70,6 +70,7 @@ extension EndToEnd {
                     "ledger settle acme a --by -37", "ledger reserve acme open --by -5", "ledger add zeta --by 1",
                     "counter increment acme:28 --by 3", "counter increment acme:05 --by 4 --expires-in 600",
                     "counter increment acme:10", "counter increment acme:05 --by 2",
+                    #"ledger add zeta --by 1 --also {"kind":"counter","id":"acme:05","by":0}"#,
                 ]
                 for command in commands {
                     let result = try await stage.run(
@@ -91,7 +92,9 @@ extension EndToEnd {
                     let ids = "[...$('entities').rows].map(row => row.cells[0].textContent)"
                     try await page.expect(ids, has: "acme:05,acme:10,acme:28")
                     try await page.expect("$('total').textContent", has: "The 3 balances add up to 10.")
-                    try await page.expect(balances, has: "6 4")
+                    try await page.expect(balances, has: "6 6 4")
+                    let causes = "[...$('rows').rows].map(row => row.cells[4].textContent + row.cells[7].textContent)"
+                    try await page.expect(causes, has: "addledger/,add,add")
                     try await page.expect("$('pending').textContent", has: "the balance returns to 0")
                     _ = try await page.value(of: "find(null, 2).then(() => $('more').click())")
                     try await page.expect("$('found').textContent + \(ids)", has: "3 found.acme:05,acme:10,acme:28")

@@ -2,6 +2,7 @@ import Foundation
 import HoldfastEngine
 import HoldfastMigrations
 import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 import HoldfastShards
 import TestSupport
@@ -100,6 +101,36 @@ import Testing
                 #"3|2|x|"y""#, "3|3|x|null", "3|4|NULL|NULL", #"8|9|incremented|{"by":5}"#,
             ])
         try file.close()
+    }
+
+    @Test func `the histories use the index, and leave out what an entry does not tell`() throws {
+        let folder = Folder()
+        let file = try journal(folder)
+        var log = LogMaker()
+        // The first is an increment of release 0.1, whose entries have no details.
+        var records = (1...3).map { record(#"[{"incremented":{"by":5}}]"#, revision: $0) }
+        records[0].reply = Array("5".utf8)
+        records[2].details = EntryRecord.Details(age: .zero, salt: .zero, metadata: Array(#"{"caller":"anna"}"#.utf8))
+        let entries = records.map { log.record($0) }
+        try file.write(
+            batch {
+                $0.append(group1, entries)
+                $0.commit(group1, LogIndex(3))
+            })
+        try file.close()
+        #expect(
+            try folder.rows("SELECT revision, amount, balance, cause, caller FROM counter_history") == [
+                "1|5|5|add|NULL", "2|5|NULL|NULL|NULL", "3|5|NULL|NULL|anna",
+            ])
+        #expect(try folder.rows("SELECT caller FROM entity_history") == ["NULL", "NULL", "anna"])
+        let stored = try JournalReader(directory: folder.path).events(
+            group1, entity: Array("alice".utf8), after: 0, limit: 9)
+        #expect(stored.map(\.counterChange?.balance) == [5, nil, nil])
+        for view in ["counter_history", "entity_history"] {
+            let plan = try folder.rows("EXPLAIN QUERY PLAN SELECT * FROM \(view) WHERE entity = 'alice'")
+            #expect(plan.contains { $0.hasSuffix("(run=? AND entity=?)") }, "\(plan)")
+            #expect(!plan.contains { $0.hasSuffix("SCAN j") }, "\(plan)")
+        }
     }
 
     @Test func `numbers keep all their digits`() throws {
@@ -279,6 +310,8 @@ import Testing
             "entity_states": "kind,entity,revision,state,shard,as_of_index,as_of,entries_behind",
             "shard_status":
                 "shard,group_id,term,vote,first_index,last_index,commit_index,checkpoint_index,checkpoint_configuration",
+            "entity_history": events + ",caller",
+            "counter_history": "entity,revision,time,amount,balance,cause,key,caller",
             "open_work": "shard,kind,item", "unconfirmed_events": events,
             "journal_status":
                 "complete,unconfirmed_events,erasures_under_way,shards_missing,newest_entry_at,shards_trimmed,messages_under_way,placeholders",
@@ -297,7 +330,7 @@ import Testing
         let numbers = """
             position index term revision balance held available estimate as_of_index entries_behind group_id vote id \
             first_index last_index commit_index checkpoint_index every_milliseconds complete unconfirmed_events \
-            erasures_under_way shards_missing shards_trimmed messages_under_way placeholders
+            erasures_under_way shards_missing shards_trimmed messages_under_way placeholders amount
             """.split(separator: " ").map(String.init)
         for view in try folder.rows(releasedViews) {
             // Such a table declares the affinities of the view's columns.

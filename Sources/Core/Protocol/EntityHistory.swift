@@ -67,6 +67,8 @@ public struct EntityEvent: Codable, Hashable, Sendable {
     public var caller: String?
     /// The shard's time at the decision, in milliseconds since 1970.
     public var recordedAt: Int64
+    /// Nil for other kinds than `counter`, if the entry does not tell, and from nodes before release 0.10.
+    package var counterChange: CounterChange?
 
     public init(
         revision: UInt64, index: LogIndex, term: Term, event: JSONText, version: UInt32 = 1, requestID: String?,

@@ -161,7 +161,7 @@ let dashboardPage: String = #"""
       <button id="again" type="button" class="plain" hidden>Retry with the same idempotency key</button>
       <h3>Events, newest first</h3>
       <div id="events" class="scroll" tabindex="0" role="region" aria-label="Events, newest first">
-        <table><thead><tr><th class="n">Revision<th>Event<th class="n money">Amount<th class="n money">Balance<th>Data<th>When<th>Request</thead><tbody id="rows"></tbody></table>
+        <table><thead><tr><th class="n">Revision<th>Event<th class="n money">Amount<th class="n money">Balance<th id="h-data">Data<th>When<th>Request<th>Caller</thead><tbody id="rows"></tbody></table>
         <button id="earlier" type="button" class="plain" hidden>Earlier events</button>
       </div>
     </div>
@@ -856,10 +856,11 @@ async function showState() {
   return true;
 }
 
-/// The figures, the balance after each event that is shown, and its chart. A counter's events lack the balance, so it is worked out backwards from the state.
+/// The figures, the balance after each event that is shown, and its chart. Older nodes send no balance with a counter's events, so it is worked out backwards from the state.
 function showBalances() {
   const { kind } = wanted(), isShown = isLedger(kind) || isCounter(kind);
   $("entity").classList.toggle("has-balance", isShown);
+  $("h-data").textContent = isCounter(kind) ? "Cause" : "Data";
   $("balance").hidden = !isShown;
   if (!isShown || !current) return;
   $("figures").textContent = figures(current.state);
@@ -984,8 +985,8 @@ function eventRow(fact) {
   const revision = link(String(fact.revision), { revision: String(fact.revision) });
   revision.title = "The state at this revision, and what changed";
   const { kind } = wanted(), money = { text: "", kind: "n money" };
-  const line = row([revision, visible(fact.type ?? ""), money, money, isLedger(kind) ? { text: reasons(fact.data), kind: "text" } : isCounter(kind) ? "" : folded(fact.data),
-    when(fact.recordedAt), { text: visible(fact.requestID ?? ""), kind: "mono text" }]);
+  const line = row([revision, visible(fact.type ?? ""), money, money, isLedger(kind) ? { text: reasons(fact.data), kind: "text" } : isCounter(kind) ? visible(fact.cause ?? "") : folded(fact.data),
+    when(fact.recordedAt), { text: visible(fact.requestID ?? ""), kind: "mono text" }, { text: visible(fact.caller ?? ""), kind: "text" }]);
   line.fact = fact;
   line.cells[0].className = "n";
   line.dataset.revision = fact.revision;

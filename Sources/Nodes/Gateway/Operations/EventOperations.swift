@@ -24,7 +24,9 @@ extension Parameter {
 
 private let eventSchema = JSONValue.record(
     ["revision": .count, "data": "{event}", "index": .count, "term": .count, "recordedAt": .text],
-    optional: ["type": .text, "requestID": .text, "caller": .text]
+    optional: [
+        "type": .text, "requestID": .text, "caller": .text, "cause": .text, "balance": .integer(in: .min ... .max),
+    ]
 ).named("{kind}-event")
 
 private func listEvents(_ request: APIRequest) async throws -> Answer {
@@ -42,13 +44,33 @@ private func listEvents(_ request: APIRequest) async throws -> Answer {
     let history = try request.history(after: after, from: .zero, limit: request.limit(), request.consistency())
     let (page, goneThrough) = try await request.backend.firstEvents(history, timeout: request.timeout)
     if let goneThrough { throw Failure.trimmed(before: goneThrough &+ 1) }
+    let isCounter = await request.isForBuiltInCounter()
     if request.wantsStream {
-        return try EventStream.answer(request, with: EntityEvents(request: request, first: page, revision: after))
+        let events = EntityEvents(request: request, isCounter: isCounter, first: page, revision: after)
+        return try EventStream.answer(request, with: events)
     }
-    return Answer(json: Page(events: page.events.flatMap(EventDocument.documents), more: !page.isLast))
+    return Answer(json: Page(events: page.events.flatMap { $0.documents(isCounter: isCounter) }, more: !page.isLast))
+}
+
+extension EntityEvent {
+    fileprivate func documents(isCounter: Bool) -> [EventDocument] {
+        EventDocument.documents(of: self).map { document in
+            guard isCounter else { return document }
+            var document = document
+            document.cause = counterChange?.cause
+            document.balance = counterChange?.balance
+            return document
+        }
+    }
 }
 
 extension APIRequest {
+    /// An application may have its own kind of that name, whose replies mean something else.
+    fileprivate func isForBuiltInCounter() async -> Bool {
+        guard target.kind == Counter.kind else { return false }
+        return await responder.kinds.names(of: target.kind).code == Counter.self
+    }
+
     /// A page of the events of the entity in the path.
     /// - Throws: 410 if the event after that revision is trimmed.
     func events(after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency) async throws -> EventPage {
@@ -68,6 +90,7 @@ extension APIRequest {
 /// `Last-Event-ID`.
 private struct EntityEvents: StreamedEvents {
     let request: APIRequest
+    let isCounter: Bool
     /// The first page, read before the stream began.
     var first: EventPage?
     var revision: UInt64
@@ -102,7 +125,7 @@ private struct EntityEvents: StreamedEvents {
     private mutating func text(of page: EventPage) -> [UInt8] {
         var text: [UInt8] = []
         for event in page.events where event.revision > revision {
-            let documents = EventDocument.documents(of: event)
+            let documents = event.documents(isCounter: isCounter)
             for (part, document) in documents.enumerated() {
                 // Only the last part has an id, so a client that reconnects between the parts gets all of them again.
                 text.appendEvent(

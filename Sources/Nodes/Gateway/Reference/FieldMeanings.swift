@@ -78,7 +78,8 @@ enum FieldMeanings {
         "{kind}-events": [
             "events": """
             The entity's events. Each has its name in `type`, its fields in `data`, and the idempotency key of its \
-            command in `requestID`. `index` and `term` identify its entry in the shard's log.
+            command in `requestID`. `index` and `term` identify its entry in the shard's log. A counter's events \
+            also have their `cause` (`add`, `set` or `expire`) and the `balance` after them.
             """,
             "more": "Whether more events follow. To get them, pass the last event's `revision` as `after`.",
         ],

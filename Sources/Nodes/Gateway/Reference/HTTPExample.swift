@@ -64,7 +64,9 @@ struct HTTPExample {
                       "index": 2,
                       "term": 2,
                       "requestID": "call-1",
-                      "recordedAt": "2026-12-31T17:55:02.445Z"
+                      "recordedAt": "2026-12-31T17:55:02.445Z",
+                      "cause": "add",
+                      "balance": 5
                     }
                   ],
                   "more": false

@@ -185,6 +185,7 @@ extension EventPage {
                 revision: event.revision, index: event.index, term: event.term, event: JSONText(checked: event.event),
                 version: event.version,
                 requestID: event.request?.key, caller: event.caller, recordedAt: event.recordedAt.milliseconds)
+            shown.counterChange = event.counterChange
             // An event that cannot be upcast is shown as stored.
             if let form, event.version < form.version, let parts = try? form.read(event.event, of: event.version),
                 parts != [event.event]

@@ -24,6 +24,9 @@ package struct EventDocument: Encodable, Sendable {
     package var caller: String?
     /// ISO 8601, by the clock of the shard's owner.
     package var recordedAt: String
+    /// The fields of a `CounterChange`; only over HTTP, and only for a built-in counter.
+    package var cause: String?
+    package var balance: Int64?
 
     package init(
         revision: UInt64, type: String?, data: JSONText, index: UInt64, term: UInt64, requestID: String?,

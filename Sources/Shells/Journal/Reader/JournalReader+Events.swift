@@ -336,6 +336,8 @@ public struct StoredEvent: Hashable, Sendable {
     /// Who sent the command; nil if the node requires no authentication.
     public var caller: String?
     public var recordedAt: WallTime
+    /// Nil for other kinds than `counter`, and if the entry does not tell.
+    package var counterChange: CounterChange?
 }
 
 /// Selects an entity's events: at most `limit`, with revisions above `after`.
@@ -413,14 +415,16 @@ private struct EventScan {
     mutating func add(_ entry: Entry, at position: Int64, of group: StoredGroup) {
         guard let record = record(in: entry) else { return }
         var revision = record.firstRevision
-        for event in JSONArray.elements(record.events) {
+        let stored = JSONArray.elements(record.events)
+        let changes = group.descriptor.kind == Counter.kind ? CounterChange.all(in: record, events: stored) : nil
+        for (offset, event) in stored.enumerated() {
             if revision > after {
                 events.append(
                     StoredEvent(
                         position: position, shard: events.last?.shard ?? group.name, index: entry.index,
                         term: entry.term, entity: entity, revision: revision, event: event,
                         version: record.details?.version ?? 1, request: record.request, caller: record.caller,
-                        recordedAt: record.recordedAt))
+                        recordedAt: record.recordedAt, counterChange: changes?[offset]))
                 bytes += event.count
                 if isFull { return }
             }
