@@ -1,5 +1,7 @@
 import ArgumentParser
 import Foundation
+import HoldfastEntities
+import HoldfastOperations
 import HoldfastPrimitives
 import TestSupport
 import Testing
@@ -140,11 +142,38 @@ import Testing
     }
 }
 
+@Suite(.queued) struct EverydayOptionTests {
+    @Test func `a date after --at is the end of that day in UTC`() throws {
+        #expect(try PastOptions.parse(["--at", "2026-03-01"]).at?.iso8601 == "2026-03-01T23:59:59.999Z")
+        #expect(try PastOptions.parse(["--at", "2026-03-01T12:00:00Z"]).time?.date == nil)
+        #expect(throws: (any Error).self) { try PastOptions.parse(["--at", "2026-02-30"]) }
+    }
+
+    @Test(arguments: [
+        ("http://127.0.0.1:7480", "127.0.0.1:7400"), ("https://user:secret@db.example/v1", "db.example:7400"),
+        ("a:7400,http://[::1]:7480/", "[::1]:7400"),
+    ])
+    func `a URL after --connect gets the address to use instead`(url: String, address: String) throws {
+        let options = try ClusterOptions.parse(["--connect", url])
+        let failure = #expect(throws: CommandFailure.self) { try options.seeds() }
+        #expect(failure?.kind == .usage && failure?.message.hasSuffix("that is \(address).") == true)
+    }
+}
+
 @Suite(.queued) struct UnknownCommandTests {
     @Test(arguments: ["certificates", "crash-test", "init", "counter"])
     func `a command that holdfast alone has is distinguished from a typing error`(word: String) {
         let unknown = UnknownCommand(word: word, group: "bank", commands: ["node", "entity"])
         #expect(unknown.message.contains("`swift run holdfast \(word)`"))
+    }
+
+    @Test(arguments: [
+        ("status", "cluster status"), ("backup", "cluster backup"), ("cluster restore", "journal restore"),
+        ("history", "counter history"), ("counter reset", "counter set ID 0"),
+    ])
+    func `a guess gets the right command first`(guess: String, command: String) {
+        let unknown = UnknownCommand.find(guess.components(separatedBy: " "), below: HoldfastCommand.configuration)
+        #expect(unknown?.message.contains("did you mean `holdfast \(command)`") == true, "\(unknown?.message ?? "")")
     }
 
     @Test func `an unknown command gets a suggestion and the list of commands`() {

@@ -48,6 +48,22 @@ extension CommandHelp {
         #expect(bank.contains("TESTING SUBCOMMANDS:\n  simulate"), "\(bank)")
     }
 
+    @Test(arguments: ["dev", "effects", "projection", "simulate"])
+    func `only an application's help lists the commands for its own kinds`(name: String) throws {
+        let standard = Program.$current.withValue(.holdfast) { HoldfastCommand.helpMessage() }
+        let bank = Program.$current.withValue(Program(name: "bank", kinds: [])) { HoldfastCommand.helpMessage() }
+        #expect(!standard.contains("\n  \(name) ") && bank.contains("\n  \(name) "))
+        #expect(type(of: try HoldfastCommand.parseAsRoot([name])).configuration.commandName == name)
+    }
+
+    @Test func `every command that takes --request-id also takes --key`() throws {
+        try forEachCommand { path, command in
+            for names in (command.arguments ?? []).map({ ($0.names ?? []).map(\.name) }) {
+                #expect(names.contains("request-id") == names.contains("key"), "\(path)")
+            }
+        }
+    }
+
     @Test func `messages name an application for the commands that it has`() {
         let bank = Program(name: "bank", kinds: [])
         #expect(bank.naming("holdfast journal verify, holdfast init") == "bank journal verify, holdfast init")

@@ -10,11 +10,10 @@ import Testing
         ManualPage(root: try .ofHoldfast(), date: "March 1, 2026").lines
     }
 
-    @Test func `every command that is shown has its section`() throws {
+    @Test func `every command has its section`() throws {
         let lines = try page()
         func check(_ type: any ParsableCommand.Type, _ path: [String]) {
             let configuration = type.configuration
-            guard configuration.shouldDisplay else { return }
             if configuration.subcommands.isEmpty {
                 #expect(lines.contains(".Ss " + path.joined(separator: " ")), "\(path)")
             }
@@ -23,7 +22,7 @@ import Testing
             }
         }
         check(HoldfastCommand.self, ["holdfast"])
-        #expect(lines.contains(".It Fl \\-request-id Ar id"))
+        #expect(lines.contains(".It Fl \\-key , Fl \\-request-id Ar key"))
     }
 
     @Test(.needs("mandoc")) func `the manual page passes mandoc's lint`() throws {

@@ -38,7 +38,11 @@ extension EndToEnd {
             "entity list counter --order-by id --limit 9 --csv", "counter sum --csv --json",
             "counter sum --group-by iif(id='bob','null',NULL)", "counter get a\u{9B}\u{202E} --json",
             "counter set bob \u{1B}[2J", "counter sum --prefix a --prefix b --json",
-            "counter sum --where (balance=0)OR(1)",
+            "counter sum --where (balance=0)OR(1)", "counter add alice --by 2 --key order-18 --request-id order-19",
+            "counter set alice 0 --key reset-1", "counter history alice", "counter history alice --after 2 --csv",
+            "counter history alice --after 2 --json", "counter history nobody",
+            "counter list --order-by 0-balance --limit 2", "counter list --prefix 0 --csv",
+            "counter list --prefix b --json", "counter get alice --at 2020-02-29", "counter reset alice",
         ]
 
         private static func say(_ words: String, _ stage: Stage, _ node: ChildNode) async throws -> String {

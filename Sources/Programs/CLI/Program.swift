@@ -103,6 +103,14 @@ package struct Program: Sendable {
         return all.compactMap { $0 } + commands
     }
 
+    /// Hides a command from the standard binary's `--help`, because it is of no use with the built-in kinds. It still
+    /// runs, and the manual describes it.
+    func forApplications(_ command: CommandConfiguration) -> CommandConfiguration {
+        var command = command
+        command.shouldDisplay = !isBuiltIn
+        return command
+    }
+
     /// The sections of `--help`. They list names, because modules above this one add commands.
     private static let tasks: KeyValuePairs<String, [String]> = [
         "Getting started": ["demo", "node", "manual"],
@@ -128,9 +136,13 @@ package struct Program: Sendable {
         return CommandConfiguration(
             commandName: name,
             abstract: isBuiltIn ? "Durable, sharded, event-sourced entities." : "Run and operate nodes with \(kinds).",
-            discussion: (isBuiltIn ? Self.firstSteps + "\n\n" : "") + "Exit codes: \(exitCodes).",
+            discussion: (isBuiltIn ? "\(Self.firstSteps)\n\n\(Self.otherCommands)\n\n" : "")
+                + "Exit codes: \(exitCodes).",
             version: Self.version, subcommands: ungrouped.map { $0.type }, groupedSubcommands: groups)
     }
+
+    private static let otherCommands =
+        "`holdfast manual commands` also lists the commands for Swift applications with their own kinds."
 
     private static let version = "0.10.0-dev"
 

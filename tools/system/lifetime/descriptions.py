@@ -67,8 +67,24 @@ def counter_sums(life: Life) -> Answers:
         "the list": sum(each["balance"] for meter, each in books.states(life, "counter").items() if meter in METERS),
         "counter get": sum(line["value"] for line in life.cluster.look("counter get", *meters).lines),
         "counter sum": life.cluster.look("counter sum", *prefix).json["sum"],
+        "counter list": sum(line["balance"] for line in life.cluster.look("counter list", *prefix).lines),
         "entity aggregate": life.cluster.look("entity aggregate", "counter", "--sum", "balance", *prefix).json["sum"],
     }
+
+
+def counter_history(life: Life) -> Answers:
+    """Each balance is stored in its own entry, so it is independent of the sum of the amounts."""
+    meters = sorted(meter.id for meter in books.states(life, "counter") if meter in METERS)
+    if not life.cluster.is_upgraded or not meters:
+        return {}
+    meter = life.dice.choice(meters)
+    lines = life.cluster.look("counter history", meter).lines
+    balance = life.cluster.look("counter get", meter).json["value"]
+    from_state = []
+    for line in reversed(lines):
+        from_state.append(balance)
+        balance -= line["amount"]
+    return {"counter history": [line["balance"] for line in reversed(lines)], "the state and the amounts": from_state}
 
 
 def one_history(life: Life) -> Answers:
@@ -138,6 +154,7 @@ DESCRIPTIONS: list[Callable[[Life], Answers]] = [
     log_extents,
     one_balance,
     counter_sums,
+    counter_history,
     one_history,
     consumers,
     waiting_effects,

@@ -9,7 +9,10 @@ struct CounterCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "counter",
         abstract: "Change and read the built-in counters.",
-        subcommands: [CounterIncrement.self, CounterSet.self, CounterGet.self, CounterSum.self, CounterLoading.self])
+        subcommands: [
+            CounterIncrement.self, CounterSet.self, CounterGet.self, CounterList.self, CounterSum.self,
+            CounterHistory.self, CounterLoading.self,
+        ])
 }
 
 struct CounterIncrement: AsyncParsableCommand {
@@ -20,10 +23,11 @@ struct CounterIncrement: AsyncParsableCommand {
             An increment that would cross --min or --max is refused with exit code 65, and changes nothing. For \
             example, to allow 100 calls a minute: counter increment alice --max 100 --expires-in 60
 
-            An increment that is repeated with the same --request-id counts once, and prints its first result. \
+            An increment that is repeated with the same --key counts once, and prints its first result. \
             This idempotency key is remembered for ten minutes, or for the period set with `kinds set`. Each shard \
             also keeps its newest 100,000 keys, however old they are.
-            """)
+            """,
+        aliases: ["add"])
 
     @Argument(help: ArgumentHelp("The counter's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
@@ -159,6 +163,7 @@ struct CounterGet: AsyncParsableCommand, ShowingCommand {
                 }
             }
         }
+        past.noteDate(output)
     }
 
     private func read(_ counter: EntityReference<Counter>) async throws -> (state: Counter, revision: UInt64) {

@@ -5,7 +5,9 @@ import HoldfastOperations
 import HoldfastProcesses
 
 struct DevCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+    static var configuration: CommandConfiguration { Program.current.forApplications(description) }
+
+    private static let description = CommandConfiguration(
         commandName: "dev",
         abstract: "Run a local cluster that restarts when the sources change.",
         discussion: """

@@ -32,7 +32,8 @@ struct EntityAtomic: AsyncParsableCommand {
     var path: String
 
     @Option(
-        help: ArgumentHelp("An idempotency key for safe retries. By default, a random key is used.", valueName: "id"))
+        name: .idempotencyKey,
+        help: ArgumentHelp("An idempotency key for safe retries. By default, a random key is used.", valueName: "key"))
     var requestID: String?
 
     @Option(

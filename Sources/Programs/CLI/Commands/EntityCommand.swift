@@ -1,5 +1,4 @@
 public import ArgumentParser
-import Foundation
 public import HoldfastEntities
 import HoldfastExpressions
 import HoldfastGateway
@@ -29,7 +28,7 @@ struct EntitySend: AsyncParsableCommand {
         discussion: """
             For example: entity send counter alice increment '{"by": 10}'
 
-            A command that is repeated with the same --request-id takes effect once, and prints its first reply. \
+            A command that is repeated with the same --key takes effect once, and prints its first reply. \
             This idempotency key is remembered for ten minutes, or for the period set with `kinds set`. Each shard \
             also keeps its newest 100,000 keys, however old they are.
             """)
@@ -132,6 +131,7 @@ struct EntityGet: AsyncParsableCommand, ShowingCommand {
         output.show(
             EntityReport(kind: entity.kind, entity: entity.id, state: JSONText(checked: state), revision: revision),
             text: String(decoding: state, as: UTF8.self))
+        past.noteDate(output)
     }
 }
 
@@ -157,19 +157,7 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
             valueName: "fields"))
     var select = ""
 
-    @Option(
-        help: ArgumentHelp(
-            """
-            Sort by a field or an SQLite expression; add desc to reverse the order. Sorting requires a --limit of \
-            1,024 at most.
-            """,
-            valueName: "value"))
-    var orderBy: String?
-
-    @Option(
-        help: ArgumentHelp("The maximum number of entities to list. Default: all.", valueName: "n"),
-        transform: WholeNumber.option)
-    var limit: Int?
+    @OptionGroup var range: ListOptions
 
     @Option(
         help: ArgumentHelp(
@@ -180,44 +168,19 @@ struct EntityListing: AsyncParsableCommand, ShowingCommand {
     @OptionGroup var output: OutputOptions
     @OptionGroup var format: CSVOptions
 
-    /// Entities in one request.
-    private static let pageLimit = 1_024
-
-    func validate() throws {
-        try format.check(beside: output)
-        if let limit, limit < 1 { throw ValidationError("--limit is \(limit); it must be at least 1.") }
-        guard orderBy == nil || (limit ?? .max) <= Self.pageLimit else {
-            throw ValidationError("--order-by needs a --limit from 1 to \(Self.pageLimit).")
-        }
-    }
+    func validate() throws { try format.check(beside: output) }
 
     func run() async throws {
-        // It may come from a variable that is not set.
-        for (option, text) in [("--prefix", filter.prefix), ("--where", filter.condition), ("--order-by", orderBy)]
-        where text == "" && !output.json {
-            StandardError.line("\(option) is empty, and has no effect.")
-        }
         var table: [ListedEntity] = []
-        let next = try await cluster.withCluster { cluster in
-            let timeout = self.cluster.limit
-            let questions = try await cluster.questions(about: kind, timeout: timeout)
-            var query = filter.query
-            query[.select] = select
-            query[.order] = orderBy
-            var cursor = after
-            var left = limit ?? .max
-            while true {
-                let page = try await questions.list(query, after: cursor, limit: min(left, Self.pageLimit))
-                if format.csv { table += page.entities } else { page.entities.forEach(show) }
-                if left == (limit ?? .max) { noteNullMembers(in: page.entities) }
-                left -= page.entities.count
-                cursor = page.next
-                guard page.next != nil, left > 0 else { return page.next }
-            }
+        var isFirst = true
+        let next = try await range.list(kind, filter, select: select, after: after, in: cluster, output) { entities in
+            if format.csv { table += entities } else { entities.forEach(show) }
+            if isFirst { noteNullMembers(in: entities) }
+            isFirst = isFirst && entities.isEmpty
         }
         if format.csv { try showCSV(table) }
         filter.noteDoubt(output)
-        guard limit != nil, orderBy == nil else { return }
+        guard range.limit != nil, range.orderBy == nil else { return }
         if output.json {
             StandardOutput.json(["next": next])
         } else if let next, StandardError.isTerminal {
@@ -330,11 +293,12 @@ struct EntityArguments: ParsableArguments {
 
 struct SendOptions: ParsableArguments {
     @Option(
+        name: .idempotencyKey,
         help: ArgumentHelp(
             """
             An idempotency key of 1 to 255 bytes. A retry with the same key takes effect only once. By default, a \
-            random key is used.
-            """, valueName: "id"))
+            random key is used. --request-id is another name for this option.
+            """, valueName: "key"))
     var requestID: String?
 
     @Option(
@@ -353,17 +317,6 @@ struct ReadOptions: ParsableArguments {
     @Option(
         help: "A linearizable read sees all acknowledged commands. A local read uses one replica, which may be stale.")
     var consistency = ReadConsistency.linearizable
-}
-
-struct PastOptions: ParsableArguments {
-    @Option(
-        help: ArgumentHelp(
-            """
-            Read the state as of a past time: a timestamp such as 2026-12-22T00:00:00Z, or an age such as 10m or \
-            3d.
-            """, valueName: "time"),
-        transform: { Moment(try PastMoment($0, now: Date()).time) })
-    var at: Moment?
 }
 
 /// Selects some entities of a kind.

@@ -49,12 +49,13 @@ struct EntityErase: AsyncParsableCommand {
     var wait = false
 
     @Option(
+        name: .idempotencyKey,
         help: ArgumentHelp(
             """
             An idempotency key of 1 to 255 bytes, so that a retry does not erase data that was written after the \
             first attempt. By default, a random key is used.
             """,
-            valueName: "id"))
+            valueName: "key"))
     var requestID: String?
 
     @OptionGroup var cluster: ClusterOptions
@@ -68,7 +69,7 @@ struct EntityErase: AsyncParsableCommand {
             throw ValidationError("name one entity by its id, or many with --tag, --prefix or --where.")
         }
         guard let kind, let id else {
-            guard requestID == nil else { throw ValidationError("--request-id is only for one entity.") }
+            guard requestID == nil else { throw ValidationError("--key (--request-id) is only for one entity.") }
             return
         }
         guard count == nil else { throw ValidationError("--count needs --tag, --prefix or --where.") }

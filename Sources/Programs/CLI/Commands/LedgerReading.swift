@@ -41,6 +41,7 @@ struct LedgerBalance: AsyncParsableCommand, ShowingCommand {
                 StandardError.line("undelivered since revision \(change.revision): \(Printable.text("\(change)"))")
             }
         }
+        past.noteDate(output)
     }
 
     private struct Report: Encodable {

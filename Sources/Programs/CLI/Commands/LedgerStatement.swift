@@ -44,7 +44,8 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
 
     func run() async throws {
         try await cluster.withLedger(ledger.id) { _, cluster in
-            var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: try await start(cluster), output: output)
+            var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after, output: output)
+            try await reader.skipErasure(in: cluster, timeout: self.cluster.limit)
             if format.csv {
                 Spreadsheet.print(header: ["revision", "time", "event", "by", "balance", "why"])
             } else if !output.json {
@@ -67,28 +68,6 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
                 (previous, page) = (page, next)
             } while !isLast || !page.isEmpty
         }
-    }
-
-    /// The revision after which the statement begins. If the ID was erased and used again, that is the erasure's.
-    private func start(_ cluster: some ClusterAccess) async throws -> UInt64 {
-        guard after == 0 else { return after }
-        func hasEvents(after revision: UInt64) async throws(Failure) -> Bool {
-            let history = EntityHistory(
-                kind: Ledger.kind, entity: Array(ledger.id.utf8), after: revision, from: .zero, limit: 1,
-                consistency: .linearizable)
-            let (page, goneThrough) = try await cluster.firstEvents(history, timeout: self.cluster.limit)
-            return !page.events.isEmpty || goneThrough != nil
-        }
-        do throws(Failure) { _ = try await hasEvents(after: 0) } catch {
-            guard error.code == .erased else { throw error }
-            let questions = try await cluster.questions(about: Ledger.kind, timeout: self.cluster.limit)
-            guard let erased = try await questions.revision(ofErasureOf: try EntityID(ledger.id)),
-                try await hasEvents(after: erased)
-            else { throw error }
-            StandardError.note("the ledger was erased at revision \(erased), and used again.", asJSON: output.json)
-            return erased
-        }
-        return 0
     }
 
     /// Trimmed events are known to be outside the period only if a later event precedes it too.

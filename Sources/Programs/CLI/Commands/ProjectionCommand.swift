@@ -3,7 +3,9 @@ import HoldfastNode
 import HoldfastOperations
 
 struct ProjectionCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+    static var configuration: CommandConfiguration { Program.current.forApplications(description) }
+
+    private static let description = CommandConfiguration(
         commandName: "projection",
         abstract: "List, rebuild and unblock this binary's read models.",
         subcommands: [ProjectionList.self, ProjectionRebuild.self, ProjectionSkip.self])

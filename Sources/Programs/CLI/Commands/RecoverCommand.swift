@@ -30,7 +30,7 @@ struct ClusterRecover: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        var recovery = try await ClusterRecovery(seeds: cluster.addresses(), tls: try cluster.tls.files(), lost: lost)
+        var recovery = try await ClusterRecovery(seeds: try cluster.seeds(), tls: try cluster.tls.files(), lost: lost)
         let plan = try recovery.plan()
         let nodes = "\(plan.record.lineage.count == 1 ? "node" : "nodes") \(plan.record.lineage.listed)"
         if !output.json { Report(plan).print() }

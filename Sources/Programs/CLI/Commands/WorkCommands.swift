@@ -156,7 +156,9 @@ private func settle(_ id: String, isDropped: Bool, _ options: ClusterOptions, _ 
 }
 
 struct EffectsCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+    static var configuration: CommandConfiguration { Program.current.forApplications(description) }
+
+    private static let description = CommandConfiguration(
         commandName: "effects",
         abstract: "List, pause and resume the handlers of effects.",
         subcommands: [EffectsList.self, EffectsPause.self, EffectsResume.self])

@@ -65,6 +65,32 @@ struct EventReader {
         self.after = after
     }
 
+    /// If the reader is at the beginning, and the ID was erased and used again, moves it past the erasure.
+    /// - Throws: `.erased` if the ID has not been used since.
+    mutating func skipErasure(in cluster: some ClusterAccess, timeout: Duration) async throws {
+        guard after == 0 else { return }
+        do throws(Failure) { _ = try await hasEvents(after: 0, in: cluster, timeout: timeout) } catch {
+            guard error.code == .erased else { throw error }
+            let questions = try await cluster.questions(about: kind, timeout: timeout)
+            let id = try EntityID(String(decoding: entity, as: UTF8.self))
+            guard let erased = try await questions.revision(ofErasureOf: id),
+                try await hasEvents(after: erased, in: cluster, timeout: timeout)
+            else { throw error }
+            StandardError.note("the \(kind) was erased at revision \(erased), and used again.", asJSON: output.json)
+            after = erased
+        }
+    }
+
+    /// Trimmed events count too.
+    private func hasEvents(after revision: UInt64, in cluster: some ClusterAccess, timeout: Duration)
+        async throws(Failure) -> Bool
+    {
+        let history = EntityHistory(
+            kind: kind, entity: entity, after: revision, from: .zero, limit: 1, consistency: .linearizable)
+        let (page, goneThrough) = try await cluster.firstEvents(history, timeout: timeout)
+        return !page.events.isEmpty || goneThrough != nil
+    }
+
     /// The next events; empty if there are none yet. `isLast` means that there were no more.
     mutating func next(
         of cluster: some ClusterAccess, limit: Int = Int(EntityHistory.limitMax), timeout: Duration

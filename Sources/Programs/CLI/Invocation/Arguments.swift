@@ -53,6 +53,11 @@ extension Option {
     }
 }
 
+extension NameSpecification {
+    /// The names of the option that takes an idempotency key.
+    static var idempotencyKey: Self { [.customLong("key"), .customLong("request-id")] }
+}
+
 /// A time on the command line, in seconds: `10`, `0.5`.
 package struct Seconds: ExpressibleByArgument, Hashable, Sendable {
     var value: Double

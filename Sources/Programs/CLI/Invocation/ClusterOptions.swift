@@ -40,6 +40,18 @@ struct ClusterOptions: ParsableArguments {
         return list.isEmpty && connect.isEmpty ? [Self.defaultAddress] : list
     }
 
+    /// The addresses to connect to.
+    /// - Throws: for a URL, which names a node's HTTP port.
+    func seeds() throws(CommandFailure) -> [String] {
+        let addresses = addresses()
+        guard let url = addresses.first(where: { $0.contains("://") }) else { return addresses }
+        let host = url.firstMatch(of: #/://(?:[^/]*@)?(\[[^\]]+\]|[^:/?#]+)/#).map { String($0.1) } ?? "HOST"
+        let usual = Self.defaultAddress.replacing("127.0.0.1", with: host)
+        throw .usage(
+            "\(connect.isEmpty ? "HOLDFAST_CONNECT" : "--connect") takes HOST:PORT, not a URL. The command line does "
+                + "not use a node's HTTP port, but the port of its --listen option. By default, that is \(usual).")
+    }
+
     /// Whether the option or the environment names a cluster.
     var isNamed: Bool { !connect.isEmpty || ProcessInfo.processInfo.environment.nonEmpty("HOLDFAST_CONNECT") != nil }
 
@@ -48,7 +60,7 @@ struct ClusterOptions: ParsableArguments {
         -> Value
     {
         let cluster = try await Cluster.connect(
-            to: addresses(), timeout: timeout ?? limit, tls: try tls.files(), logger: .silent)
+            to: try seeds(), timeout: timeout ?? limit, tls: try tls.files(), logger: .silent)
         return try await cluster.closing(after: body)
     }
 

@@ -48,7 +48,9 @@ struct Invocation {
         var values: [String: Set<Substring>] = [:]
         for (word, next) in zip(words, words.dropFirst() + [""]) where word.hasPrefix("--") {
             let parts = word.dropFirst(2).split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            values[String(parts[0]), default: []].insert(parts.count == 2 ? parts[1] : next[...])
+            // These are two names of one option.
+            let name = parts[0] == "request-id" ? "key" : String(parts[0])
+            values[name, default: []].insert(parts.count == 2 ? parts[1] : next[...])
         }
         let repeated = values.filter { $0.value.count > 1 }.keys
         guard !repeated.isEmpty else { return [] }
@@ -169,53 +171,5 @@ enum RawText {
         UnsafeRawBufferPointer(start: text, count: strlen(text))
             .map { (0x20..<0x7F).contains($0) ? String(UnicodeScalar($0)) : "\\x" + String($0, radix: 16) }
             .joined()
-    }
-}
-
-/// An unknown word in place of a command.
-struct UnknownCommand: Hashable {
-    var word: String
-    /// The group of commands: `holdfast counter`.
-    var group: String
-    var commands: [String]
-
-    /// Follows the arguments through the groups of commands; nil if they lead to a command or an option.
-    static func find(_ arguments: [String], below root: CommandConfiguration) -> UnknownCommand? {
-        var configuration = root
-        var path = [name(of: root)]
-        for word in arguments where word != "help" {
-            let below = configuration.subcommands.map { $0.configuration }
-            if below.isEmpty || word.hasPrefix("-") { return nil }
-            guard let next = below.first(where: { name(of: $0) == word || $0.aliases.contains(word) }) else {
-                return UnknownCommand(
-                    word: word, group: path.joined(separator: " "),
-                    commands: below.filter { $0.shouldDisplay }.map { name(of: $0) })
-            }
-            configuration = next
-            path.append(word)
-        }
-        return nil
-    }
-
-    /// All our commands set their names.
-    private static func name(of configuration: CommandConfiguration) -> String { configuration.commandName ?? "" }
-
-    /// Whether `holdfast` has it, but not this program.
-    private var isBuiltInOnly: Bool {
-        // These two are in modules above this one.
-        !group.contains(" ")
-            && (["certificates", "crash-test"].contains(word)
-                || Program.builtIn.configuration.subcommands.contains { Self.name(of: $0.configuration) == word })
-    }
-
-    var message: String {
-        if isBuiltInOnly {
-            return
-                "“\(word)” is a command of holdfast itself: `swift run holdfast \(word)` builds and runs it in "
-                + "a package that uses Holdfast."
-        }
-        let guess = NearestName.of(word, among: commands).map { ": did you mean \($0)?" } ?? "."
-        let list = "There \(commands.count == 1 ? "is" : "are") \(commands.joined(separator: ", "))."
-        return "“\(word)” is not a command of \(group)\(guess) \(list) `\(group) --help` says what they do."
     }
 }

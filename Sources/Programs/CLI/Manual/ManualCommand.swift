@@ -55,14 +55,11 @@ struct CommandHelp: Decodable {
     var commandName: String
     var abstract: String?
     var discussion: String?
-    var shouldDisplay: Bool?
     var arguments: [Argument]?
     var subcommands: [CommandHelp]?
 
-    /// The subcommands that `--help` lists, without `help`.
-    var visibleSubcommands: [CommandHelp] {
-        subcommands?.filter { $0.shouldDisplay ?? true && $0.commandName != "help" } ?? []
-    }
+    /// The subcommands without `help`, including those that the standard binary's `--help` leaves out.
+    var visibleSubcommands: [CommandHelp] { subcommands?.filter { $0.commandName != "help" } ?? [] }
 
     /// The arguments that `--help` lists, without those that every command has.
     var visibleArguments: [Argument] {

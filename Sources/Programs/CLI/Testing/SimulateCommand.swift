@@ -6,7 +6,9 @@ import HoldfastProcesses
 import HoldfastSimulator
 
 struct SimulateCommand: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(
+    static var configuration: CommandConfiguration { Program.current.forApplications(description) }
+
+    private static let description = CommandConfiguration(
         commandName: "simulate",
         abstract: "Simulate whole clusters with injected faults, and check all invariants after every step.",
         discussion: """
