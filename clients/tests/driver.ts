@@ -37,6 +37,19 @@ let callers: Array<Promise<void>> = [];
 let isCounting = false;
 let counted: unknown[] = [];
 
+/** It is only compiled, which checks the types of the counter's short calls. */
+export async function shortCalls(): Promise<number> {
+  const counter = client.counter("a");
+  await counter.increment();
+  await counter.add(5, { max: 100, key: "k" });
+  await client.atomic([counter.prepare.increment(5), counter.prepare.add(5, { max: 100 }), counter.prepare.set(0)]);
+  // @ts-expect-error A limit beside a body would be ignored.
+  await counter.add({ by: 5 }, { max: 100 });
+  // @ts-expect-error Only `add` has limits.
+  await counter.increment(5, { max: 100 });
+  return (await counter.set(0)).reply + (await counter.get());
+}
+
 function revive(_name: string, value: { $?: string } | null): unknown {
   const values: Record<string, unknown> = { NaN, Infinity, NO_KEY, set: new Set([1]), "error key": errorKey };
   return value?.$ ? values[value.$] : value;

@@ -1,5 +1,6 @@
 """Odd arguments that only one of the languages has."""
 
+import asyncio
 import uuid
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -10,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 import mocks
 import pytest
 from drivers import javascript
-from holdfast import Client
+from holdfast import AsyncClient, Client, Refused
 
 
 def test_python_takes_bytes_as_a_key() -> None:
@@ -20,6 +21,45 @@ def test_python_takes_bytes_as_a_key() -> None:
         for key in keys:
             client.counter("a").add({"by": 1}, key=key)
     assert [each.key for each in script.seen] == ["id", "id"]
+
+
+def test_python_counts_with_short_calls(url: str) -> None:
+    async def count() -> list[int]:
+        async with AsyncClient(url) as client:
+            counter = client.counter("short:@python")
+            receipts = [await counter.increment(), await counter.add(5, max=9), await counter.set(2)]
+            return [*(receipt.reply for receipt in receipts), await counter.get()]
+
+    with Client(url) as client:
+        counter = client.counter("short:@python")
+        receipts = [counter.increment(), counter.increment(5), counter.add(by=2), counter.increment(body={"by": 1})]
+        assert [receipt.reply for receipt in receipts] == [1, 6, 8, 9]
+        assert counter.add(1, min=0, max=10, expires_in=600, key="k").reply == 10
+        assert counter.add({"by": 1, "min": 0, "max": 10, "expiresIn": 600}, key="k").replayed
+        with pytest.raises(Refused):
+            counter.add({"by": 1}, max=10)
+        assert client.atomic([counter.prepare.set(0)])[0].reply == 10
+        assert client.batch([counter.prepare.get()]) == [counter.get()] == [0]
+        assert [(event["cause"], event["balance"]) for event in counter.events(after=4)] == [("add", 10), ("set", 0)]
+    assert asyncio.run(count()) == [1, 6, 6, 2]
+
+
+def test_javascript_counts_with_short_calls(url: str) -> None:
+    program = """
+        const counter = client.counter("short:@javascript");
+        assert.equal((await counter.increment()).reply, 1);
+        assert.equal((await counter.increment(5n)).reply, 6);
+        assert.equal((await counter.add(4, { min: 0, max: 10, expiresIn: 600, key: "k" })).reply, 10);
+        assert.ok((await counter.add({ by: 4, min: 0, max: 10, expiresIn: 600 }, { key: "k" })).replayed);
+        await assert.rejects(counter.add(1, { max: 10 }), { code: "refused" });
+        await assert.rejects(counter.add(undefined), { status: 400 });
+        await assert.rejects(counter.add(1, { maximum: 10 }), TypeError);
+        await assert.rejects(counter.increment(1, { max: 10 }), TypeError);
+        await assert.rejects(counter.increment(1, "key"), TypeError);
+        assert.equal((await counter.set(0)).reply, 10);
+        assert.equal((await client.atomic([counter.prepare.add(2, { max: 2 })]))[0].reply, 2);
+        assert.deepEqual([await counter.get(), ...(await client.batch([counter.prepare.get()]))], [2, 2]);"""
+    assert javascript(program, url) == ""
 
 
 def test_python_says_that_it_sends_no_password(caplog: pytest.LogCaptureFixture) -> None:

@@ -45,8 +45,24 @@ struct PythonSource {
     }
 
     private func parameters(of message: TypedClient.Message) -> String {
-        "self, body: " + type(message.body) + (message.isBodyNeeded ? "" : " | None = None")
-            + (message.isQuery ? "" : ", *, key: str | None = None, if_revision: int | None = None")
+        let body = type(message.body)
+        let options = "key: str | None = None, if_revision: int | None = None"
+        guard let form = message.shortForm else {
+            return "self, body: " + body + (message.isBodyNeeded ? "" : " | None = None")
+                + (message.isQuery ? "" : ", *, " + options)
+        }
+        // Programs may pass `body` by name, so that parameter stays, and the amount needs a default.
+        let amount = "\(form.field): int | \(body)" + (form.defaultAmount.map { " = \($0)" } ?? " | None = None")
+        let limits =
+            form.hasLimits ? "min: int | None = None, max: int | None = None, expires_in: int | None = None, " : ""
+        return "self, \(amount), *, \(limits)body: \(body) | None = None, \(options)"
+    }
+
+    /// The expression that makes a command's body from its parameters.
+    private func body(of message: TypedClient.Message) -> String {
+        guard let form = message.shortForm else { return "body" }
+        let limits = form.hasLimits ? ", min=min, max=max, expiresIn=expires_in" : ""
+        return "_counter_body(\(Words.quoted(form.field)), \(form.field), body\(limits))"
     }
 
     private func result(of message: TypedClient.Message) -> String {
@@ -54,15 +70,17 @@ struct PythonSource {
     }
 
     private func preparer(_ kind: TypedClient.Kind) -> [String] {
-        ["class _\(kind.type)Preparer(_Preparer):", "    \"\"\"For batches of the kind `\(kind.name)`.\"\"\""]
+        let get = kind.isCounter ? ["", "    def get(self) -> Prepared[int]:", "        return self.balance()"] : []
+        return ["class _\(kind.type)Preparer(_Preparer):", "    \"\"\"For batches of the kind `\(kind.name)`.\"\"\""]
             + methods(of: kind).messages.flatMap { method, message -> [String] in
                 let name = Words.quoted(message.name)
-                let call = message.isQuery ? "_ask(\(name), body)" : "_send(\(name), body, key, if_revision)"
+                let call =
+                    message.isQuery ? "_ask(\(name), body)" : "_send(\(name), \(body(of: message)), key, if_revision)"
                 return [
                     "", "    def \(method)(\(parameters(of: message))) -> Prepared[\(result(of: message))]:",
                     "        return self.\(call)",
                 ]
-            }
+            } + get
     }
 
     private func entity(_ kind: TypedClient.Kind) -> [String] {
@@ -92,14 +110,25 @@ struct PythonSource {
             let reply = result(of: message)
             lines += ["", "    def \(method)(\(parameters(of: message)), \(options)) -> \(reply):"]
             if let refusal = message.refusal {
-                lines.append("        \"\"\"The refusal is \(type(refusal).replacing("\"", with: "'")).\"\"\"")
+                let summary = message.shortForm.map { $0.summary + " " } ?? ""
+                lines.append(
+                    "        \"\"\"\(summary)The refusal is \(type(refusal).replacing("\"", with: "'")).\"\"\"")
             }
             let name = Words.quoted(message.name)
             if message.isQuery {
                 lines += ["        reply: \(reply) = self._ask(\(name), body, is_local)", "        return reply"]
             } else {
-                lines.append("        return self._send(\(name), body, key, if_revision, wait)")
+                lines.append("        return self._send(\(name), \(body(of: message)), key, if_revision, wait)")
             }
+        }
+        if kind.isCounter {
+            lines.append(
+                """
+
+                    def get(self, *, is_local: bool = False) -> int:
+                        \"""The balance.\"""
+                        return self.balance(is_local=is_local)
+                """)
         }
         return lines
     }

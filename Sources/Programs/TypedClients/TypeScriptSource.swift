@@ -105,6 +105,12 @@ struct TypeScriptSource {
             let reply = type(message.reply)
             let method = names.claim(Words.camel(message.name))
             let name = Words.quoted(message.name)
+            if let form = message.shortForm {
+                let (sent, preparing) = shortForm(form, of: message, named: method)
+                lines.append(sent)
+                prepared.append(preparing)
+                continue
+            }
             if let refusal = message.refusal { lines.append("  /** The refusal is \(type(refusal)). */") }
             let (options, result, call) =
                 message.isQuery ? ("AskOptions", reply, "_ask") : ("SendOptions", "Receipt<\(reply)>", "_send")
@@ -115,6 +121,16 @@ struct TypeScriptSource {
                     ? "      \(method): (body: \(body)) => this._prepareQuery<\(reply)>(\(name), body),"
                     : "      \(method): (body: \(body), options: _PrepareOptions = {}) => this._prepareCommand<\(reply)>(\(name), body, options),"
             )
+        }
+        if kind.isCounter {
+            lines.append(
+                """
+                  /** The balance. */
+                  get(options: AskOptions = {}): Promise<number> {
+                    return this.balance({}, options);
+                  }
+                """)
+            prepared.append(#"      get: () => this._prepareQuery<number>("balance", {}),"#)
         }
         // These get their names last, so that they give way to those of messages.
         lines += ["  /** Its commands and queries, for a batch. */", "  get \(names.claim("prepare"))() {"]
@@ -131,6 +147,29 @@ struct TypeScriptSource {
               }
             """)
         return lines + ["}"]
+    }
+
+    /// The method for a command that takes an amount in place of its body, and its member of `prepare`.
+    private func shortForm(_ form: TypedClient.ShortForm, of message: TypedClient.Message, named method: String)
+        -> (sent: String, prepared: String)
+    {
+        let (name, body, reply) = (Words.quoted(message.name), type(message.body), type(message.reply))
+        let fallback = form.defaultAmount.map { " = \($0)" } ?? ""
+        func parameters(_ options: String) -> String {
+            form.hasLimits
+                ? "...[\(form.field)\(fallback), options = {}]: _AddArguments<\(body), \(options)>"
+                : "\(form.field): number | \(body)\(fallback), options: \(options) = {}"
+        }
+        let arguments = "\(name), ...counterArguments(\(name), \(form.field), options)"
+        let sent = """
+              /** \(form.summary) The refusal is \(type(message.refusal ?? .any)). */
+              async \(method)(\(parameters("SendOptions"))): Promise<Receipt<\(reply)>> {
+                return this._send(\(arguments));
+              }
+            """
+        return (
+            sent, "      \(method): (\(parameters("_PrepareOptions"))) => this._prepareCommand<\(reply)>(\(arguments)),"
+        )
     }
 
     private func declare(_ declaration: Declaration) -> [String] {

@@ -17,6 +17,8 @@ package struct TypedClient {
         var state: ValueType
         var event: ValueType
         var messages: [Message]
+        /// Whether it is the built-in counter, which also gets the method `get`.
+        var isCounter: Bool
     }
 
     /// A command or a query.
@@ -27,6 +29,25 @@ package struct TypedClient {
         var isBodyNeeded: Bool
         var reply: ValueType
         var refusal: ValueType?
+        /// Only for the commands of the built-in counter.
+        var shortForm: ShortForm?
+    }
+
+    /// How a command takes an amount in place of its body, as in `add(5, max=100)`.
+    struct ShortForm {
+        /// The field of the body that gets the amount.
+        var field: String
+        var defaultAmount: Int?
+        var hasLimits = false
+        var summary: String
+
+        static let ofCounter = [
+            "increment": Self(field: "by", defaultAmount: 1, summary: "Adds `by`, and replies with the new balance."),
+            "add": Self(
+                field: "by", hasLimits: true,
+                summary: "Adds `by` within the limits, and replies with the new balance."),
+            "set": Self(field: "to", summary: "Sets the balance, and replies with the previous one."),
+        ]
     }
 
     let program: String
@@ -53,6 +74,7 @@ package struct TypedClient {
 
     private static func kind<E: Entity>(_: E.Type, _ types: inout TypeCatalog) -> Kind {
         let schema = EntitySchema(E.self)
+        let isCounter = E.self == Counter.self
         let messages = schema.commands.map { ($0, false) } + schema.queries.map { ($0, true) }
         let type = types.begin(
             E.kind, keeping: ["state", "event", "refusal"] + messages.flatMap { [$0.0.name, $0.0.name + "-reply"] })
@@ -69,8 +91,9 @@ package struct TypedClient {
                     name: message.name, isQuery: isQuery, body: types.type(of: message.body, named: message.name),
                     isBodyNeeded: message.body["required"] != nil || message.body["oneOf"] != nil,
                     reply: types.type(of: message.reply, named: message.name + "-reply"),
-                    refusal: refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") })
-            })
+                    refusal: refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") },
+                    shortForm: isCounter ? ShortForm.ofCounter[message.name] : nil)
+            }, isCounter: isCounter)
     }
 
     /// Further names that `Runtime/*Reservations.swift` declare or use.

@@ -1,6 +1,7 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
 
 import type { _AtomicOptions, _AtomicRequests, _AtomicResults } from "./atomic.js";
+import { type _AddArguments, counterArguments } from "./counters.js";
 import { Cluster, Entity } from "./entities.js";
 import type { HoldfastError } from "./errors.js";
 import { kindOf } from "./kinds.js";
@@ -34,28 +35,33 @@ import type {
 } from "./schemas.js";
 
 export class Counter extends Entity<CounterState> {
-  /** The refusal is CounterRefusal. */
-  increment(body: CounterIncrement, options: SendOptions = {}): Promise<Receipt<number>> {
-    return this._send("increment", body, options);
+  /** Adds `by`, and replies with the new balance. The refusal is CounterRefusal. */
+  async increment(by: number | CounterIncrement = 1, options: SendOptions = {}): Promise<Receipt<number>> {
+    return this._send("increment", ...counterArguments("increment", by, options));
   }
-  /** The refusal is CounterAddRefusal. */
-  add(body: CounterAdd, options: SendOptions = {}): Promise<Receipt<number>> {
-    return this._send("add", body, options);
+  /** Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal. */
+  async add(...[by, options = {}]: _AddArguments<CounterAdd, SendOptions>): Promise<Receipt<number>> {
+    return this._send("add", ...counterArguments("add", by, options));
   }
-  /** The refusal is any. */
-  set(body: CounterSet, options: SendOptions = {}): Promise<Receipt<number>> {
-    return this._send("set", body, options);
+  /** Sets the balance, and replies with the previous one. The refusal is any. */
+  async set(to: number | CounterSet, options: SendOptions = {}): Promise<Receipt<number>> {
+    return this._send("set", ...counterArguments("set", to, options));
   }
   balance(body: Record<string, never> = {}, options: AskOptions = {}): Promise<number> {
     return this._ask("balance", body, options);
   }
+  /** The balance. */
+  get(options: AskOptions = {}): Promise<number> {
+    return this.balance({}, options);
+  }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      increment: (body: CounterIncrement, options: _PrepareOptions = {}) => this._prepareCommand<number>("increment", body, options),
-      add: (body: CounterAdd, options: _PrepareOptions = {}) => this._prepareCommand<number>("add", body, options),
-      set: (body: CounterSet, options: _PrepareOptions = {}) => this._prepareCommand<number>("set", body, options),
+      increment: (by: number | CounterIncrement = 1, options: _PrepareOptions = {}) => this._prepareCommand<number>("increment", ...counterArguments("increment", by, options)),
+      add: (...[by, options = {}]: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>("add", ...counterArguments("add", by, options)),
+      set: (to: number | CounterSet, options: _PrepareOptions = {}) => this._prepareCommand<number>("set", ...counterArguments("set", to, options)),
       balance: (body: Record<string, never> = {}) => this._prepareQuery<number>("balance", body),
+      get: () => this._prepareQuery<number>("balance", {}),
     };
   }
   /** Its events up to now, after a revision or from the first one on. */

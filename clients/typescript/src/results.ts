@@ -72,8 +72,10 @@ export interface Change<Type, Data> {
   position?: string;
 }
 
-/** An event of one entity. */
-export type Recorded<Event> = Event extends unknown ? Omit<Event, "id" | "shard" | "position"> : never;
+/** An event of one entity. That of a counter has its `cause` ("add", "set" or "expire") and the `balance` after it. */
+export type Recorded<Event> = Event extends unknown
+  ? Omit<Event, "id" | "shard" | "position"> & { cause?: string; balance?: number }
+  : never;
 
 /** The number of entities, and the values that were asked for. Without entities, `min` and `max` are null. */
 export interface Aggregated {

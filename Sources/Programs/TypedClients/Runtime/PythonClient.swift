@@ -139,6 +139,13 @@ def _whole_number(value: Any) -> int | None:
     return int(value) if is_number and math.isfinite(value) and value == int(value) else None
 
 
+def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> object:
+    """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name."""
+    document = amount if body is None else body
+    fields = document if isinstance(document, dict) else {field: document}
+    return fields | {name: value for name, value in limits.items() if value is not None}
+
+
 def _for_json(value: object) -> int:
     number = _whole_number(value)
     if number is None:
@@ -615,7 +622,10 @@ class Erased(TypedDict):
 
 
 class Recorded(TypedDict, Generic[_Type, _Data]):
-    """An event of one entity. `caller` names who sent its command, if the node requires authentication."""
+    """An event of one entity. `caller` names who sent its command, if the node requires authentication.
+
+    In the history of one counter, an event also has its `cause` ("add", "set" or "expire") and the `balance` after it.
+    """
 
     revision: int
     type: _Type
@@ -624,6 +634,8 @@ class Recorded(TypedDict, Generic[_Type, _Data]):
     recordedAt: str
     requestID: NotRequired[str]
     caller: NotRequired[str]
+    cause: NotRequired[str]
+    balance: NotRequired[int]
 
 
 class Change(Recorded[_Type, _Data]):

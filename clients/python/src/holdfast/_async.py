@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Any, Generic, Literal, Unpack, overload
 
 from ._aiohttp import AsyncCluster
-from ._arguments import _id_text, _known, _params_json, _search
+from ._arguments import _counter_body, _id_text, _known, _params_json, _search
 from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
 from ._atomic import _atomic_request
 from ._attempts import _Command
@@ -236,22 +236,48 @@ class AsyncCounter(AsyncEntity[CounterState]):
         return _items(self._cluster, self._requests.events(after))
 
     async def increment(
-        self, body: CounterIncrement, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        by: int | CounterIncrement = 1,
+        *,
+        body: CounterIncrement | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[int]:
-        """The refusal is CounterRefusal."""
-        return await self._send("increment", body, key, if_revision, wait)
+        """Adds `by`, and replies with the new balance. The refusal is CounterRefusal."""
+        return await self._send("increment", _counter_body("by", by, body), key, if_revision, wait)
 
     async def add(
-        self, body: CounterAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        by: int | CounterAdd | None = None,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: int | None = None,
+        body: CounterAdd | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[int]:
-        """The refusal is CounterAddRefusal."""
-        return await self._send("add", body, key, if_revision, wait)
+        """Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal."""
+        fields = _counter_body("by", by, body, min=min, max=max, expiresIn=expires_in)
+        return await self._send("add", fields, key, if_revision, wait)
 
     async def set(
-        self, body: CounterSet, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        to: int | CounterSet | None = None,
+        *,
+        body: CounterSet | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[int]:
-        """Replies with the balance before."""
-        return await self._send("set", body, key, if_revision, wait)
+        """Sets the balance, and replies with the previous one."""
+        return await self._send("set", _counter_body("to", to, body), key, if_revision, wait)
+
+    async def get(self, *, is_local: bool = False) -> int:
+        """The balance."""
+        return await self.balance(is_local=is_local)
 
     async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
         reply: int = await self._requests.ask("balance", body, is_local)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Literal
 
+from ._arguments import _counter_body
+
 # Pickles of release 0.5.0 look here for the names that are imported with `as`.
 from ._attempts import _Command as _Command
 from ._attempts import _Node as _Node
@@ -61,22 +63,45 @@ class _CounterPreparer(_Preparer):
     """For batches of the kind `counter`."""
 
     def increment(
-        self, body: CounterIncrement, *, key: str | None = None, if_revision: int | None = None
+        self,
+        by: int | CounterIncrement = 1,
+        *,
+        body: CounterIncrement | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
-        return self._send("increment", body, key, if_revision)
+        return self._send("increment", _counter_body("by", by, body), key, if_revision)
 
     def add(
-        self, body: CounterAdd, *, key: str | None = None, if_revision: int | None = None
+        self,
+        by: int | CounterAdd | None = None,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: int | None = None,
+        body: CounterAdd | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
-        return self._send("add", body, key, if_revision)
+        return self._send(
+            "add", _counter_body("by", by, body, min=min, max=max, expiresIn=expires_in), key, if_revision
+        )
 
     def set(
-        self, body: CounterSet, *, key: str | None = None, if_revision: int | None = None
+        self,
+        to: int | CounterSet | None = None,
+        *,
+        body: CounterSet | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
-        return self._send("set", body, key, if_revision)
+        return self._send("set", _counter_body("to", to, body), key, if_revision)
 
     def balance(self, body: dict[str, Any] | None = None) -> Prepared[int]:
         return self._ask("balance", body)
+
+    def get(self) -> Prepared[int]:
+        return self.balance()
 
 
 class Counter(Entity[CounterState]):
@@ -96,26 +121,53 @@ class Counter(Entity[CounterState]):
         return self._erase(key)
 
     def increment(
-        self, body: CounterIncrement, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        by: int | CounterIncrement = 1,
+        *,
+        body: CounterIncrement | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[int]:
-        """The refusal is CounterRefusal."""
-        return self._send("increment", body, key, if_revision, wait)
+        """Adds `by`, and replies with the new balance. The refusal is CounterRefusal."""
+        return self._send("increment", _counter_body("by", by, body), key, if_revision, wait)
 
     def add(
-        self, body: CounterAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        by: int | CounterAdd | None = None,
+        *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: int | None = None,
+        body: CounterAdd | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[int]:
-        """The refusal is CounterAddRefusal."""
-        return self._send("add", body, key, if_revision, wait)
+        """Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal."""
+        return self._send(
+            "add", _counter_body("by", by, body, min=min, max=max, expiresIn=expires_in), key, if_revision, wait
+        )
 
     def set(
-        self, body: CounterSet, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
+        self,
+        to: int | CounterSet | None = None,
+        *,
+        body: CounterSet | None = None,
+        key: str | None = None,
+        if_revision: int | None = None,
+        wait: int | None = None,
     ) -> Receipt[int]:
-        """The refusal is Any."""
-        return self._send("set", body, key, if_revision, wait)
+        """Sets the balance, and replies with the previous one. The refusal is Any."""
+        return self._send("set", _counter_body("to", to, body), key, if_revision, wait)
 
     def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
         reply: int = self._ask("balance", body, is_local)
         return reply
+
+    def get(self, *, is_local: bool = False) -> int:
+        """The balance."""
+        return self.balance(is_local=is_local)
 
 
 class _LedgerPreparer(_Preparer):

@@ -91,7 +91,10 @@ class Erased(TypedDict):
 
 
 class Recorded(TypedDict, Generic[_Type, _Data]):
-    """An event of one entity. `caller` names who sent its command, if the node requires authentication."""
+    """An event of one entity. `caller` names who sent its command, if the node requires authentication.
+
+    In the history of one counter, an event also has its `cause` ("add", "set" or "expire") and the `balance` after it.
+    """
 
     revision: int
     type: _Type
@@ -100,6 +103,8 @@ class Recorded(TypedDict, Generic[_Type, _Data]):
     recordedAt: str
     requestID: NotRequired[str]
     caller: NotRequired[str]
+    cause: NotRequired[str]
+    balance: NotRequired[int]
 
 
 class Change(Recorded[_Type, _Data]):
