@@ -33,6 +33,9 @@ plugins:
         docs/reference/systems.md: docs/reference/limits.md#tested-systems
         README.md#add-it-to-your-package: docs/start/two-node-cluster.md#create-a-package
         docs/concepts/faq.md#choosing-holdfast: docs/start/when-not-to-use.md
+        docs/guides/counters.md#importing-from-redis: docs/guides/counter-recipes.md#importing-from-redis
+        docs/guides/counters.md#limit-the-rate-by-address: docs/guides/counter-recipes.md#limit-the-rate-by-address
+        docs/guides/counters.md#metering-and-a-monthly-bill: docs/guides/counter-recipes.md#a-monthly-bill
         docs/guides/timers-and-messages.md#bounds: docs/guides/timers-and-messages.md#when-something-is-stuck
         docs/operate/deploy.md#behind-a-load-balancer: docs/operate/proxies.md
         docs/operate/deploy.md#proxies-and-connections: docs/operate/proxies.md
@@ -74,6 +77,7 @@ nav:
       - In any language:
           - docs/guides/charge-a-customer.md
           - docs/guides/counters.md
+          - docs/guides/counter-recipes.md
           - docs/guides/ledgers.md
           - docs/guides/paid-streams.md
           - docs/guides/atomic-commands.md
