@@ -624,7 +624,7 @@ class Erased(TypedDict):
 class Recorded(TypedDict, Generic[_Type, _Data]):
     """An event of one entity. `caller` names who sent its command, if the node requires authentication.
 
-    In the history of one counter, an event also has its `cause` ("add", "set" or "expire") and the `balance` after it.
+    In the history of one counter, an event also has its `cause` (add, set or expire) and the `balance` after it.
     """
 
     revision: int

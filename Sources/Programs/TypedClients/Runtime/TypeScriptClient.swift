@@ -184,7 +184,7 @@ export interface Change<Type, Data> {
   position?: string;
 }
 
-/** An event of one entity. That of a counter has its `cause` ("add", "set" or "expire") and the `balance` after it. */
+/** An event of one entity. That of a counter has its `cause` (add, set or expire) and the `balance` after it. */
 export type Recorded<Event> = Event extends unknown
   ? Omit<Event, "id" | "shard" | "position"> & { cause?: string; balance?: number }
   : never;
