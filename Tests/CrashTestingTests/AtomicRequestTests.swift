@@ -15,7 +15,7 @@ import Testing
     @Test func `it is withheld as a whole, also if a retry changes the order`() {
         var faults = AnswerFaults(seed: 1)
         faults.mode = .withholding
-        for _ in 0...AnswerFaults.passedMax { _ = faults.choose(for: atomic(["a", "b"]), at: 0) }
+        _ = faults.choose(for: atomic(["a", "b"]), at: 0)
         faults.mode = .none
         let retry = atomic(["b", "a"])
         #expect(Array(faults.choose(for: retry, at: 0).values) == [.unknownAfterCommit])

@@ -57,24 +57,42 @@ import Testing
         #expect(Set(settings.faults.map { _ in plan.next().fault }) == Set(settings.faults))
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>)
-    func `a test meets the faults in their order, the long ones last, and the seed alone picks the nodes`(seed: UInt64)
-    {
+    private func plan(forTestWithServer hasServer: Bool, faults: [Fault]? = nil, seed: UInt64 = 1) -> NemesisPlan {
         var settings = CrashTestSettings(seed: seed, folder: "")
-        settings.faults = Fault.ofTests.reversed()
+        settings.faults = (faults ?? Fault.defaultsOfTest(hasServer: hasServer)).reversed()
         settings.workload = WorkloadSettings(command: "true")
         settings.workload?.isTest = true
-        var plan = NemesisPlan(settings)
-        #expect(plan.next().fault == .doubt)
-        let repeated = Fault.ofTests.filter { $0 != .doubt }
-        let rounds = (0..<3).map { _ in repeated.map { _ in plan.next() } }
-        #expect(rounds[0].map(\.fault) == repeated)
-        for (number, round) in rounds.enumerated() {
-            #expect(Set(round.map(\.fault)) == Set(repeated))
-            #expect(round.suffix(3).map(\.fault) == [.withhold, .away, .reads])
-            #expect(round.first { $0.fault == .away }?.victims == [number])
-            #expect(round.allSatisfy { !$0.strikesOwner })
+        settings.workload?.server = hasServer ? "true" : nil
+        settings.workload?.requiresAllFaults = faults != nil
+        return NemesisPlan(settings)
+    }
+
+    private func firstPass(of plan: inout NemesisPlan) -> [Fault] {
+        var faults: [Fault] = []
+        while case var ahead = plan, ahead.next().isInFirstPass { faults.append(plan.next().fault) }
+        return faults
+    }
+
+    @Test(arguments: 1...20 as ClosedRange<UInt64>)
+    func `a test meets the kills first and the long faults last, and the seed alone picks the nodes`(seed: UInt64) {
+        var plan = plan(forTestWithServer: true, seed: seed)
+        let quick: [Fault] = [.kill, .workload, .killall, .errors]
+        #expect(firstPass(of: &plan) == quick + [.withhold, .withhold, .withhold, .lag, .away, .reads])
+        for number in 1...2 {
+            let pass = (0..<8).map { _ in plan.next() }
+            #expect(Set(pass.prefix(4).map(\.fault)) == Set(quick))
+            #expect(pass.suffix(4).map(\.fault) == [.withhold, .lag, .away, .reads])
+            #expect(pass.first { $0.fault == .away }?.victims == [number])
+            #expect(pass.allSatisfy { !$0.strikesOwner && !$0.isInFirstPass })
         }
+    }
+
+    @Test func `without a server, no client gives up in the first pass unless the user asks for it`() {
+        var byDefault = plan(forTestWithServer: false)
+        #expect(firstPass(of: &byDefault) == [.kill, .killall, .errors, .doubt, .lag, .away])
+        #expect((0..<7).map { _ in byDefault.next().fault }.suffix(4) == [.withhold, .lag, .away, .reads])
+        var named = plan(forTestWithServer: false, faults: [.withhold, .doubt, .pause])
+        #expect(firstPass(of: &named) == [.pause, .withhold, .withhold, .withhold, .doubt])
     }
 
     @Test func `every node gets a fault`() {

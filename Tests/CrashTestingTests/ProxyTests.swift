@@ -79,6 +79,8 @@ import Testing
             faults.choose(for: add(to: isOneEntity ? "a" : "e\($0)", key: "k\($0)"), at: 0).values
         }
         #expect(Set(given).count == 5)
+        let families = Set([isOneEntity ? "a" : "e1"].compactMap { add(to: $0, key: "k").commands[0]?.family })
+        #expect(faults.hasGivenAllErrors(to: families) && !AnswerFaults(seed: 1).hasGivenAllErrors(to: families))
     }
 
     @Test func `a command is withheld under its key, for longer than clients retry`() {
@@ -87,7 +89,6 @@ import Testing
             faults.choose(for: add(to: "a", key: key), at: second * 1_000_000_000)[0]
         }
         faults.mode = .withholding
-        #expect((0...3).contains { _ in attempt("a", at: 0) != nil })
         let first = ["a", "b", "c", "d"].map { attempt($0, at: 0) }
         #expect(first == [.unknownAfterCommit, .unknownBeforeCommit, .unavailable, nil])
         faults.mode = .none
@@ -97,7 +98,7 @@ import Testing
 
     @Test func `doubt ends before clients give up, and leaves all responses of withhold to come`() throws {
         var faults = AnswerFaults(seed: 1)
-        faults.mode = .doubting(onlyServer: false)
+        faults.mode = .doubting
         let chosen = withhold("a", in: &faults)
         let (request, fault) = try #require(chosen)
         faults.mode = .none
@@ -108,13 +109,17 @@ import Testing
         #expect(withhold("a", in: &faults)?.1 == .unknownAfterCommit)
     }
 
-    /// Sends new commands until one is chosen.
     private func withhold(_ id: String, in faults: inout AnswerFaults) -> (ProxiedRequest, AnswerFault)? {
-        for number in 0...AnswerFaults.passedMax {
-            let request = add(to: id, key: "k\(number)")
-            if let fault = faults.choose(for: request, at: 0)[0] { return (request, fault) }
-        }
-        return nil
+        let request = add(to: id, key: "k")
+        return faults.choose(for: request, at: 0)[0].map { (request, $0) }
+    }
+
+    @Test func `the first response of withhold can be chosen, and a second caller gets another`() {
+        var faults = AnswerFaults(seed: 1)
+        faults.firstWithholding = .unavailable
+        faults.mode = .withholding
+        let given = ["a", "b"].map { faults.choose(for: add(to: "a", key: $0), at: 0)[0] }
+        #expect(given == [.unavailable, .unknownAfterCommit])
     }
 
     @Test func `each command of a single caller first loses the response to a commit, in whichever round`() {
@@ -192,26 +197,10 @@ import Testing
         #expect(faults.partlyWithheld == ["batches that begin with add on counter `x`"])
     }
 
-    @Test func `a fault that stops a caller can take any of a call's first four commands`() {
+    @Test(arguments: [AnswerFaults.Mode.stalling(afterCommit: true), .doubting, .errors, .withholding])
+    func `the test's own commands do not fail in place of its server's`(mode: AnswerFaults.Mode) {
         var faults = AnswerFaults(seed: 1)
-        let stalls = [true, false].map { AnswerFaults.Mode.stalling(afterCommit: $0) }
-        for mode in stalls + [.withholding] {
-            let taken = (0..<40).compactMap { _ in
-                faults.heal()
-                faults.mode = mode
-                return (0..<9).first { number in
-                    var request = add(to: "e\(number)", key: "k")
-                    request.isOfServer = true
-                    return !faults.choose(for: request, at: 0).isEmpty
-                }
-            }
-            #expect(Set(taken) == [0, 1, 2, 3])
-        }
-    }
-
-    @Test(arguments: [AnswerFaults.Mode.stalling(afterCommit: true), .doubting(onlyServer: true)])
-    func `the test's own commands are not stalled in place of its server's`(mode: AnswerFaults.Mode) {
-        var faults = AnswerFaults(seed: 1)
+        faults.sparesTest = mode != .stalling(afterCommit: true)
         faults.mode = mode
         #expect((0..<9).allSatisfy { faults.choose(for: add(to: "a", key: "k\($0)"), at: 0).isEmpty })
     }
@@ -231,20 +220,17 @@ import Testing
             ProxiedCommand(kind: "counter", id: "likes", name: "add", key: key)
         }
         func fail(_ key: String, _ outcome: UnansweredCommands.Outcome, isReplayed: Bool = false) {
-            unanswered.noteFailure(of: like(key), outcome, isReplayed: isReplayed, sentAt: "2026-03-01T12:00:00.123Z")
+            let sentAt = "2026-03-01T12:00:00.123Z"
+            unanswered.note(.init(outcome: outcome, isReplayed: isReplayed, sentAt: sentAt), of: like(key))
         }
         for key in ["a", "b", "c", "d"] { fail(key, .committed) }
         fail("c", .notCommitted)
         unanswered.noteAnswer(to: like("d"))
         fail("d", .committed, isReplayed: true)
-        let start = "on counter `likes`"
+        let lines = UnansweredReport(unanswered, folders: []).lines
+        #expect(lines[0].contains("3 `add` commands on counter `likes` committed, but the response was lost"))
         #expect(
-            Set(UnansweredReport(unanswered, folders: []).lines) == [
-                "2 `add` commands \(start) were committed without a response, and never repeated under their key",
-                "  12:00:00.123Z add on `likes`, key a", "  12:00:00.123Z add on `likes`, key b",
-                "1 `add` command \(start) was committed without a response, and no retry succeeded",
-                "  12:00:00.123Z add on `likes`, key c, 2 attempts",
-            ])
+            Array(lines.dropFirst()) == ["a", "b", "c, 2 attempts"].map { "  12:00:00.123Z add on `likes`, key \($0)" })
         for number in 0..<UnansweredCommands.entriesMax { fail("\(number)", .unknown) }
         #expect(!unanswered.isComplete && unanswered.entries.count == UnansweredCommands.entriesMax)
         #expect(UnansweredReport.literal("$'") == "CAST(x'2427' AS TEXT)")
@@ -255,7 +241,7 @@ import Testing
         let ids = (0..<20).map { "c\($0)" }
         for id in ids {
             let command = ProxiedCommand(kind: "counter", id: id, name: "add", key: "k")
-            unanswered.noteFailure(of: command, .unknown, isReplayed: false, sentAt: "2026-03-01T12:00:00.123Z")
+            unanswered.note(.init(outcome: .unknown, sentAt: "2026-03-01T12:00:00.123Z"), of: command)
         }
         #expect(unanswered.entries.map(\.id) == ids)
     }

@@ -55,24 +55,23 @@ READ = f"{POST} {LAST_URL}/v1/entities/counter/a"
 REFUSED = ADD.replace("-sf", "-s").replace("one.json", "refused.json") + " | grep refused"
 MALFORMED = ADD.replace("-sf", "-s").replace("one.json", "malformed.json") + " | grep malformed"
 NATIVE_UNTIL_KILL = until_after("kill").replace(ADD, "holdfast counter increment a")
-# The server's only response may arrive during the first fault, so this waits for a second one.
-AFTER_SERVER = f"--faults killall,kill --test 'until [ -e sent ]; do sleep 0.1; done; {until_after('kill node')}'"
+ADD_ONCE = f"until {ADD} -H Idempotency-Key:once; do sleep 0.1; done"
+# The server's only command meets the first fault, so this waits for a second one.
+AFTER_SERVER = f"--faults killall,kill --test 'until [ -e sent ]; do sleep 0.1; done; {until_after('killall')}'"
 UNTIL_NEXT = 'n=$(holdfast counter get a); while [ "$(holdfast counter get a)" = "$n" ]; do sleep 0.1; done'
 KEEPS_ITS_CONNECTION = """python3 -c '
 import holdfast, os, time
 counter = holdfast.Client(os.environ["HOLDFAST_URLS"]).counter("a")
 while counter.add({"by": 1}): time.sleep(0.1)'"""
 CONNECTS_EACH_TIME = f"while :; do {ADD} -m 600; sleep 0.1; done"
-# With a timeout, it gives up during the first fault, and repeats the call under a new key.
+# With a timeout, it gives up during `doubt`, and repeats the call under a new key.
 SHORT_TEST = """
 import os, sys
 from holdfast import Client, OutcomeUnknown
 
-timeout, progress = sys.argv[1:]
+timeout = sys.argv[1]
 counter = Client(os.environ["HOLDFAST_URLS"], timeout=None if timeout == "default" else int(timeout)).counter("a")
-count = 0
-while "Z " not in open(progress).read():
-    count += 1
+for count in range(1, 31):
     try:
         reply = counter.add({"by": 1}, key=f"call-{count}").reply
     except OutcomeUnknown:
@@ -99,9 +98,11 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
     with ThreadPoolExecutor(2) as threads:
         wrong, right = threads.map(run, ["wrong", "right"], [SERVICE, corrected])
     assert wrong["failed"] == ["check"], wrong
-    assert int(wrong["workload"]["check"]["output"][-1].split()[1]) > 100, wrong
-    assert "committed without a response" in (shell.folder / "wrong/recovery.html").read_text()
-    assert right["passed"] and right["workload"]["receipts"] == 100, right
+    assert int(wrong["workload"]["check"]["output"][-1].split()[1]) > 30, wrong
+    quoted = " ".join(re.findall(r"^> (.*)", PAGE, re.MULTILINE))
+    assert quoted in (shell.folder / "wrong/recovery.html").read_text(), wrong
+    assert {"kill", "workload", "killall", "errors", "withhold"} <= right["faults"].keys(), right
+    assert right["passed"] and right["workload"]["receipts"] == 30, right
     page = (shell.folder / "right/recovery.html").read_text()
     assert page.count('<rect class="fault') >= sum(right["faults"].values()) > 1
     assert not re.search(r"https?:|<script|src=|href=", page)
@@ -114,9 +115,14 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
         (f"--test '{until_after('kill')}; exit 3' --faults kill", ["test"], "exit code 3"),
         (f"--test 'trap \"exit 0\" TERM; {ENDLESS}' --seconds 2 --check false", ["test"], "did not end within 2 s"),
         (f"--test '{ENDLESS}' --serve 'sleep 600 &' --check false", ["server"], "must stay in the foreground"),
-        ("--test 'holdfast counter increment a' --faults withhold,answers", ["coverage"], "s longer"),
+        ("--test 'holdfast counter increment a' --faults withhold,answers", ["coverage"], "ended first"),
         (f"--test '{until_after('kill')}' --faults kill,lag", ["coverage"], "takes three nodes"),
-        (f"--test '{ADD}; {ADD}; true'", ["coverage"], "s longer"),
+        (f"--test '{ADD_ONCE}'", [], "passed: test and journals; not tested: killall, errors,"),
+        (
+            f"--test 'for n in $(seq 20); do {ADD_ONCE.replace('once', '$n')}; done' --seconds 19",
+            [],
+            "doubt: it did not",
+        ),
         (f"--test '{until_after('killall')}'", [], "passed: test and journals; not tested: "),
         (f"--test '{until_after('trap')}' --faults trap --check 'holdfast ledger balance a'", [], "and check</h1>"),
     ],
@@ -136,9 +142,9 @@ def test_a_test_passes_only_on_evidence(shell: Shell, options: str, failed: list
         (f"--serve 'sleep 600' --test '{until_after('kill')}'", ["server"], "it sent no request"),
         (f"--serve 'sleep 600' --test '{NATIVE_UNTIL_KILL}'", ["server"], "it sent no request"),
         (
-            f"--serve '{ADD} -m 600; touch sent; sleep 600' {AFTER_SERVER}",
+            f"--serve '{ADD_ONCE}; touch sent; sleep 600' {AFTER_SERVER}",
             ["coverage"],
-            "kill: no command of the server took effect",
+            "killall: no command of the server took effect",
         ),
         (f"--serve '{ENDLESS}' --test '{until_after('kill')}; {UNTIL_NEXT}'", [], "passed: test, server and journals"),
         (f"--test '{after_fixture(READ)}'", [], "not tested, as no command took effect: kill"),
@@ -170,23 +176,23 @@ def test_a_short_test_passes_with_the_default_retries_but_not_without_its_key(sh
     (shell.folder / "short.py").write_text(SHORT_TEST)
 
     def run(timeout: str) -> Any:
-        return shell.run(f"{ONE_NODE} --test 'python3 short.py {timeout} {timeout}.log' 2>{timeout}.log")
+        return shell.run(f"{ONE_NODE} --test 'python3 short.py {timeout}' 2>{timeout}.log")
 
     with ThreadPoolExecutor(2) as threads:
         right, wrong = threads.map(run, ["default", "10"])
-    assert right["passed"] and len(right["faults"]) == 1, right
+    assert right["passed"] and "doubt" in right["faults"] and "withhold" not in right["faults"], right
     assert wrong["failed"] == ["test"] and "AssertionError" in wrong["workload"]["run"]["output"], wrong
 
 
-def test_a_call_of_several_commands_waits_for_only_one_restart(shell: Shell) -> None:
+def test_a_call_of_several_commands_waits_for_only_one_slow_restart(shell: Shell) -> None:
     # The server logs its starts, and the calls that it has finished. After a start, it repeats the interrupted call.
     commands = f"for n in 1 2 3 4 5; do {ADD} -m 600 -H Idempotency-Key:$(grep -c done log)-$n; done"
-    server = f"echo start >>log; sleep 1; while :; do {commands}; echo done >>log; sleep 0.2; done"
+    start = "echo start >>log; if [ $(grep -c start log) = 2 ]; then sleep 10; fi"
+    server = f"{start}; while :; do {commands}; echo done >>log; sleep 0.2; done"
     test = "until grep -q done log; do sleep 0.1; done; " + until_after("workload")
     options = f"--faults workload --serve '{server}' --test '{test}'"
     report = shell.run(f"{ONE_NODE.replace('--pace 10', '')} {options} 2>progress.log")
-    between_restarts = (shell.folder / "log").read_text().split("start")[2:4]
-    assert report["passed"] and ["done" in calls for calls in between_restarts] == [True, True], report
+    assert report["passed"] and "done" in (shell.folder / "log").read_text().split("start")[2], report
 
 
 def test_a_retry_with_another_payload_is_named_as_the_cause(shell: Shell) -> None:
@@ -227,9 +233,9 @@ def test_a_fault_outlasts_a_test_whose_server_has_work_left(shell: Shell) -> Non
 
 
 def test_a_fault_waits_for_a_test_that_is_silent_after_its_first_command(shell: Shell) -> None:
-    test = f"until {ADD}; do :; done; sleep 10; {until_after('kill')}"
+    test = f"{ADD_ONCE}; sleep 10; {until_after('errors')}"
     shell.run(f"{ONE_NODE} --faults errors,kill --test '{test}' 2>progress.log")
-    assert re.findall(r"Z (\w+)", (shell.folder / "progress.log").read_text())[:2] == ["errors", "kill"]
+    assert re.findall(r"Z (\w+)", (shell.folder / "progress.log").read_text())[:2] == ["kill", "errors"]
 
 
 def test_the_server_is_also_killed_after_an_answer(shell: Shell) -> None:
@@ -271,7 +277,8 @@ def test_a_kill_does_not_count_if_a_daemon_keeps_the_server_running(shell: Shell
 
 def test_the_relay_really_cuts_a_node_off(shell: Shell) -> None:
     test = f"until {ADD}; do :; done; while curl -sf {FIRST_URL}/readyz; do {ADD}; sleep 0.2; done"
-    report = shell.run(f"holdfast crash-test --setting shards=1 --faults lag --test '{test}; until {ADD}; do :; done'")
+    options = "--setting shards=1 --faults lag --pace 10"
+    report = shell.run(f"holdfast crash-test {options} --test '{test}; until {ADD}; do :; done'")
     assert report["passed"], report
 
 

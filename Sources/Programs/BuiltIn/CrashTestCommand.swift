@@ -22,12 +22,13 @@ struct CrashTestCommand: AsyncParsableCommand {
             equal. Unless --earlier is given, two more callers send atomic transfers, none of which may be applied \
             in part. If a check fails, it keeps all files and prints the seed and the directory.
 
-            With --test, it tests your own service. Faults go on until the test command ends, which it must do by \
-            itself and with exit code 0. The --serve command runs your server during the test, and the --check \
-            command verifies the results afterwards. All three commands get the nodes' addresses in HOLDFAST_URLS \
-            (HTTP) and HOLDFAST_CONNECT, separated by commas. The exit code is 1 if one of these commands fails, \
-            if the journals fail their checks, if the cluster received no command, if the server sent no request, if \
-            no fault was injected, or if a fault that you named never occurred. It is 69 if the crash test itself fails.
+            With --test, it tests your own service. Its commands trigger the faults, so a test of 30 calls needs no \
+            sleeps. Faults go on until the test command ends, which it must do by itself and with exit code 0. The \
+            --serve command runs your server during the test, and the --check command verifies the results \
+            afterwards. All three commands get the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, \
+            separated by commas. The exit code is 1 if one of these commands fails, if the journals fail their \
+            checks, if the cluster received no command, if the server sent no request, if no fault was injected, or \
+            if a fault that you named never occurred. It is 69 if the crash test itself fails.
 
             Use --run for a load generator that does not exit by itself. It is stopped after the faults, and its \
             exit code is then ignored.
@@ -59,7 +60,7 @@ struct CrashTestCommand: AsyncParsableCommand {
               doubt      some commands commit, and get 504 through all retries, for 20 s
               errors     503, 504 and broken connections, with and without a commit
               withhold   some commands get an error through all retries, for 35 s
-              lag        a node that callers still reach falls behind for 5 s
+              lag        a node that callers still reach falls behind for a few seconds
               away       a node is silent for 60 s
               reads      repeated reads get 503 through all retries, for 35 s
             """)
@@ -71,8 +72,8 @@ struct CrashTestCommand: AsyncParsableCommand {
         help:
             """
             How many seconds to inject faults (default: 30). With --run, the time starts at the first request. \
-            With --test, this is the test's time limit instead (default: 1800). The --check command then gets the \
-            same time limit, but at least 60 seconds.
+            With --test, this is the test's time limit instead (default: 1800), not counting the time of the \
+            faults. The --check command then gets the same time limit, but at least 60 seconds.
             """
     )
     var seconds: Seconds?
@@ -82,15 +83,15 @@ struct CrashTestCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             The faults to inject, separated by commas. The default is `kill,killall`, to which --run adds \
-            `pause,answers`. With --test, the default is `doubt,errors,lag,killall,kill,withhold,away,reads`, to \
-            which --serve adds `workload`.
+            `pause,answers`. With --test, the default is `kill,killall,errors,withhold,doubt,lag,away,reads`, in \
+            which --serve replaces `doubt` by `workload`.
             """,
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)
     var chosenFaults: [Fault]?
 
     private var faults: [Fault] {
         if let chosenFaults { return chosenFaults }
-        if test != nil { return Fault.ofTests.filter { $0 != .workload || serve != nil } }
+        if test != nil { return Fault.defaultsOfTest(hasServer: serve != nil) }
         return [.kill, .killall] + (load == nil ? [] : [.pause, .answers])
     }
 

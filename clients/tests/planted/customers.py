@@ -1,4 +1,7 @@
-"""The test and the check for shops.py, the same for each shop. `test PORT SHOP…` records what `check` then judges."""
+"""The tests and the check for shops.py, the same for each shop. Each test records what `check` then judges.
+
+`test PORT SHOP…` visits the shops at once until each fault has come. `short PORT SHOP` makes 30 calls without a pause.
+"""
 
 import http.client
 import itertools
@@ -16,6 +19,7 @@ from holdfast import Client
 
 # Between the 35 seconds of `withhold` and the 60 of `away`.
 WAIT_SECONDS_MAX = 55
+SHORT_CALLS = 30
 RECORDS = Path("records.json")
 
 
@@ -59,6 +63,11 @@ def test(port: str, *shops: str) -> None:
     RECORDS.write_text(json.dumps(dict(zip(shops, records, strict=True))))
 
 
+def short(port: str, shop: str) -> None:
+    likes = sum(ask("POST", f"http://127.0.0.1:{port}/{shop}/like-{call}") for call in range(SHORT_CALLS))
+    RECORDS.write_text(json.dumps({shop: (likes, [])}))
+
+
 def check() -> None:
     client = Client(os.environ["HOLDFAST_URLS"])
     failures = {}
@@ -79,5 +88,7 @@ def check() -> None:
 if __name__ == "__main__":
     if sys.argv[1] == "test":
         test(*sys.argv[2:])
+    elif sys.argv[1] == "short":
+        short(*sys.argv[2:])
     else:
         check()

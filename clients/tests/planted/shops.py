@@ -1,4 +1,4 @@
-"""A server with fifteen shops that count likes: three correct ones, and twelve that each differ by one bug.
+"""A server with shops that count likes: three correct ones, and others that each differ by one bug.
 
 POST /SHOP/CALL counts a like, and says whether it did. After an error, its caller repeats it. GET /SHOP shows the sum.
 """
@@ -97,6 +97,24 @@ class WithClient:
 
     def view(self) -> int:
         return self.counter.balance()
+
+
+class NoKey(WithClient):
+    def like(self, call: str) -> bool:
+        self.counter.add({"by": 1})
+        return True
+
+
+class TimeInKey(WithClient):
+    def like(self, call: str) -> bool:
+        return super().like(f"{call}-{int(time.time())}")
+
+
+class IgnoresError(WithClient):
+    def like(self, call: str) -> bool:
+        with suppress(HoldfastError):
+            super().like(call)
+        return True
 
 
 class NewKeyOnRetry(WithClient):

@@ -1,115 +1,40 @@
 import HoldfastProcesses
 
-/// The course of `crash-test --test`, and the faults that are aimed at the cluster's callers.
+/// The faults that are aimed at the cluster's callers. `TestSchedule.swift` decides when they strike.
 extension Nemesis {
-    /// How long a fault of the proxy waits for commands.
-    private static let patience = Duration.seconds(5)
-
-    /// Causes faults until the test is over. One that has begun has its whole time, as long as any caller is left.
-    func followTest(_ workload: ShellWorkload) async throws {
-        var plan = NemesisPlan(settings)
-        try await workload.start()
-        await workload.waitForFirstRequest(within: settings.duration, test.progress)
-        while await !workload.isOver {
-            let step = plan.next()
-            guard skipNote(step.fault) == nil, step.fault != .reads || hasRepeatedReads else {
-                try await Task.sleep(for: .milliseconds(50))
-                continue
-            }
-            try await wait(.milliseconds(step.calm))
-            try await fleet.checkAlive()
-            if await workload.isOver { break }
-            let before = fleet.proxy?.injected ?? [:]
-            let recorded = report.records.count
-            if !isFutile(step.fault) { try await strike(step) }
-            coverage.given[step.fault, default: []].formUnion(injected(since: before))
-            if await !workload.isOver { coverage.tried.insert(step.fault) }
-            guard report.records.count > recorded else { continue }
-            try await waitForLongFault(workload)
-            try await letCallersFinish(workload)
-        }
-        try await fleet.checkAlive()
-        if let failure = fleet.proxy?.record.failure { throw ChildError(failure) }
-        coverage.usesHTTP = fleet.proxy?.callCount != 0
-        let areRequired = workload.settings.requiresAllFaults
-        let hasReads = fleet.proxy?.changeFaults { $0.hasReads } ?? false
-        coverage.hasRepeatedReads = hasRepeatedReads
-        let outcomes = await workload.faultOutcomes()
-        coverage.fruitless = Set(outcomes.filter { $0.value == .nothing }.keys)
-        coverage.hasServer = workload.settings.server != nil
-        report.missed = coverage.missed(
-            of: settings.faults.filter { $0 != .reads || hasReads || areRequired },
-            struck: Set(outcomes.keys).subtracting(coverage.fruitless).filter { skipNote($0) == nil },
-            areRequired: areRequired, skipNote: skipNote)
-        if settings.faults.contains(.reads), hasRepeatedReads {
-            report.readsSpared = fleet.proxy?.changeFaults { $0.rareReadCount } ?? 0
-        }
-        if coverage.lacking(.withhold).isEmpty {
-            report.partlyWithheld = fleet.proxy?.changeFaults { $0.partlyWithheld } ?? []
-        }
-    }
-
-    /// Waits between two faults, so that no call is delayed by both.
-    ///
-    /// The proxy cannot see where a service's calls end. So it waits for the commands that the fault has interrupted,
-    /// and then leaves time for the remaining commands of their calls.
-    private func letCallersFinish(_ workload: ShellWorkload) async throws {
-        guard let proxy = fleet.proxy else { return }
-        func pause(_ limit: Duration, orUntil condition: () -> Bool = { false }) async {
-            _ = await waitUntil(within: limit, every: .milliseconds(50)) { condition() ? true : await workload.isOver }
-        }
-        proxy.noteEndOfFault()
-        let activity = await workload.activity()
-        // The test's own requests do not show that its server has started.
-        if record.fault == .workload, serverCallsAtRestart > 0 {
-            await pause(settings.timeout) { proxy.serverCallCount > serverCallsAtRestart }
-        }
-        await workload.waitUntilActive(since: activity, within: settings.duration)
-        await pause(Self.patience / settings.pace) { proxy.areInterruptedCommandsDone }
-        await pause(.seconds(NemesisPlan.pauseSeconds) / settings.pace)
-        try Task.checkCancellation()
-    }
-
-    /// Whether an earlier fault has already waited in vain for the first HTTP request.
-    private func isFutile(_ fault: Fault) -> Bool {
-        fault.needsHTTPCommands && fleet.proxy?.callCount == 0 && coverage.tried.contains(where: \.needsHTTPCommands)
-    }
-
-    private var hasRepeatedReads: Bool { fleet.proxy?.changeFaults { !$0.repeatedReads.isEmpty } ?? false }
-
-    private func injected(since before: [AnswerFault: Int]) -> [AnswerFault] {
+    func injected(since before: [AnswerFault: Int]) -> [AnswerFault] {
         (fleet.proxy?.injected ?? [:]).filter { $0.value != before[$0.key] }.map(\.key)
     }
 
-    /// Waits for so long, but only until no caller is left, or the condition holds.
-    private func wait(_ limit: Duration, orUntil condition: () -> Bool = { false }) async throws {
-        _ = await waitUntil(within: limit, every: .milliseconds(50)) {
-            condition() ? true : await test.workload?.hasCallers == false
-        }
-        try Task.checkCancellation()
+    /// Lets the commands go on that the proxy holds for a fault of the nodes.
+    ///
+    /// In the first pass, only one does, and the others are kept for the next faults.
+    func releaseCommands(for step: PlannedFault) {
+        changeGate { step.isInFirstPass ? $0.admitOne() : $0.open() }
     }
 
     // MARK: Answers
 
-    /// Puts the proxy into a mode, from now until `time` after it has first failed a command.
+    /// Puts the proxy into a mode until it has failed a command, and for `time` more, which is for concurrent callers.
     /// - Returns: whether it has failed one.
     private func inject(_ mode: AnswerFaults.Mode, for time: Duration) async throws -> Bool {
-        guard let proxy = fleet.proxy, let workload = test.workload else { return false }
+        guard let proxy = fleet.proxy else { return false }
         let before = proxy.injected
         proxy.changeFaults { $0.mode = mode }
-        // Each command that the mode lets pass may take as long to come.
-        for _ in 0...AnswerFaults.passedMax {
+        // A command that the node refuses has no commit whose response could be lost.
+        for _ in 0..<Self.callLength where proxy.injected == before {
             let calls = proxy.callCount
-            let activity = await workload.activity()
-            // Only now, as a caller whose command has failed may send no other.
-            if proxy.injected != before { break }
-            // Silence must not use up the fault's turn, as while a server starts after the test's first command.
-            await workload.waitUntilActive(since: activity, within: settings.duration)
-            try await wait(Self.patience) { proxy.injected != before }
-            if proxy.callCount == calls { break }
+            let admitted = proxy.changeGate { $0.admitAll() }
+            try await wait(Self.patience) {
+                proxy.injected != before || (proxy.callCount != calls && !waiting.isEmpty)
+            }
+            if admitted.isEmpty, waiting.isEmpty { break }
         }
-        if proxy.injected != before { try await wait(time) }
-        return proxy.injected != before
+        guard proxy.injected != before else { return false }
+        changeGate { $0.open() }
+        defer { changeGate { $0.close() } }
+        try await wait(time)
+        return true
     }
 
     func dropAnswers(_ step: PlannedFault) async throws {
@@ -121,18 +46,36 @@ extension Nemesis {
         record.hasHappened = proxy.answersDropped > before
     }
 
-    func answerWithErrors(_ step: PlannedFault) async throws {
-        guard let proxy = fleet.proxy else { return }
-        defer { proxy.changeFaults { $0.heal() } }
+    /// Goes on until each error was given, also to each command that is sent all the time.
+    func answerWithErrors() async throws {
+        guard let proxy = fleet.proxy, let workload = test.workload else { return }
         let before = proxy.injected
-        record.hasHappened = try await inject(.errors, for: .milliseconds(step.down))
-        guard record.hasHappened else { return }
-        try await wait(Self.patience) { coverage.lacking(.errors).allSatisfy(injected(since: before).contains) }
+        proxy.changeFaults { $0.mode = .errors }
+        defer { proxy.changeFaults { $0.heal() } }
+        var steady: Set<ProxiedCommand>?
+        for _ in AnswerFaults.errors {
+            let admitted = try await takeTurn().map(\.family)
+            let sentInEachTurn = steady?.intersection(admitted) ?? Set(admitted)
+            steady = sentInEachTurn
+            let given = injected(since: before).count
+            let isDone =
+                given == AnswerFault.allCases.count && proxy.changeFaults { $0.hasGivenAllErrors(to: sentInEachTurn) }
+            if isDone || (given == 0 && admitted.isEmpty) { break }
+            guard try await waitForCommand(to: .errors, workload) else { break }
+        }
+        record.hasHappened = proxy.injected != before
     }
 
     /// Returns once the commands are chosen; see `waitForLongFault`.
     func withholdAnswers(_ step: PlannedFault, _ mode: AnswerFaults.Mode) async throws {
         guard let proxy = fleet.proxy else { return }
+        // Otherwise the fault would always take the same command of a call, whatever the seed.
+        if !step.isInFirstPass || !coverage.tried.contains(step.fault) {
+            let positions = min(Self.callLength, max(1, families.count))
+            for _ in 0..<step.choices % UInt64(positions) { try await takeTurn() }
+        }
+        let lacking = step.isInFirstPass ? coverage.lacking(.withhold).first : nil
+        proxy.changeFaults { $0.firstWithholding = lacking?.followsCommit == false ? lacking : nil }
         record.hasHappened = try await inject(mode, for: .milliseconds(step.down))
         record.endedAt = proxy.changeFaults { faults in
             faults.mode = .none
@@ -145,6 +88,7 @@ extension Nemesis {
     func failReads() async throws {
         guard let proxy = fleet.proxy else { return }
         proxy.changeFaults { $0.failRepeatedReads() }
+        changeGate { $0.open() }
         try await wait(Self.patience) { proxy.changeFaults { $0.readsFailUntil != nil } }
         let end = proxy.changeFaults { $0.endChoiceOfReads() }
         record.hasHappened = end != nil
@@ -153,25 +97,42 @@ extension Nemesis {
 
     // MARK: Processes and nodes
 
-    /// A server is idle at most moments, so it is killed at three chosen ones.
+    /// A server is idle at most moments, so it is killed at chosen ones: before a commit, after a commit, and after a
+    /// response. The first comes first because only it catches commands that a server has queued in its memory.
     func killWorkload(_ step: PlannedFault) async throws {
-        guard let workload = test.workload else { return }
+        guard let workload = test.workload, let proxy = fleet.proxy else { return }
         guard settings.isTest else { return record.hasHappened = try await killAndStart(workload, step) }
-        // While it acts on an answer.
-        if let proxy = fleet.proxy, case let calls = proxy.serverCallCount, calls > 0 {
+        record.hasHappened = false
+        record.isWhole = false
+        defer { if hasWorkloadSurvived { record.hasHappened = false } }
+        for afterCommit in [false, true] {
+            // Each command of a call gets its own kill, as only one of them may lack its key.
+            var struck: Set<ProxiedCommand> = []
+            for _ in 0..<Self.callLength {
+                proxy.noteFault(.workload)
+                if !families.isEmpty { _ = try await inject(.stalling(afterCommit: afterCommit), for: .seconds(1)) }
+                struck.formUnion(proxy.changeFaults { $0.struckFamilies })
+                guard try await killAndStart(workload, step) else { return }
+                record.hasHappened = true
+                guard try await prepare(step, workload) else { return }
+                guard try await advanceToCommand(outside: struck) else { break }
+            }
+        }
+        if !waiting.isEmpty {
+            let calls = proxy.serverCallCount
+            changeGate { $0.admitOne() }
             try await wait(Self.patience) { proxy.serverCallCount != calls }
-        } else {
-            await workload.waitUntilActive(since: workload.activity(), within: Self.patience)
         }
-        record.hasHappened = try await killAndStart(workload, step)
-        // While it waits for one. Each stall needs its own kill, as a caller that waits meets only the first.
-        for afterCommit in [true, false] where !hasWorkloadSurvived {
-            try await letCallersFinish(workload)
-            if await workload.isOver { return record.isWhole = false }
-            _ = try await inject(.stalling(afterCommit: afterCommit), for: .seconds(1))
-            record.isWhole = try await killAndStart(workload, step)
-        }
-        if hasWorkloadSurvived { record.hasHappened = false }
+        proxy.noteFault(.workload)
+        record.isWhole = try await killAndStart(workload, step)
+    }
+
+    /// Lets commands pass until one of another family waits.
+    /// - Returns: false if none has come within the length of a call.
+    private func advanceToCommand(outside struck: Set<ProxiedCommand>) async throws -> Bool {
+        var isFound: Bool { waiting.contains { !struck.contains($0.family) } }
+        for _ in 1..<Self.callLength where !isFound && !families.isSubset(of: struck) { try await takeTurn() }
+        return isFound
     }
 
     /// The end of the user's command does not prove the end of the workload, which a daemon such as Docker may run.
@@ -206,24 +167,44 @@ extension Nemesis {
             .flatMap { [Relay.Flow(from: $0, to: victim), Relay.Flow(from: victim, to: $0)] }
         fleet.relay?.change { $0.blocked = Set(flows) }
         defer { fleet.relay?.heal() }
-        try await wait(.milliseconds(step.down))
+        guard step.isInFirstPass, !waiting.isEmpty else {
+            changeGate { $0.open() }
+            return try await wait(.milliseconds(step.down))
+        }
+        // A stale read needs only a few commands, and a short test has none to spare.
+        try await takeTurn()
+        try await letCallsFinish()
     }
 
     /// Returns at once; see `waitForLongFault`.
     func keepAway(_ step: PlannedFault) async {
         await fleet.pause(step.victims[0])
         record.endedAt = test.now + step.down * 1_000_000
+        fleet.proxy?.noteEndOfFault()
+        changeGate { $0.open() }
     }
 
     /// Waits until a long fault, such as `withhold`, has had its time.
-    private func waitForLongFault(_ workload: ShellWorkload) async throws {
-        guard record.fault.isLong else { return }
+    func waitForLongFault(_ step: PlannedFault, _ workload: ShellWorkload) async throws {
+        guard step.fault.isLong, let proxy = fleet.proxy else { return }
         var rest: Duration { .nanoseconds(record.endedAt - test.now) }
-        _ = await waitUntil(within: rest, every: .milliseconds(50)) { await workload.isOver }
-        if rest > .zero, !Task.isCancelled, await workload.hasCallers {
+        if step.isInFirstPass, step.fault.needsHTTPCommands {
+            // A caller that gives up would finish a short test while the fault goes on. So the fault ends if a new
+            // command waits and the withheld ones are no longer retried.
+            try await wait(rest) { !waiting.isEmpty }
+            let before = proxy.injected
+            try await wait(min(rest, NemesisPlan.pause)) { proxy.injected != before }
+            if proxy.injected == before { return await heal() }
+        }
+        changeGate { $0.open() }
+        try await pause(rest)
+        // A silent node matters only to a server that still waits for a command.
+        var isServerDone: Bool { step.fault == .away && !proxy.hasOpenCommands }
+        if rest > .zero, !isServerDone, await workload.hasCallers {
             test.progress("the test has passed; the server gets the rest of the fault")
         }
-        try await wait(rest)
+        try await wait(rest) { isServerDone }
+        changeGate { $0.close() }
         await heal()
     }
 

@@ -23,6 +23,8 @@ struct Coverage {
     var hasServer = false
     /// The faults since which something was sent, but only requests that have failed, or none by the server.
     var fruitless: Set<Fault> = []
+    /// Why each of these faults was not begun when it last had its turn.
+    var skipped: [Fault: String] = [:]
 
     func lacking(_ fault: Fault) -> [AnswerFault] {
         let promised: [AnswerFault] =
@@ -53,6 +55,8 @@ struct Coverage {
             names.append(name)
             if let note = skipNote(fault) {
                 reasons.append(note)
+            } else if let reason = skipped[fault] {
+                reasons.append("\(name): \(reason)")
             } else if fault == .reads, !hasRepeatedReads || tried.contains(fault) {
                 let count = AnswerFaults.repeatedReadsMin
                 reasons.append(
@@ -60,22 +64,18 @@ struct Coverage {
             } else if fruitless.contains(fault) {
                 reasons.append("\(name): no command\(hasServer ? " of the server" : "") took effect during or after it")
             } else if fault == .withhold, hasStruck {
-                let seconds = NemesisPlan.secondsOfRound(of: faults) * Int64(lacking.count)
-                reasons.append(
-                    "\(name): send one command of one entity from more callers at once, or run about \(seconds) s longer"
-                )
+                reasons.append("\(name): each of its responses needs a command of its own, so send more commands")
             } else if tried.contains(fault), hasStruck || fault.needsHTTPCommands {
                 let commands =
                     fault == .workload || (fault == .doubt && hasServer) ? "of the server's commands" : "commands"
-                reasons.append("\(name): too few \(commands) came over HTTP. Send several a second, to HOLDFAST_URLS")
+                reasons.append("\(name): too few \(commands) came over HTTP. Send them to HOLDFAST_URLS")
             } else {
                 late.append(fault)
             }
         }
         if !late.isEmpty {
-            let seconds = late.map(NemesisPlan.secondsNeeded).reduce(0, +)
             let list = late.map(\.rawValue).joined(separator: ", ")
-            reasons.append("\(list): the test must send for about \(seconds) s longer")
+            reasons.append("\(list): the test ended first. Let it send more commands, or for longer")
         }
         guard !names.isEmpty else { return nil }
         let isNoneMet = names.count == Set(faults).count

@@ -19,6 +19,10 @@ final class Nemesis {
     var serverCallsAtRestart = 0
     /// Whether the server, or the command of `--run`, was still connected after a kill.
     var hasWorkloadSurvived = false
+    /// Since when faults have followed each other without letting the delayed calls finish, on the run's clock.
+    var disturbedSince: Int64?
+    /// Whether a command has triggered a fault yet.
+    var wasTriggered = false
     private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }
@@ -118,6 +122,7 @@ final class Nemesis {
         for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
         var activity = await test.workload?.activity()
         let evidence = await test.workload?.evidence()
+        fleet.proxy?.noteFault(step.fault)
         // A fault that is interrupted belongs into the report too.
         do { try await cause(step) } catch  where Task.isCancelled {}
         guard record.hasHappened else { return }
@@ -134,6 +139,9 @@ final class Nemesis {
     }
 
     private func cause(_ step: PlannedFault) async throws {
+        // The default faults of a test choose their own moment, as do the kills in its first pass.
+        let isKill = step.fault == .kill || step.fault == .killall
+        if isKill ? !step.isInFirstPass : !Fault.ofTests.contains(step.fault) { releaseCommands(for: step) }
         switch step.fault {
         case .kill, .killall: try await kill(step)
         case .pause: try await pause(step)
@@ -153,9 +161,8 @@ final class Nemesis {
         case .upgrade: try await changePrograms(step)
         case .answers: try await dropAnswers(step)
         case .workload: try await killWorkload(step)
-        case .errors: try await answerWithErrors(step)
-        // A test often begins by setting up data for its server, with a client that does not retry.
-        case .doubt: try await withholdAnswers(step, .doubting(onlyServer: settings.workload?.server != nil))
+        case .errors: try await answerWithErrors()
+        case .doubt: try await withholdAnswers(step, .doubting)
         case .withhold: try await withholdAnswers(step, .withholding)
         case .lag: try await letFallBehind(step)
         case .away: await keepAway(step)
@@ -171,6 +178,7 @@ final class Nemesis {
         } else {
             for victim in step.victims { try await fleet.kill(victim) }
         }
+        releaseCommands(for: step)
         try await Task.sleep(for: .milliseconds(step.down))
         if let after = step.killAgainAfter {
             _ = try await fleet.start(step.victims[0])

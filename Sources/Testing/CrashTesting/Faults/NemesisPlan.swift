@@ -58,8 +58,13 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     /// Some HTTP commands commit, and get 504 through all their retries, but not for as long as clients try by default.
     case doubt
 
-    /// The defaults of `--test`. A correct service survives each.
-    package static let ofTests: [Fault] = [.doubt, .errors, .workload, .lag, .killall, .kill, .withhold, .away, .reads]
+    /// The defaults of `--test`, in their order. A correct service survives each.
+    static let ofTests: [Fault] = [.kill, .workload, .killall, .errors, .withhold, .doubt, .lag, .away, .reads]
+
+    /// With a server, `withhold` finds all that `doubt` does.
+    package static func defaultsOfTest(hasServer: Bool) -> [Fault] {
+        ofTests.filter { $0 != (hasServer ? .doubt : .workload) }
+    }
 
     /// Whether only `--test` has it.
     package var needsTest: Bool { [.doubt, .errors, .withhold, .lag, .away, .reads].contains(self) }
@@ -68,6 +73,9 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
 
     /// Whether it can keep a caller waiting for 20 seconds or more.
     var isLong: Bool { [.doubt, .withhold, .away, .reads].contains(self) }
+
+    /// Whether a test meets it before the long ones.
+    var isQuick: Bool { !isLong && self != .lag }
 
     /// Whether the nodes reach each other through a relay for it.
     package var needsRelay: Bool { self == .cut || self == .delay || self == .lag }
@@ -91,6 +99,8 @@ struct PlannedFault: Hashable, Sendable {
     var choices: UInt64
     /// Milliseconds after which the restarted first victim is killed again.
     var killAgainAfter: Int64?
+    /// Whether it belongs to the first pass of a test, in which the faults follow each other command by command.
+    var isInFirstPass = false
 }
 
 /// The faults of a run in order, drawn from a seed.
@@ -106,8 +116,8 @@ struct NemesisPlan {
     /// Of a test, from 0 on.
     private var round = -1
 
-    /// How long a test's callers are left alone between two faults, to finish the calls that the first has delayed.
-    static let pauseSeconds: Int64 = 3
+    /// How long a test's callers may need to finish the calls that a fault has delayed.
+    static let pause = Duration.seconds(3)
 
     init(_ settings: CrashTestSettings) {
         self.settings = settings
@@ -137,32 +147,26 @@ struct NemesisPlan {
         guard settings.isTest else { return step }
         step.strikesOwner = false
         step.calm /= 3
+        step.isInFirstPass = round == 0
         // The first node comes first: a service with one address has that one, and clients send local reads there.
         if fault == .lag || fault == .away { step.victims = [round % settings.nodes] }
         return step
     }
 
-    /// A test's faults in their usual order: those that find most, the others, and those that stop callers for long.
+    /// A test's faults in their usual order. The kill of a node comes first, so that even a single command meets it.
     static func firstRound(of faults: [Fault]) -> [Fault] {
-        let first: [Fault] = [.doubt, .errors, .answers, .workload, .lag, .killall]
-        let others = Fault.allCases.filter { !first.contains($0) && !$0.isLong }
-        return (first + others + [.withhold, .away, .reads]).filter(faults.contains)
+        let others = Fault.allCases.filter { !Fault.ofTests.contains($0) }
+        return (Fault.ofTests.filter(\.isQuick) + others + Fault.ofTests.filter { !$0.isQuick }).filter(faults.contains)
     }
 
-    /// An estimate of how much longer a test must run for this fault, with the pause and a second for a restart.
-    static func secondsNeeded(for fault: Fault) -> Int64 {
-        let seconds: Int64 =
-            switch fault {
-            case .withhold, .reads: AnswerFaults.withholdTime.components.seconds
-            case .doubt: AnswerFaults.doubtTime.components.seconds
-            case .workload: 8 + 2 * pauseSeconds
-            default: (down(fault).upperBound + 999) / 1_000
-            }
-        return seconds + pauseSeconds + 1
+    /// How much of a test's time limit must be left to begin this fault.
+    static func timeNeeded(for fault: Fault) -> Duration {
+        switch fault {
+        case .withhold, .reads: AnswerFaults.withholdTime
+        case .doubt: AnswerFaults.doubtTime
+        default: fault.isQuick ? .zero : .milliseconds(down(fault).upperBound)
+        }
     }
-
-    /// The same for a whole round.
-    static func secondsOfRound(of faults: [Fault]) -> Int64 { firstRound(of: faults).map(secondsNeeded).reduce(0, +) }
 
     /// Ranges that include times shorter and longer than the election time-out of 600 to 1,200 ms, and than the two
     /// seconds for which nodes wait for a lock.
@@ -175,13 +179,12 @@ struct NemesisPlan {
         // Long enough to outlast a short time-out, so that a client's own retries do not hide the caller's.
         case .answers: 1_500...3_000
         case .workload: 0...500
-        case .errors: 4_000...4_000
         // The time in which its commands are chosen.
         case .doubt, .withhold: 2_000...2_000
         // Callers need some of it to find the new owners.
         case .lag: 5_000...5_000
-        // The proxy decides when it ends.
-        case .reads: 0...0
+        // The proxy decides when they end.
+        case .errors, .reads: 0...0
         // So much longer than `withhold` that a limit on waiting can tell them apart.
         case .away: 60_000...60_000
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200
@@ -204,15 +207,29 @@ struct NemesisPlan {
     private mutating func drawForTest() -> Fault {
         if remaining.isEmpty {
             round += 1
-            remaining = Self.firstRound(of: settings.faults)
-            if round > 0 {
-                // `doubt` is for tests that end before `withhold`, which includes its case.
-                if remaining.contains(.withhold) { remaining.removeAll { $0 == .doubt } }
-                let short = remaining.count { !$0.isLong }
-                remaining[..<short].shuffle(using: &generator)
-            }
+            remaining = round == 0 ? firstPass : laterPass()
         }
         return remaining.removeFirst()
+    }
+
+    private var firstPass: [Fault] {
+        var faults = Self.firstRound(of: settings.faults)
+        // Without a server, the error of a client that gives up would end the test itself, which need not expect one.
+        // So a short test gets only `doubt`, which the clients outlast.
+        if settings.workload?.server == nil, settings.workload?.requiresAllFaults == false {
+            faults.removeAll { $0 == .withhold || $0 == .reads }
+        }
+        // A single caller meets only one of its responses each time.
+        return faults.flatMap { Array(repeating: $0, count: $0 == .withhold ? AnswerFaults.withholdings.count : 1) }
+    }
+
+    private mutating func laterPass() -> [Fault] {
+        var faults = Self.firstRound(of: settings.faults)
+        // `withhold` includes the case of `doubt`.
+        if faults.contains(.withhold) { faults.removeAll { $0 == .doubt } }
+        let quickCount = faults.count(where: \.isQuick)
+        faults[..<quickCount].shuffle(using: &generator)
+        return faults
     }
 
     /// Each fault occurs once before any occurs again, so that a short run has as many of them as possible.

@@ -34,25 +34,9 @@ struct AnswerFaults: Sendable {
         /// Chooses the commands of the fault `withhold`, which stay withheld in later modes.
         case withholding
         /// The same for the fault `doubt`.
-        case doubting(onlyServer: Bool)
+        case doubting
         /// The server's commands get no answer, and their connections break when the stall is over.
         case stalling(afterCommit: Bool)
-
-        /// Whether it begins a fault that takes only one command of each caller.
-        var stopsCallers: Bool {
-            switch self {
-            case .withholding, .doubting, .stalling: true
-            case .none, .dropping, .errors: false
-            }
-        }
-
-        var isOnlyForServer: Bool {
-            switch self {
-            case .doubting(let onlyServer): onlyServer
-            case .stalling: true
-            case .none, .dropping, .errors, .withholding: false
-            }
-        }
     }
 
     /// Longer than the 30 seconds for which clients retry by default.
@@ -60,7 +44,7 @@ struct AnswerFaults: Sendable {
     /// Shorter than those 30 seconds, so that a short test can leave its retries to the client.
     static let doubtTime = Duration.seconds(20)
     /// Most retries pass, so that callers get on to their next commands.
-    private static let errors: [AnswerFault?] = [
+    static let errors: [AnswerFault?] = [
         .unknownAfterCommit, nil, .unavailable, nil, .unknownBeforeCommit, nil, .brokenBeforeCommit, nil,
         .brokenAfterCommit, .unavailable, nil,
     ]
@@ -71,7 +55,6 @@ struct AnswerFaults: Sendable {
     private static let entitiesMax = 32
     /// For how many commands of entities it knows what `withhold` has given them.
     private static let subjectsMax = 1_000
-    static let passedMax = 3
     /// The fault `reads` spares what was read less often, such as the result that a test looks at in the end.
     static let repeatedReadsMin = 3
 
@@ -118,12 +101,20 @@ struct AnswerFaults: Sendable {
         didSet {
             turns = [:]
             failedReads = []
-            toPass = mode.stopsCallers ? Int.random(in: 0...Self.passedMax, using: &generator) : 0
+            errorsGiven = [:]
+            struckFamilies = []
         }
     }
     private var turns: [Subject: Int] = [:]
-    /// Commands before the mode begins. Without them, it would always take the first command of an idle server's call.
-    private var toPass = 0
+    /// Whether only the requests of a test's server fail.
+    var sparesTest = false
+    /// A response without a commit that `withhold` gives each command first, instead of the one that it has had least
+    /// often. Otherwise a single caller with several commands would get the same response each time.
+    var firstWithholding: AnswerFault?
+    /// The families whose commands were stalled in this mode.
+    private(set) var struckFamilies: Set<ProxiedCommand> = []
+    /// What the fault `errors` has given to each family in this mode.
+    private var errorsGiven: [ProxiedCommand: Set<AnswerFault>] = [:]
     private var failedReads: Set<Substring> = []
     /// Varies the first error, as many entities get only one command.
     private var errorsStarted = 0
@@ -175,6 +166,10 @@ struct AnswerFaults: Sendable {
 
     var isStalling: Bool { if case .stalling = mode { true } else { false } }
 
+    func hasGivenAllErrors(to families: Set<ProxiedCommand>) -> Bool {
+        families.allSatisfy { errorsGiven[$0]?.count == AnswerFault.allCases.count }
+    }
+
     mutating func heal() {
         mode = .none
         withheld = [:]
@@ -194,6 +189,7 @@ struct AnswerFaults: Sendable {
 
     /// The faults of one attempt, by the positions of its commands. A batch takes one turn, for one of its commands.
     mutating func choose(for request: ProxiedRequest, at now: Int64) -> [Int: AnswerFault] {
+        if sparesTest || isStalling, !request.isOfServer { return [:] }
         if let read = request.read { return failsRead(of: read, at: now) ? [0: .unavailable] : [:] }
         let commands = request.commands.sorted { $0.key < $1.key }
         guard let first = commands.first?.value, let subject = Subject(request) else { return [:] }
@@ -205,25 +201,25 @@ struct AnswerFaults: Sendable {
         }
         let retries = request.commands.compactMapValues { withheld[$0] }.filter { now < $0.value.until }
         guard retries.isEmpty, mode != .none else { return retries.mapValues(\.fault) }
-        if mode.isOnlyForServer, !request.isOfServer { return [:] }
         guard let (position, command) = commands.randomElement(using: &generator) else { return [:] }
-        guard toPass == 0 else {
-            toPass -= 1
-            return [:]
-        }
         switch mode {
         case .none, .dropping: return [:]
-        case .stalling(let afterCommit): return [position: afterCommit ? .brokenAfterCommit : .brokenBeforeCommit]
+        case .stalling(let afterCommit):
+            struckFamilies.insert(first.family)
+            return [position: afterCommit ? .brokenAfterCommit : .brokenBeforeCommit]
         case .errors:
             let turn = turns[subject] ?? Self.errorStarts[errorsStarted % Self.errorStarts.count]
             if turns.updateValue(turn + 1, forKey: subject) == nil { errorsStarted += 1 }
-            return Self.errors[turn % Self.errors.count].map { [position: $0] } ?? [:]
+            guard let fault = Self.errors[turn % Self.errors.count] else { return [:] }
+            errorsGiven[first.family, default: []].insert(fault)
+            return [position: fault]
         case .withholding, .doubting:
             let turn = turns[subject] ?? 0
             guard turn < Self.withholdings.count, turn > 0 || turns.count < Self.entitiesMax else { return [:] }
             turns[subject] = turn + 1
             let isCounted = mode == .withholding
-            let fault = isCounted ? rarestWithholding(of: subject) : .unknownAfterCommit
+            let preferred = turn == 0 ? firstWithholding : nil
+            let fault = isCounted ? preferred ?? rarestWithholding(of: subject) : .unknownAfterCommit
             if isCounted { count(fault, of: subject, by: 1) }
             let time = isCounted ? Self.withholdTime : Self.doubtTime
             if command.key != nil { withheld[command] = (fault, now + time.nanoseconds, isCounted) }

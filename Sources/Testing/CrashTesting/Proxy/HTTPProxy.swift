@@ -1,8 +1,9 @@
 import Foundation
+import HoldfastJSON
 import HoldfastProcesses
 import Synchronization
 
-/// Stands in front of each node's HTTP port. It records requests and receipts, and can fail commands.
+/// Stands in front of each node's HTTP port. It records requests and receipts, and can hold and fail commands.
 ///
 /// Other bytes pass unchanged. While a node is down, its port refuses connections. A test's server also reaches the
 /// cluster ports through the proxy, which only notes that it has connected.
@@ -53,6 +54,9 @@ final class HTTPProxy: Sendable {
         var record = Record()
         var interrupted = InterruptedCommands()
         var faults: AnswerFaults
+        var gate = CommandGate()
+        /// The fault that is blamed for a command that fails now.
+        var fault: Fault?
         /// The sockets of the workload, which is the server if the run has one.
         var workloadSockets: Set<Int32> = []
         var workloadSignsOfLife = 0
@@ -83,6 +87,8 @@ final class HTTPProxy: Sendable {
 
     var record: Record { state.withLock { $0.record } }
     var callCount: Int { state.withLock { $0.record.calls } }
+    /// Also changes when a command arrives that must wait.
+    var activityCount: Int { state.withLock { $0.record.calls + $0.gate.heldCount } }
     var serverCallCount: Int { state.withLock { $0.record.serverCalls } }
     var hasNativeServer: Bool { state.withLock { $0.record.hasNativeServer } }
     var responses: Evidence.Responses { state.withLock { $0.record.responses } }
@@ -96,9 +102,18 @@ final class HTTPProxy: Sendable {
         state.withLock { body(&$0.faults) }
     }
 
+    func changeGate<Value: Sendable>(_ body: (inout CommandGate) -> Value) -> Value {
+        state.withLock { body(&$0.gate) }
+    }
+
+    func noteFault(_ fault: Fault?) { state.withLock { $0.fault = fault } }
+
     func noteEndOfFault() { state.withLock { $0.interrupted.noteEndOfFault() } }
 
     var areInterruptedCommandsDone: Bool { state.withLock { $0.interrupted.areDone } }
+
+    /// Whether a command that was sent since `noteEndOfFault` has no final response yet.
+    var hasOpenCommands: Bool { state.withLock { $0.interrupted.hasOpen } }
 
     func end() { hasEnded.store(true, ordering: .relaxed) }
 
@@ -120,6 +135,19 @@ final class HTTPProxy: Sendable {
 
     /// Call it before the socket is closed, as its number is then reused.
     func forget(_ caller: Int32) { state.withLock { _ = $0.workloadSockets.remove(caller) } }
+
+    /// - Returns: a ticket if the request must wait at the gate. With a server, the test's own requests never do.
+    func noteArrival(of request: ProxiedRequest) -> CommandGate.Ticket? {
+        let commands = request.commands.sorted { $0.key < $1.key }
+        let payloads = request.payloads
+        return state.withLock { state in
+            // The callers of stalled commands still wait, so this cannot be their retry.
+            for (position, command) in commands where !state.faults.isStalling {
+                state.record.unanswered.noteArrival(of: command, payload: payloads[position])
+            }
+            return request.isOfServer == hasServer ? state.gate.arrive(commands.map(\.value)) : nil
+        }
+    }
 
     func faults(for request: ProxiedRequest) -> [Int: AnswerFault] {
         state.withLock { state in
@@ -152,6 +180,8 @@ final class HTTPProxy: Sendable {
     }
 
     func note(_ ending: Ending, of request: ProxiedRequest, since: ContinuousClock.Instant) {
+        let hasFailure = request.commands.keys.contains { ending.unansweredOutcome(at: $0) != nil }
+        let payloads = hasFailure ? request.payloads : [:]
         state.withLock { state in
             let from = state.clock.time(of: since)
             let isAnswered = (ending.status ?? 500) < 500 && ending.faults.isEmpty
@@ -167,9 +197,11 @@ final class HTTPProxy: Sendable {
                     state.interrupted.noteResponse(to: command)
                     continue
                 }
-                state.record.unanswered.noteFailure(
-                    of: command, outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
-                    sentAt: clock.timestamp(from))
+                let failure = UnansweredCommands.Failure(
+                    outcome: outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
+                    sentAt: clock.timestamp(from), fault: state.fault, isOfServer: request.isOfServer,
+                    payload: payloads[position])
+                state.record.unanswered.note(failure, of: command)
             }
         }
     }

@@ -5,6 +5,7 @@ struct InterruptedCommands: Sendable {
     private var awaited: Set<ProxiedCommand> = []
 
     var areDone: Bool { awaited.isEmpty }
+    var hasOpen: Bool { !open.isEmpty }
 
     mutating func noteAttempt(of command: ProxiedCommand) {
         if open.count < UnansweredCommands.entriesMax { open.insert(command) }

@@ -15,6 +15,7 @@ final class ProxyConnection {
     private var callerClosedAt: ContinuousClock.Instant?
 
     private static let tickMilliseconds: Int32 = 500
+    private static let gateTickMilliseconds: Int32 = 10
     /// A caller that has closed its side has usually given up, but may still wait for its answer.
     private static let halfClosedTime = Duration.seconds(3)
     /// Keeps a caller that retries without a pause from taking all processor time.
@@ -45,6 +46,10 @@ final class ProxyConnection {
         let request = try readRequest()
         let original = requests.takeMessage()
         if !request.message.isProbe { open = (request, .now) }
+        if let ticket = proxy.noteArrival(of: request), !waitAtGate(ticket) {
+            record(HTTPProxy.Ending(results: [:]))
+            return false
+        }
         let planned = proxy.faults(for: request)
         if let fault = planned.values.first, !fault.followsCommit, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: [:], faults: planned))
@@ -67,6 +72,22 @@ final class ProxyConnection {
         record(HTTPProxy.Ending(results: results, faults: faults, status: answer.status, body: answer.body))
         if !faults.isEmpty { usleep(Self.errorDelayMicroseconds) }
         return writeAll(request.batchAnswer(answer, results, under: faults) ?? unchanged, to: caller)
+    }
+
+    /// - Returns: false if the caller has closed its connection meanwhile, so that the request is dropped.
+    private func waitAtGate(_ ticket: CommandGate.Ticket) -> Bool {
+        var file = pollfd(fd: caller, events: Int16(POLLIN), revents: 0)
+        while proxy.changeGate({ $0.holds(ticket) }), !proxy.isOver {
+            guard poll(&file, 1, Self.gateTickMilliseconds) > 0 else { continue }
+            var byte: UInt8 = 0
+            guard recv(caller, &byte, 1, Int32(MSG_PEEK)) > 0 else {
+                proxy.changeGate { $0.leave(ticket) }
+                return false
+            }
+            // The caller has sent its next request already.
+            file.fd = -1
+        }
+        return true
     }
 
     /// - Returns: false, as the connection ends.

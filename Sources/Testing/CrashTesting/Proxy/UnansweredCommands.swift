@@ -1,8 +1,22 @@
-/// The commands whose callers have got no final answer so far. Most bugs of recovery begin with one of them.
+import HoldfastJSON
+
+/// The commands whose callers have got no final response so far, each with the fault that struck it and with what its
+/// caller sent next. Most bugs of recovery begin with one of them.
 struct UnansweredCommands: Sendable {
     /// What the proxy knows, in the order in which one attempt overrules another.
     enum Outcome: String, CaseIterable, Encodable, Sendable {
         case committed, unknown, notCommitted
+    }
+
+    /// One failed attempt of a command.
+    struct Failure {
+        var outcome: Outcome
+        /// Whether the node knew the key. If no attempt is open, the caller has had its response before.
+        var isReplayed = false
+        var sentAt: String
+        var fault: Fault?
+        var isOfServer = false
+        var payload: JSONValue?
     }
 
     struct Entry: Encodable, Sendable {
@@ -16,39 +30,116 @@ struct UnansweredCommands: Sendable {
         var attempts = 1
         var isAtomic: Bool
         var countsAttempts: Bool
+        /// The fault that struck the last attempt.
+        var fault: Fault?
+        var isOfServer: Bool
+        /// The key of the next command with the same name, entity and payload.
+        var nextKey: String?
+        /// Whether that command seems to be a retry of the same call, with another key or without one.
+        var isRepeated = false
+
+        var family: ProxiedCommand { ProxiedCommand(kind: kind, id: id, name: command, isAtomic: isAtomic).family }
+    }
+
+    /// What a retry has in common with the first attempt, even if its key differs.
+    private struct Content: Hashable {
+        var command: ProxiedCommand
+        var payload: JSONValue?
+
+        init(_ command: ProxiedCommand, _ payload: JSONValue?) {
+            self.command = ProxiedCommand(kind: command.kind, id: command.id, name: command.name)
+            self.payload = payload
+        }
     }
 
     /// Of commands with keys, and of those without.
     static let entriesMax = 5_000
 
-    /// `number` counts the entries as they are noted. It orders those that were sent in the same millisecond.
-    private var keyed: [ProxiedCommand: (number: Int, entry: Entry)] = [:]
-    private var unkeyed: [(number: Int, entry: Entry)] = []
+    /// By a number that counts the entries as they are noted. It orders those that were sent in the same millisecond.
+    private var numbered: [Int: (entry: Entry, content: Content, hasNext: Bool)] = [:]
+    private var numbersOfKeyed: [ProxiedCommand: Int] = [:]
+    /// The entries that no equal command has followed yet, oldest first.
+    private var awaitingNext: [Content: [Int]] = [:]
+    /// The families in which a command has come again with its key after the server was killed.
+    private var keepingKeys: Set<ProxiedCommand> = []
     private var notedCount = 0
     /// False once a command has found no room.
     private(set) var isComplete = true
 
     var entries: [Entry] {
-        (unkeyed + keyed.values).sorted { ($0.entry.sentAt, $0.number) < ($1.entry.sentAt, $1.number) }.map(\.entry)
+        numbered.sorted { ($0.value.entry.sentAt, $0.key) < ($1.value.entry.sentAt, $1.key) }.map { _, noted in
+            var entry = noted.entry
+            entry.isRepeated = noted.hasNext
+            if let key = entry.key, let next = entry.nextKey {
+                entry.isRepeated = KeyComparison(first: key, next: next)
+                    .suggestsRetry(keepsKeys: keepingKeys.contains(entry.family))
+            }
+            return entry
+        }
     }
 
-    mutating func noteAnswer(to command: ProxiedCommand) { keyed[command] = nil }
+    /// Each new command can follow one entry: the one whose key it extends, or else the oldest.
+    mutating func noteArrival(of command: ProxiedCommand, payload: JSONValue?) {
+        let content = Content(command, payload)
+        guard numbersOfKeyed[command] == nil, let numbers = awaitingNext[content], let oldest = numbers.first else {
+            return
+        }
+        let extended = numbers.first { numbered[$0]?.entry.key.map { command.key?.hasPrefix($0) } == true }
+        let number = extended ?? oldest
+        numbered[number]?.entry.nextKey = command.key
+        numbered[number]?.hasNext = true
+        stopAwaiting(number, content)
+    }
 
-    /// - Parameter isReplayed: the node knew the key. If no attempt is open, the caller has had its answer before.
-    mutating func noteFailure(of command: ProxiedCommand, _ outcome: Outcome, isReplayed: Bool, sentAt: String) {
-        if var entry = keyed[command]?.entry {
-            entry.attempts += 1
-            if outcome == .committed || entry.outcome == .notCommitted { entry.outcome = outcome }
-            keyed[command]?.entry = entry
+    mutating func noteAnswer(to command: ProxiedCommand) {
+        guard let number = numbersOfKeyed.removeValue(forKey: command), let noted = numbered.removeValue(forKey: number)
+        else { return }
+        if noted.entry.fault == .workload { keepingKeys.insert(command.family) }
+        stopAwaiting(number, noted.content)
+    }
+
+    mutating func note(_ failure: Failure, of command: ProxiedCommand) {
+        if let number = numbersOfKeyed[command], var noted = numbered[number] {
+            noted.entry.attempts += 1
+            noted.entry.fault = failure.fault
+            if failure.outcome == .committed || noted.entry.outcome == .notCommitted {
+                noted.entry.outcome = failure.outcome
+            }
+            // The caller was still retrying, so the command that followed was another caller's.
+            if noted.hasNext { awaitingNext[noted.content, default: []].append(number) }
+            noted.hasNext = false
+            noted.entry.nextKey = nil
+            numbered[number] = noted
             return
         }
         // Without a key, the right retry after 503 cannot be told from none.
-        guard !isReplayed, command.key != nil || outcome != .notCommitted else { return }
-        guard (command.key == nil ? unkeyed.count : keyed.count) < Self.entriesMax else { return isComplete = false }
+        guard !failure.isReplayed, command.key != nil || failure.outcome != .notCommitted else { return }
+        let count = command.key == nil ? numbered.count - numbersOfKeyed.count : numbersOfKeyed.count
+        guard count < Self.entriesMax else { return isComplete = false }
         let entry = Entry(
-            kind: command.kind, id: command.id, command: command.name, key: command.key, sentAt: sentAt,
-            outcome: outcome, isAtomic: command.isAtomic, countsAttempts: command.countsAttempts)
+            kind: command.kind, id: command.id, command: command.name, key: command.key, sentAt: failure.sentAt,
+            outcome: failure.outcome, isAtomic: command.isAtomic, countsAttempts: command.countsAttempts,
+            fault: failure.fault, isOfServer: failure.isOfServer)
+        let content = Content(command, failure.payload)
         notedCount += 1
-        if command.key == nil { unkeyed.append((notedCount, entry)) } else { keyed[command] = (notedCount, entry) }
+        numbered[notedCount] = (entry, content, false)
+        if command.key != nil { numbersOfKeyed[command] = notedCount }
+        awaitingNext[content, default: []].append(notedCount)
+    }
+
+    private mutating func stopAwaiting(_ number: Int, _ content: Content) {
+        awaitingNext[content]?.removeAll { $0 == number }
+        if awaitingNext[content]?.isEmpty == true { awaitingNext[content] = nil }
+    }
+}
+
+extension ProxiedRequest {
+    /// The payload of each command. The commands of an atomic request share its whole body.
+    var payloads: [Int: JSONValue] {
+        guard !commands.isEmpty, let body = try? JSONValue.parse(message.body) else { return [:] }
+        guard isBatch else { return commands.mapValues { _ in body } }
+        var payloads: [Int: JSONValue] = [:]
+        for (position, item) in (body["requests"]?.array ?? []).enumerated() { payloads[position] = item["payload"] }
+        return payloads
     }
 }

@@ -36,31 +36,43 @@ struct LikelyCause: Encodable, Sendable {
         } else if failure.part == "coverage" {
             observation = "The run has tested too little: \(failure.reason)."
             advice = "No bug was found in your service."
-        } else if let stories = workload.unanswered?.suspects, !stories.isEmpty {
-            // Only the service knows which of these it has mishandled, so all are named.
-            var given: Set<String> = []
-            observation = stories.map(\.text).joined(separator: " ")
-            advice = stories.map { Self.advice(about: $0.first) }.filter { given.insert($0).inserted }.joined(
-                separator: " ")
         } else {
-            let hasRateLimits = workload.unanswered?.commands.isEmpty == false
-            observation =
-                hasRateLimits
-                ? "Unknown. Only commands on expiring counters with a maximum were left without a final response. "
-                    + "Those need the call's key only if they must count each call once, which a rate limit need not."
-                : "Unknown. The crash test saw no HTTP command that was left without a final response."
-            advice =
-                "Compare the time of the failure with the faults. Look for stale or failed reads, missing timeouts, "
-                + "and commands that were never sent after a restart."
+            (observation, advice) = Self.explain(workload, lastFault: report.records.last?.fault)
         }
     }
 
-    private static func advice(about entry: UnansweredCommands.Entry) -> String {
-        if entry.key == nil { return "Send an idempotency key with each command, or a retry is applied a second time." }
-        if entry.outcome == .notCommitted {
-            return "Retry a command that was turned away, or report the failure to your own caller."
+    /// Explains a failed test or check by the commands that the faults have interrupted.
+    private static func explain(_ workload: WorkloadReport, lastFault: Fault?) -> (String, String) {
+        // Only the service knows which of these it has mishandled, so all are named.
+        let suspects = workload.unanswered?.suspects ?? []
+        var observations = suspects.map(\.text)
+        var advices = suspects.compactMap(\.story.advice)
+        if suspects.isEmpty {
+            let hasRateLimits = workload.unanswered?.commands.contains(where: \.countsAttempts) == true
+            let others = hasRateLimits ? "Apart from rate limits, which may count a call twice, no" : "No"
+            observations = ["Unknown. The evidence fits no cause. \(others) HTTP command seems to be lost or doubled."]
         }
-        return "A command without a response counts twice if it is sent again with a new key, and is overlooked if it "
-            + "is treated as failed. Derive the key from the call, and retry with it until you get a final response."
+        if workload.isTest, !workload.run.passed, let lastFault {
+            observations.append("The last fault before the test failed was `\(lastFault.rawValue)`.")
+            if let advice = advice(aboutTestThatFailsAfter: lastFault) { advices.append(advice) }
+        }
+        if advices.isEmpty {
+            advices = ["The output of the \(workload.run.passed ? "check" : workload.name) is below."]
+        }
+        var given: Set<String> = []
+        return (
+            observations.joined(separator: " "), advices.filter { given.insert($0).inserted }.joined(separator: " ")
+        )
+    }
+
+    private static func advice(aboutTestThatFailsAfter fault: Fault) -> String? {
+        switch fault {
+        case .workload, .withhold:
+            "If the test stopped at an error or a broken connection, make it retry each call, as a real caller must."
+        case .lag: "One node was behind, so a local read may have returned an old value."
+        case .away: "One node was silent. Give the client the URLs of all nodes, and a timeout."
+        case .reads: "Reads failed for longer than the client retries. Do not take a failed read for a value."
+        default: nil
+        }
     }
 }

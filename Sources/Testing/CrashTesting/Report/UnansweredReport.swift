@@ -35,19 +35,29 @@ struct UnansweredReport: Encodable, Sendable {
                 let name = "\(entry.command) on `\(entry.id)`" + (entry.isAtomic ? " in an atomic request" : "")
                 let key = entry.key.map { ", key \($0)" } ?? ""
                 let attempts = entry.attempts > 1 ? ", \(entry.attempts) attempts" : ""
-                return "\(RunClock.timeOfDay(in: entry.sentAt)) \(name)\(key)\(attempts)"
+                let next = entry.nextKey.map { "; the next equal command had key \($0)" } ?? ""
+                return "\(RunClock.timeOfDay(in: entry.sentAt)) \(name)\(key)\(attempts)\(next)"
             }
             return (Self.summary(of: [group]), commands)
         }
     }
 
-    /// For each story: its first command, and a sentence that names all its groups. Rate limits are left out.
-    var suspects: [(first: Entry, text: String)] {
-        let suspected = groups.filter { !$0[0].countsAttempts }
-        var byStory = Dictionary(grouping: suspected) { Self.story(of: $0[0], isPlural: true) }
-        return suspected.compactMap { group in
-            byStory.removeValue(forKey: Self.story(of: group[0], isPlural: true))
-                .map { (group[0], Self.summary(of: $0) + ".") }
+    /// Each story that can explain a wrong result, with a text that names all its groups. Rate limits are left out.
+    var suspects: [(story: CommandStory, text: String)] {
+        var suspected = groups.map { (story: CommandStory($0[0]), entries: $0) }
+            .filter { !$0.entries[0].countsAttempts && $0.story.suspicion != .harmless }
+        // A server that loses commands when it is killed does not repeat the committed ones either.
+        if suspected.contains(where: { $0.story.isKill && $0.story.suspicion == .lost }) {
+            suspected.removeAll { $0.story.isKill && $0.story.suspicion == .overlooked }
+        }
+        var byStory = Dictionary(grouping: suspected, by: \.story)
+        return suspected.compactMap { story, entries in
+            guard let groups = byStory.removeValue(forKey: story) else { return nil }
+            var text = Self.summary(of: groups.map(\.entries))
+            if story.suspicion == .doubled, let key = entries[0].key, let next = entries[0].nextKey {
+                text += " The key `\(key)` was followed by `\(next)`."
+            }
+            return (story, text)
         }
     }
 
@@ -75,34 +85,25 @@ struct UnansweredReport: Encodable, Sendable {
             let ids = group.allSatisfy { $0.id == first.id } ? first.id : ProxiedCommand.family(of: first.id)
             return "\(counted(group.count, "`\(first.command)` command")) on \(first.kind) `\(ids)`"
         }
-        let story = story(of: groups[0][0], isPlural: groups.joined().count > 1)
-        return "\(subjects.joined(separator: ", ")) \(story)"
+        return CommandStory(groups[0][0])
+            .text(about: subjects.joined(separator: ", "), isPlural: groups.joined().count > 1)
     }
 
-    /// The commands with the same name and story on one family of IDs. Committed ones come first, and rate limits last.
+    /// The commands of one family with the same story. The most suspicious come first, and rate limits last.
     private var groups: [[Entry]] {
-        let byAge = Dictionary(grouping: commands) { entry in
-            [
-                entry.kind, ProxiedCommand.family(of: entry.id), entry.command, Self.story(of: entry, isPlural: true),
-                "\(entry.countsAttempts)",
-            ]
-        }.values.sorted { ($0[0].sentAt, $0[0].id, $0[0].command) < ($1[0].sentAt, $1[0].id, $1[0].command) }
-        let groups = UnansweredCommands.Outcome.allCases.flatMap { outcome in
-            byAge.filter { $0[0].outcome == outcome }
+        struct Group: Hashable {
+            var family: ProxiedCommand
+            var story: CommandStory
+            var countsAttempts: Bool
         }
-        return groups.filter { !$0[0].countsAttempts } + groups.filter { $0[0].countsAttempts }
-    }
-
-    private static func story(of entry: Entry, isPlural: Bool) -> String {
-        let outcome =
-            switch entry.outcome {
-            case .committed: "\(isPlural ? "were" : "was") committed without a response"
-            case .unknown: "may have been committed without a response"
-            case .notCommitted: "\(isPlural ? "were" : "was") turned away without a commit"
-            }
-        if entry.key == nil { return "\(outcome), and had no key" }
-        if entry.attempts > 1 { return "\(outcome), and no retry succeeded" }
-        return "\(outcome), and never repeated under \(isPlural ? "their" : "its") key"
+        func rank(_ entry: Entry) -> (Int, CommandStory.Suspicion, Int, String, String, String) {
+            let outcome = UnansweredCommands.Outcome.allCases.firstIndex(of: entry.outcome) ?? 0
+            let suspicion = CommandStory(entry).suspicion
+            return (entry.countsAttempts ? 1 : 0, suspicion, outcome, entry.sentAt, entry.id, entry.command)
+        }
+        return Dictionary(grouping: commands) {
+            Group(family: $0.family, story: CommandStory($0), countsAttempts: $0.countsAttempts)
+        }.values.sorted { rank($0[0]) < rank($1[0]) }
     }
 
     private static func query(from entry: Entry, folders: [String]) -> String? {

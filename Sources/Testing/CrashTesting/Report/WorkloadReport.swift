@@ -145,7 +145,7 @@ extension CrashTestReport {
         if let missed { rows.append(ReportRow("not tested", run.passed ? missed.reason : missed.names)) }
         if !partlyWithheld.isEmpty {
             let more = partlyWithheld.count > 8 ? ["and \(partlyWithheld.count - 8) more"] : []
-            let advice = "these lack some responses of withhold. Give each more callers at once, or run three rounds:"
+            let advice = "these lack some responses of withhold. Give each more callers at once, or run longer:"
             rows.append(ReportRow("in part", [advice] + (partlyWithheld.prefix(8) + more).map { "  " + $0 }))
         }
         return rows

@@ -36,6 +36,9 @@ actor ShellWorkload {
     private var job: ShellJob?
     private var server: ShellJob?
     private var deadline: ContinuousClock.Instant?
+    /// The time for which faults have held the test up. It does not count against the time limit.
+    private var excusedTime = Duration.zero
+    private var excusedSince: ContinuousClock.Instant?
     /// When the command ended, or was told to.
     private(set) var endedAt: ContinuousClock.Instant?
     private(set) var isTestCutOff = false
@@ -55,7 +58,16 @@ actor ShellWorkload {
     /// How long a command may take to end after SIGTERM.
     private var stopPatience: Duration { run.minimum == nil ? .seconds(5) : run.timeout }
     private var log: String { settings.isTest ? "test.log" : "workload.log" }
-    private var isLate: Bool { deadline.map { $0 < .now } ?? false }
+    private var isLate: Bool { excusedSince == nil && deadline.map { $0 + excusedTime < .now } ?? false }
+
+    /// What is left of a test's time limit. Excused time does not extend it, so faults cannot keep a run going forever.
+    var timeLeft: Duration { deadline.map { $0 - .now } ?? .zero }
+
+    /// Begins or ends a period in which faults hold the test up.
+    func excuseTime(_ isExcused: Bool) {
+        if let excusedSince { excusedTime += .now - excusedSince }
+        excusedSince = isExcused ? .now : nil
+    }
 
     /// Whether the command or the server has ended, or a test's time is up.
     var isOver: Bool { endedAt != nil || job?.exit != nil || server?.exit != nil || isLate }
@@ -81,7 +93,7 @@ actor ShellWorkload {
     /// `kill -9` of all processes of a test's server, or of a command that is no test.
     /// - Returns: false if it is too late for that.
     func kill() async -> Bool {
-        guard !isOver, let running = settings.isTest ? server.take() : job.take() else { return false }
+        guard hasCallers, let running = settings.isTest ? server.take() : job.take() else { return false }
         await running.kill()
         return true
     }
@@ -90,11 +102,11 @@ actor ShellWorkload {
 
     func activity() async -> Activity {
         let positions = await fleet.folders.map { (try? JournalScan(folder: $0).lastCommandPosition()) ?? 0 }
-        return Activity(calls: fleet.proxy?.callCount ?? 0, positions: positions.reduce(0, +))
+        return Activity(calls: fleet.proxy?.activityCount ?? 0, positions: positions.reduce(0, +))
     }
 
     private func isActive(since before: Activity) async -> Bool {
-        if fleet.proxy?.callCount != before.calls { return true }
+        if fleet.proxy?.activityCount != before.calls { return true }
         return await activity().positions != before.positions
     }
 
