@@ -57,7 +57,7 @@ import Testing
         post(add, gets: 412, error("revision-differs"))
         #expect(cause.hasPrefix("Unknown"))
         post(add, key: "lost", gets: 504, "")
-        #expect(cause.hasPrefix("1 `add` command on counter `rate` may have been committed"))
+        #expect(cause.contains("1 `add` command on counter `rate` got no final response, and may have committed"))
         post(add, gets: 400, error("malformed"))
         #expect(cause.contains("1 × 400 malformed"))
     }
@@ -66,11 +66,11 @@ import Testing
         for number in 0..<10 { post("/v1/entities/counter/c\(number)/add", gets: 504, "") }
         post(add, gets: 503, error("unavailable"))
         let cause = try #require(report().likelyCause)
-        let turnedAway = "1 `add` command on counter `rate` was turned away"
+        let turnedAway = "1 `add` command on counter `rate` failed without a commit"
         #expect(
             cause.observation.contains("10 `add` commands on counter `…`") && cause.observation.contains(turnedAway))
-        #expect(cause.advice.contains("Derive the key") && cause.advice.contains("report the failure"))
-        #expect(report().workload?.unanswered?.examples.last?.summary.hasPrefix(turnedAway) == true)
+        #expect(cause.advice.contains("Retry with the same key") && cause.advice.contains("ignored the error"))
+        #expect(report().workload?.unanswered?.examples.first?.summary.contains(turnedAway) == true)
     }
 
     @Test func `every command and family of IDs is reported, however late it comes`() throws {
@@ -96,7 +96,7 @@ import Testing
         post(add, limit, key: key, gets: 504, "")
         post("/v1/batch", #"{"requests":[\#(item)]}"#, key: nil, gets: 504, "")
         let alone = try #require(report().likelyCause)
-        #expect(alone.observation.hasPrefix("Unknown") && !alone.advice.contains("Derive the key"))
+        #expect(alone.observation.hasPrefix("Unknown") && !alone.advice.contains("key"))
 
         post("/v1/entities/counter/usage/add", #"{"by":1}"#, key: key, gets: 504, "")
         post("/v1/entities/counter/quota/add", limit, key: "call-1", gets: 504, "")
