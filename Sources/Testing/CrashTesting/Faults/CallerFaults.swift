@@ -173,7 +173,7 @@ extension Nemesis {
         }
         // A stale read needs only a few commands, and a short test has none to spare.
         try await takeTurn()
-        try await letCallsFinish()
+        try await letCallsFinish(turns: Self.callLength - 1)
     }
 
     /// Returns at once; see `waitForLongFault`.

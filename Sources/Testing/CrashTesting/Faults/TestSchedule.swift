@@ -133,7 +133,7 @@ extension Nemesis {
         } else if step.fault != .lag, let disturbedSince, test.now - disturbedSince > Self.delayMax.nanoseconds {
             try await letCallsFinish()
         }
-        guard try await waitForCommand(to: step.fault, workload) else { return false }
+        guard try await waitForCommand(to: step.fault, workload), await canBegin(step, workload) else { return false }
         disturbedSince = disturbedSince ?? test.now
         try await fleet.checkAlive()
         return true
@@ -149,11 +149,11 @@ extension Nemesis {
     }
 
     /// Lets each caller send just enough commands to finish its call, so that no call waits for two long faults.
-    func letCallsFinish() async throws {
+    func letCallsFinish(turns: Int = callLength) async throws {
         fleet.proxy?.noteEndOfFault()
         try await pause(Self.patience) { fleet.proxy?.areInterruptedCommandsDone == true }
         try await pause(NemesisPlan.pause) { !waiting.isEmpty }
-        for _ in 0..<Self.callLength where !waiting.isEmpty { try await takeTurn() }
+        for _ in 0..<turns where !waiting.isEmpty { try await takeTurn() }
         disturbedSince = nil
     }
 
