@@ -48,6 +48,7 @@ import Testing
                 == "The server was killed after 1 `add` command on counter `calls` had committed. It then "
                 + "sent the same command with another key. The key `\(keys[0])` was followed by `\(keys[1])`.")
         #expect(cause.advice.contains("Derive the key") && !cause.advice.contains("respond"))
+        #expect(try self.cause(ofTestThatFailsAfter: .away).advice == cause.advice)
     }
 
     @Test func `a server that responds first loses the command that it was killed before`() throws {

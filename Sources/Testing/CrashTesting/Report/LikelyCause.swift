@@ -52,17 +52,18 @@ struct LikelyCause: Encodable, Sendable {
             let others = hasRateLimits ? "Apart from rate limits, which may count a call twice, no" : "No"
             observations = ["Unknown. The evidence fits no cause. \(others) HTTP command seems to be lost or doubled."]
         }
-        if workload.isTest, !workload.run.passed, let lastFault {
+        // A test that does not retry also leaves commands behind, but it cannot double one.
+        let mayHaveGivenUp =
+            (lastFault == .workload || lastFault == .withhold) && !suspects.contains { $0.story.suspicion == .doubled }
+        if workload.isTest, !workload.run.passed, let lastFault, suspects.isEmpty || mayHaveGivenUp {
             observations.append("The last fault before the test failed was `\(lastFault.rawValue)`.")
             if let advice = advice(aboutTestThatFailsAfter: lastFault) { advices.append(advice) }
         }
-        if advices.isEmpty {
-            advices = ["The output of the \(workload.run.passed ? "check" : workload.name) is below."]
-        }
+        let failedCommand = workload.run.passed ? "check" : workload.name
+        if advices.isEmpty { advices = ["The output of the \(failedCommand) is below."] }
         var given: Set<String> = []
-        return (
-            observations.joined(separator: " "), advices.filter { given.insert($0).inserted }.joined(separator: " ")
-        )
+        advices.removeAll { !given.insert($0).inserted }
+        return (observations.joined(separator: " "), advices.joined(separator: " "))
     }
 
     private static func advice(aboutTestThatFailsAfter fault: Fault) -> String? {
@@ -70,7 +71,7 @@ struct LikelyCause: Encodable, Sendable {
         case .workload, .withhold:
             "If the test stopped at an error or a broken connection, make it retry each call, as a real caller must."
         case .lag: "One node was behind, so a local read may have returned an old value."
-        case .away: "One node was silent. Give the client the URLs of all nodes, and a timeout."
+        case .away: "One node was silent. If a call took too long, give the client all nodes' URLs and a timeout."
         case .reads: "Reads failed for longer than the client retries. Do not take a failed read for a value."
         default: nil
         }
