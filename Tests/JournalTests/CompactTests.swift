@@ -23,4 +23,14 @@ import Testing
         try again.close()
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted() == ["journal.db", "lock"])
     }
+
+    @Test func `opening a journal deletes the copy of an interrupted compaction`() throws {
+        let folder = Folder()
+        try JournalFile.withGroup(folder, JournalOptions()).close()
+        for suffix in ["", "-wal", "-shm"] {
+            try Data("alice".utf8).write(to: URL(filePath: folder.path + "/journal.db.compact" + suffix))
+        }
+        try JournalFile.opened(folder, JournalOptions()).0.close()
+        #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).sorted() == ["journal.db", "lock"])
+    }
 }

@@ -1,6 +1,6 @@
 import Foundation
 import HoldfastJournal
-import HoldfastPrimitives
+import HoldfastNode
 import HoldfastProcesses
 
 /// Creates a folder completely or not at all: as a draft that is then moved into place.
@@ -43,8 +43,9 @@ package final class NewFolder {
             }
             draft = "\(trimmed).\(name)"
         }
-        Self.deleteStale(
-            beside: draft, prefix: isInside ? "." : "\(URL(fileURLWithPath: trimmed).lastPathComponent).",
+        DraftName.deleteStaleFolders(
+            in: DurableFile.parent(of: draft),
+            prefix: isInside ? "." : "\(URL(fileURLWithPath: trimmed).lastPathComponent).",
             purpose: purpose)
         if isInside {
             try requireEmpty()
@@ -135,34 +136,4 @@ package final class NewFolder {
     }
 
     package func discard() { try? FileManager.default.removeItem(atPath: draft) }
-
-    /// Deletes drafts of killed processes for the same folder.
-    private static func deleteStale(beside draft: String, prefix: String, purpose: String) {
-        let folder = DurableFile.parent(of: draft)
-        for name in Paths.entries(in: folder) where DraftName.matches(name, prefix: prefix, purpose: purpose) {
-            let stale = "\(folder)/\(name)"
-            let descriptor = open(stale, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-            guard descriptor >= 0 else { continue }
-            defer { close(descriptor) }
-            guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else { continue }
-            try? FileManager.default.removeItem(atPath: stale)
-        }
-    }
-}
-
-/// The name of a temporary file or folder that gets its real name when it is complete.
-package enum DraftName {
-    /// A unique name. A process id is not enough, as it repeats at every start of a container.
-    package static func make(for purpose: String) -> String {
-        "\(purpose)-\(getpid())-\(hexadecimal(UInt64.random(in: .min ... .max)))"
-    }
-
-    /// Whether a file has a name from `make(for:)` after `prefix`.
-    package static func matches(_ name: String, prefix: String, purpose: String) -> Bool {
-        guard name.hasPrefix(prefix + purpose + "-") else { return false }
-        let parts = name.dropFirst(prefix.count + purpose.count + 1).split(
-            separator: "-", omittingEmptySubsequences: false)
-        guard parts.count == 2, !parts[0].isEmpty, parts[1].count == 16 else { return false }
-        return parts[0].allSatisfy { $0.isASCII && $0.isNumber } && parts[1].allSatisfy { $0.isASCII && $0.isHexDigit }
-    }
 }

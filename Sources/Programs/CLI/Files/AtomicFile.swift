@@ -1,4 +1,5 @@
-package import Foundation
+import Foundation
+import HoldfastNode
 import HoldfastOperations
 import HoldfastProcesses
 

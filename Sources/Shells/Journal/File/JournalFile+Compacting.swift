@@ -1,5 +1,8 @@
 /// Gives the space of deleted rows back to the file system.
 extension JournalFile {
+    /// Of the new file, until it replaces the old one. `open` deletes what an interrupted compaction has left.
+    static let compactSuffix = ".compact"
+
     /// Rewrites the journal of a stopped node without the space of deleted rows, and closes it.
     ///
     /// The new file is verified and flushed before an atomic rename replaces the old one, which any earlier failure
@@ -10,8 +13,7 @@ extension JournalFile {
     {
         try listAllRows()
         try reclaimAll()
-        let draft = path + ".compact"
-        options.files.removeDatabase(draft)
+        let draft = path + Self.compactSuffix
         var isDone = false
         defer { if !isDone { options.files.removeDatabase(draft) } }
         let verification: Verification

@@ -47,6 +47,8 @@ extension JournalFile {
             throw .corrupt(path, problem)
         }
         try requireContent(of: path, FolderLock.content(in: directory), options)
+        // It is a whole copy of the data, which no erasure would reach.
+        options.files.removeDatabase(path + compactSuffix)
         try refreshWAL(path, options)
         let wasCopiedByOthers = lock.previousNote != nil && (options.files.size(path + "-wal") ?? 0) == 0
         let connection = try Connection(path: path, access: .readWrite, options)
