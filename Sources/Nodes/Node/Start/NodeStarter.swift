@@ -94,6 +94,7 @@ struct NodeStarter: Sendable {
     func start(_ kinds: [any Entity.Type], on group: MultiThreadedEventLoopGroup) async throws -> Node {
         try directory.checkHoldsNoBackup()
         var (journal, recovery) = try await openJournal(completingOn: group.next())
+        DraftName.deleteStaleFolders(inDataDirectory: configuration.dataDirectory)
         // A node that waits for its seeds reports no problems yet, and may be waiting for working certificates.
         for defect in network.security?.defects ?? [] {
             configuration.logger.warning(
