@@ -62,7 +62,7 @@ import Testing
             #expect(report.notErased?.map(\.id) == [ids[1]])
             #expect(try await ArchivedNode.balances(ids, in: folder) == [0, 1])
             let erased = try await test.archive.erase(list)
-            #expect(erased.entities == 1 && erased.notErased == 1)
+            #expect(erased.entities == 1 && erased.notErased == 1 && erased.kept?.map(\.id) == [ids[1]])
             #expect(try await test.restored(ids) == [0, 1])
         }
     }
@@ -130,46 +130,94 @@ import Testing
 
             // Its shard has another key, as in a cluster that was restored without a list.
             list.shards[0].pepper = .random()
-            let otherKey = try await test.restore(try await test.backUp(), with: list).report.notes
-            #expect(otherKey?.first?.contains("may lack some erasures of wallet") == true)
+            let otherKey = try await test.restore(try await test.backUp(), with: list)
+            #expect(otherKey.report.notes?.first?.contains("may lack some erasures of wallet") == true)
             list.shards[0].shard = "later/0"
             #expect(try await test.restore(backup, with: list).report.notes?.first?.contains("of later") == true)
+
+            // Every later restore says so too, whether it gets that cluster's list or its backup.
+            try await test.goOn(with: otherKey.folder)
+            let own = try await test.backUp()
+            let next = try await test.restore(backup)
+            try await test.goOn(with: next.folder)
+            let reports = [next.report, try await test.restore(backup).report, try test.restoreWithoutList(own).report]
+            for report in reports {
+                #expect(report.notes?.first?.contains("could not take over some erasures of wallet") == true)
+            }
         }
     }
 
-    @Test(arguments: 1...3 as ClosedRange<UInt64>)
-    func `after any restores and erasures, each backup has what was not erased since`(seed: UInt64) async throws {
-        try await ArchivedNode.run(retaining: seed == 3 ? 5 : nil, isTagged: true) { test in
-            var random = RandomGenerator(seed: seed)
-            let tags = ["@a", "@b", "@c"]
-            let ids = tags.flatMap { tag in (0..<3).map { "\($0):\(tag)" } }
-            var balances: [String: Int] = [:]
-            var backups = [(path: try await test.backUp(), balances: balances)]
-            for _ in 0..<30 {
-                switch Int.random(in: 0..<10, using: &random) {
-                case 0..<5:
-                    let id = try #require(ids.randomElement(using: &random))
-                    try await test.add(3, to: id)
-                    balances[id, default: 0] += 3
-                case 5..<7: backups.append((try await test.backUp(), balances))
-                case 7..<9:
-                    let tag = try #require(tags.randomElement(using: &random))
-                    #expect(try await test.wallets.prepareErasure(tag: tag).erase().unfinished == nil)
-                    for id in ids where id.hasSuffix(tag) {
-                        balances[id] = nil
-                        for position in backups.indices { backups[position].balances[id] = nil }
-                    }
-                default:
-                    let backup = try #require(backups.randomElement(using: &random))
-                    try await test.goOn(with: try await test.restore(backup.path).folder)
-                    balances = backup.balances
-                }
+    @Test func `a restore says until when it has the erasures`() async throws {
+        try await ArchivedNode.run { test in
+            func time(_ report: RestoreReport) throws -> WallTime {
+                try #require(report.erasuresCompleteUntil.flatMap { WallTime(iso8601: $0) })
             }
-            for backup in backups {
-                let (folder, report) = try await test.restore(backup.path)
-                #expect(report.notErased == nil && report.notes == nil)
-                #expect(try await ArchivedNode.balances(ids, in: folder) == ids.map { backup.balances[$0] ?? 0 })
+            try await test.add()
+            let (backup, between) = (try await test.backUp(), try await test.moment())
+            try await test.add(to: "b")
+            var list = try await test.node.erasures()
+            let plain = try test.restoreWithoutList(backup)
+            #expect(try time(plain.report) < between && plain.report.laterErasures == nil)
+            let listed = try await test.restore(backup, with: list).report
+            #expect(try time(listed).milliseconds == list.completeUntil && listed.laterErasures == nil)
+
+            // Another cluster's list says nothing about what the backup's cluster has erased since.
+            try await test.goOn(with: plain.folder)
+            let other = try await test.restore(backup, with: try await test.node.erasures().keeping(list)).report
+            #expect(try time(other) == time(listed) && other.laterErasures?.cluster == plain.report.cluster)
+            list.completeUntil = nil
+            let undated = try await test.restore(backup, with: list).report
+            #expect(try time(undated) < between && undated.adviceOnErasures.contains("does not say when"))
+        }
+    }
+
+    @Test func `shards that are added before the first erasure share their hash key`() async throws {
+        try await ArchivedNode.run { test in
+            let ids = (0..<12).map { "c\($0)" }
+            let first = try await test.backUp()
+            try await test.goOn(with: try await test.restore(first, shards: 4).folder)
+            for id in ids { try await test.add(to: id) }
+            let second = try await test.backUp()
+            for id in ids { try await test.wallets[id].erase() }
+            #expect(Set(try await test.node.erasures().shards.map(\.pepper)).count == 1)
+            try await test.goOn(with: try await test.restore(first).folder)
+            let report = try await test.restore(second).report
+            #expect(report.erased == ids.count && report.notes == nil)
+        }
+    }
+
+    @Test func `erasures without times cover the copies of their own history, and name the others`() async throws {
+        try await ArchivedNode.run { test in
+            try await test.add(to: "a")
+            let ancestor = try await test.backUp()
+            try await test.archiver().round()
+            let sibling = try test.restoreWithoutList(ancestor).folder + "/journal.db"
+            try await test.goOn(with: try test.restoreWithoutList(ancestor).folder)
+            let own = try await test.backUp()
+            try await test.wallets["a"].erase()
+            var list = try await test.node.erasures()
+            list.shards[0].erased[0].time = nil
+            var old = list
+            old.completeUntil = nil
+            old.restoredFrom = nil
+            for (backup, list, isErased) in [
+                (own, list, true), (ancestor, list, true), (sibling, list, false), (own, old, true),
+                (ancestor, old, false),
+            ] {
+                let report = try await test.restore(backup, with: list).report
+                #expect(report.erased == (isErased ? 1 : 0) && report.notErased?.map(\.id) == (isErased ? nil : ["a"]))
             }
+            #expect(try await test.archive.erase(old).kept?.map(\.id) == ["a"])
+            #expect(try await test.archive.erase(list).entities == 1)
+        }
+    }
+
+    @Test func `a start deletes the draft of a killed restore in its data directory`() async throws {
+        try await ArchivedNode.run { test in
+            let draft = "\(test.folder)/new/.\(DraftName.make(for: "restore"))"
+            try FileManager.default.createDirectory(atPath: draft + "/archive", withIntermediateDirectories: true)
+            try await test.goOn(with: test.folder + "/new")
+            #expect(!FileManager.default.fileExists(atPath: draft))
         }
     }
 
@@ -181,12 +229,14 @@ import Testing
         let shard = try #require(list.shards.first)
         let hash = String(Erasure.hash(Array("credit:@acme".utf8), shard.pepper), radix: 16)
         #expect(list.count == 1 && shard.erased.contains { $0.entity == hash && $0.revision == 2 })
-        var tags = ErasedTags()
-        tags.add(shard.erased, pepper: shard.pepper)
-        func verdict(_ id: String, year: Int64) -> ErasedTags.Verdict {
-            let time = WallTime(milliseconds: (year - 1970) * 365 * 86_400_000)
-            return tags.verdict(on: Array(id.utf8), writtenAt: time) { _ in nil }
+        var listed = ListedErasures()
+        for part in list.parts(forCopyOf: try #require(UniqueID(list.cluster))) { listed.add(part.erasures) }
+        func verdict(_ name: String, year: Int64) -> ErasureVerdict {
+            let (id, time) = (Array(name.utf8), WallTime(milliseconds: (year - 1970) * 365 * 86_400_000))
+            return Judgement(of: id, LastWrite(time: time, revision: 1), by: listed.listings(of: id)) { _ in nil }
+                .verdict
         }
+        #expect(verdict("credit:@acme", year: 2026) == .covered)
         #expect(verdict("usage:@acme:1", year: 2026) == (hasTags ? .covered : .unaffected))
         #expect(verdict("usage:@acme:1", year: 2028) == (hasTags ? .writtenLater : .unaffected))
         #expect(verdict("usage:@acme-labs:1", year: 2026) == .unaffected)
@@ -194,7 +244,7 @@ import Testing
 }
 
 extension ArchivedNode {
-    fileprivate func backUp() async throws -> String {
+    func backUp() async throws -> String {
         let target = folder + "/" + UUID().uuidString
         let cluster = try await Cluster.connect(to: [node.address])
         try await Backups.take(of: cluster, to: target)
@@ -203,14 +253,25 @@ extension ArchivedNode {
     }
 
     /// - Parameter list: nil for that of the running cluster.
-    fileprivate func restore(
+    func restore(
         _ backup: String, with list: ErasureList? = nil, shards: Int? = nil, addsTags: Bool = false
     ) async throws -> (folder: String, report: RestoreReport) {
-        let target = folder + "/" + UUID().uuidString
+        let file = "\(folder)/\(UUID().uuidString).json"
         let erasures = if let list { list } else { try await node.erasures() }
-        try Data(try JSON.encode(erasures)).write(to: URL(filePath: target + ".json"))
+        try Data(try JSON.encode(erasures)).write(to: URL(filePath: file))
+        return try restore(backup, erasuresFile: file, shards: shards, addsTags: addsTags)
+    }
+
+    func restoreWithoutList(_ backup: String, shards: Int? = nil) throws -> (folder: String, report: RestoreReport) {
+        try restore(backup, erasuresFile: nil, shards: shards, addsTags: false)
+    }
+
+    private func restore(_ backup: String, erasuresFile: String?, shards: Int?, addsTags: Bool) throws -> (
+        folder: String, report: RestoreReport
+    ) {
+        let target = folder + "/" + UUID().uuidString
         var options = RestoreOptions()
-        options.erasuresFile = target + ".json"
+        options.erasuresFile = erasuresFile
         options.kinds = [Wallet.self]
         options.shards[Wallet.kind] = shards
         if addsTags { options.taggedKinds = [Wallet.kind] }
@@ -218,7 +279,7 @@ extension ArchivedNode {
     }
 
     /// Replaces the cluster with a restored one.
-    fileprivate mutating func goOn(with restored: String) async throws {
+    mutating func goOn(with restored: String) async throws {
         await node.stop()
         (node, wallets) = try await Self.start(restored)
     }

@@ -108,7 +108,7 @@ extension EndToEnd {
                 let restore = try await stage.run([
                     "journal", "restore", "--from", backup, "--data", launch.data, "--erasures", list,
                 ])
-                #expect(restore.exit == .code(0) && restore.output.contains("1 entity was erased since"), "\(restore)")
+                #expect(restore.exit == .code(0) && restore.output.contains("has removed 1 entity"), "\(restore)")
                 #expect(try traces(in: launch.data) == [], "before any node has started on it")
                 let restored = try await stage.start(launch)
                 #expect(try await stage.get(Self.name, at: restored).line == "0")

@@ -222,7 +222,11 @@ import Testing
 
     private var eraser: LogEraser {
         let page = leader.replica.erasures
-        return LogEraser(page.erased, pepper: page.pepper)
+        var eraser = LogEraser()
+        let part = ListPart(
+            shard: 0, pepper: page.pepper ?? .zero, erased: page.erased, sharedUntil: WallTime(milliseconds: .max))
+        eraser.add(part, isInherited: false)
+        return eraser
     }
 
     /// Copies a log as a restore does, and replays the copy.
@@ -272,7 +276,7 @@ import Testing
         for _ in 1...3 { try run("back") }
         var (replica, _) = try restore(leader.log.entries, with: &eraser)
         #expect(try replica.state("a").json == #"{"paid":-20}"#)
-        #expect(eraser.kept.map(\.obstacle) == [.laterEvents])
+        #expect(eraser.kept.map(\.verdict) == [.undecidable])
     }
 
     @Test mutating func `an entity whose message is under way in the backup is kept and reported`() throws {
@@ -283,7 +287,7 @@ import Testing
         try erase()
         var (early, late) = (eraser, eraser)
         #expect(try restore(saved, with: &early).replica.machine.allWork.count == 1)
-        #expect(early.kept.map(\.obstacle) == [.messagesUnderWay])
+        #expect(early.kept.map(\.verdict) == [.covered])
         _ = try restore(delivered, with: &late)
         #expect(late.kept.isEmpty && late.count == 1)
     }

@@ -61,6 +61,9 @@ package struct Erasure: Codable, Hashable, Sendable {
     package var first: UInt64?
     /// The hash of the erasure's own idempotency key. From format 4 on.
     package var request: UInt64?
+    /// When the entity was erased, in milliseconds since 1970; nil from release 0.9 and earlier, which ignore it. The
+    /// entry's own time does not tell, because a restore appends erasures with the time of the copy's last record.
+    package var time: Int64?
 
     package init(
         entity: UInt64, pepper: UniqueID, revision: UInt64, entries: [UInt64], keys: [UInt64], first: UInt64? = nil

@@ -23,4 +23,14 @@ package enum TagErasure {
 
     /// Whether an erasure with this revision is that of a tag.
     package static func isRevision(_ revision: UInt64) -> Bool { revision >= base }
+
+    /// Nil if the revision is that of an entity.
+    package static func time(ofRevision revision: UInt64) -> WallTime? {
+        isRevision(revision) ? WallTime(milliseconds: Int64(clamping: revision - base)) : nil
+    }
+
+    /// The erasure of a tag that no ID can have, before anything was written. It only fixes a shard's hash key.
+    package static func ofNothing(pepper: UniqueID) -> Erasure {
+        Erasure(entity: Erasure.hash([marker, marker], pepper), pepper: pepper, revision: base, entries: [], keys: [])
+    }
 }

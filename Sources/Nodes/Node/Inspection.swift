@@ -5,7 +5,7 @@ internal import HoldfastJSON
 public import HoldfastPrimitives
 public import HoldfastProtocol
 public import HoldfastRaft
-package import HoldfastShards
+internal import HoldfastShards
 
 /// Requests about one node's replica of a group, for backups and checks.
 extension ClusterAccess {
@@ -116,54 +116,6 @@ extension ClusterAccess {
 extension CheckpointPart {
     fileprivate var end: UInt64 { offset &+ UInt64(bytes.count) }
     package var isLast: Bool { end >= bytesTotal || bytes.isEmpty }
-}
-
-/// All erasures of a cluster, to be applied when an older backup is restored.
-package struct ErasureList: Codable, Sendable {
-    package var cluster: String
-    /// Shards with erasures.
-    package var shards: [Shard]
-
-    package struct Shard: Codable, Sendable {
-        /// `account/3`
-        package var shard: String
-        /// The key of the hashes.
-        package var pepper: UniqueID
-        /// The erasures of entities, and those of tags; see `TagErasure`.
-        package var erased: [ErasedEntity]
-        /// How the kind places its IDs; nil in the lists of release 0.8 and earlier.
-        package var shardsOfKind: Int?
-        package var isTagged: Bool?
-    }
-
-    /// The number of erased entities. Shards that were one before a restore multiplied them all list its erasures,
-    /// under the same pepper.
-    package var count: Int {
-        Dictionary(grouping: shards, by: \.pepper).values.reduce(0) {
-            $0 + Set($1.flatMap(\.erased).filter { !TagErasure.isRevision($0.revision) }.map(\.entity)).count
-        }
-    }
-}
-
-extension ClusterAccess {
-    /// - Parameter timeout: for each shard.
-    package func erasures(timeout: Duration = .seconds(10)) async throws(Failure) -> ErasureList {
-        let map = try await clusterMap(timeout: timeout)
-        var list = ErasureList(cluster: map.cluster.description, shards: [])
-        for kind in map.kinds {
-            let questions = try await questions(about: kind.name, timeout: timeout)
-            for number in 0..<kind.shards {
-                let (pepper, erased) = try await questions.erasures(in: number)
-                if let pepper, !erased.isEmpty {
-                    list.shards.append(
-                        ErasureList.Shard(
-                            shard: "\(kind.name)/\(number)", pepper: pepper, erased: erased,
-                            shardsOfKind: kind.shards, isTagged: kind.isTagged))
-                }
-            }
-        }
-        return list
-    }
 }
 
 extension KindQuestions {

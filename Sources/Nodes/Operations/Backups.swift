@@ -192,7 +192,7 @@ public enum Backups {
         defer { reader.close() }
         try options.requireCluster(try reader.identity().cluster, of: path)
         try Restoration.check(options, in: reader)
-        let erasures = try options.erasuresFile.map(ErasureList.init(file:))
+        let erasures = try options.erasuresFile.map { try ErasureList(file: $0) }
         let kinds = KindRuntime.withForms(options.kinds + SystemKinds.all)
         // Only states that the restore may keep must equal those that this program's code computes.
         let kept = Set(
@@ -208,6 +208,9 @@ public enum Backups {
         for lost in verified.placeholders where lost.isTrimmed { restoration.note(lost.text + ".") }
         if !options.isPartial { try restoration.requireAllShards() }
         try restoration.addTags(to: options.taggedKinds)
+        restoration.lostErasures = options.lostErasures
+        restoration.summary.dateErasures(
+            of: try reader.identity().cluster, copied: try options.erasuresCopiedUntil ?? source.newestTime(), erasures)
         if options.isDryRun { return restoration.summary }
         options.onPlan(restoration.summary)
         let total = try reader.rowCountMax()
@@ -235,15 +238,16 @@ extension RestoreOptions {
 
 extension ErasureList {
     /// Reads what `holdfast cluster erasures` has written.
-    package init(file path: String) throws {
+    /// - Parameter advice: ends the message of an error.
+    package init(file path: String, otherwise advice: String = "Nothing was made.") throws {
         do {
             self = try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
         } catch let error as JSONError {
-            throw OperationFailure.usage("\(path) is not a list from `cluster erasures`: \(error). Nothing was made.")
+            throw OperationFailure.usage("\(path) is not a list from `cluster erasures`: \(error). \(advice)")
         } catch WholeFile.ReadError.unreadable(let number) {
-            throw OperationFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). Nothing was made.")
+            throw OperationFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). \(advice)")
         } catch {
-            throw OperationFailure.usage("\(path) is too long for a list of erasures. Nothing was made.")
+            throw OperationFailure.usage("\(path) is too long for a list of erasures. \(advice)")
         }
     }
 }

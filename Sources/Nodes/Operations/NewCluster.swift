@@ -13,6 +13,8 @@ import HoldfastShards
 enum NewCluster {
     static let node = NodeID(1)
     static let alone = Configuration(voters: [node])
+    private static let term = Term(1)
+    private static var now: WallTime { WallTime(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000)) }
 
     /// Creates a journal, lets `fill` write it, closes it, and verifies it.
     ///
@@ -59,7 +61,7 @@ enum NewCluster {
     )
         throws -> DirectoryState
     {
-        let now = WallTime(milliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
+        let now = Self.now
         var state = DirectoryState()
         var commands: [DirectoryCommand] = [
             .found(
@@ -75,24 +77,17 @@ enum NewCluster {
         commands.append(.finalizeFormat(floor: FormatVersion.newest))
         // Timers that were due while nobody served the shards may be obsolete.
         commands.append(.holdTimers(before: now.milliseconds))
-        let term = Term(1)
         var entries: [Entry] = []
         func append(_ events: DirectoryEvents) throws {
             state.apply(all: events)
-            let record = EntryRecord(
-                entity: [], firstRevision: 0, events: try JSON.encode(events), request: nil, fingerprint: 0, reply: [],
-                recordedAt: now)
-            entries.append(
-                Entry(
-                    following: entries.last?.checksum ?? 0, term: term, index: LogIndex(UInt64(entries.count + 1)),
-                    type: .record, payload: record.encoded()))
+            entries.append(try entry(events, after: entries.last, at: now))
         }
         for command in commands {
             var events = try state.decide(command)
             if command == commands.last {
-                let act = OperatorAct(
-                    source: OperatorAct.localSource, action: old == nil ? "import" : "restore",
-                    subject: old.map { "a backup of cluster \($0.cluster)" } ?? "an export")
+                let act =
+                    old.map { OperatorAct.restore(of: $0.cluster) }
+                    ?? OperatorAct(source: OperatorAct.localSource, action: "import", subject: "an export")
                 events += try (old?.acts ?? []).map { .acted(act: $0) } + state.record(act, at: now.milliseconds)
             }
             let kind: KindRecord? =
@@ -113,6 +108,34 @@ enum NewCluster {
         file.mayHaveTags = true
         try file.write(batch)
         return state
+    }
+
+    /// Adds audit records to the directory that `write` has written.
+    static func record(_ acts: [OperatorAct], after state: DirectoryState, in file: JournalFile, folder: String) throws
+    {
+        guard !acts.isEmpty else { return }
+        let reader = try JournalReader(directory: folder)
+        defer { reader.close() }
+        var last: Entry?
+        for replica in try reader.shards() where replica.group == .directory {
+            try reader.forEachBatch(of: replica, from: replica.lastIndex) { last = $0.last }
+        }
+        let now = Self.now
+        let events = try acts.flatMap { try state.record($0, at: now.milliseconds) }
+        let entry = try entry(DirectoryEvents(events, isTagged: false), after: last, at: now)
+        var batch = WriteBatch()
+        batch.append(.directory, [entry])
+        batch.commit(.directory, entry.index)
+        try file.write(batch)
+    }
+
+    private static func entry(_ events: DirectoryEvents, after last: Entry?, at time: WallTime) throws -> Entry {
+        let record = EntryRecord(
+            entity: [], firstRevision: 0, events: try JSON.encode(events), request: nil, fingerprint: 0, reply: [],
+            recordedAt: time)
+        return Entry(
+            following: last?.checksum ?? 0, term: term, index: (last?.index ?? .zero).next, type: .record,
+            payload: record.encoded())
     }
 }
 

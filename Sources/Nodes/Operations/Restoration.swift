@@ -26,10 +26,14 @@ package struct Restoration {
     /// The shards that lack entries which the others cannot do without.
     private var lacking: [String] = []
     private let isImport: Bool
-    package private(set) var summary = RestoreReport()
+    package internal(set) var summary = RestoreReport()
     private let erasures: ErasureList?
     private let applicable: ApplicableErasures
     private var inherited: InheritedErasures
+    /// As in `RestoreOptions`.
+    var lostErasures: Set<String> = []
+    /// The hash key for all shards that are divided before their first erasure.
+    private let newPepper = UniqueID.random()
     private let withoutErasures: [GroupID: LogIndex]
     /// As they are in the new cluster.
     private var kinds: [KindRecord]
@@ -84,7 +88,8 @@ package struct Restoration {
         for shard in try source.shardsToRestore() { replicas[shard.shard] = shard }
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
-        applicable = try ApplicableErasures(erasures, forCopyOf: old, replicas: replicas, in: source)
+        applicable = try ApplicableErasures(
+            erasures?.parts(forCopyOf: old.cluster) ?? [], forCopyOf: old, replicas: replicas, in: source)
         inherited = InheritedErasures(erasures, forCopyOf: old, missing: summary.missing)
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
@@ -95,6 +100,9 @@ package struct Restoration {
             if let imported { imported } else { try SourceFacts(of: source, old, sorted, isPartial: isPartial) }
         if !facts.isOneMoment { try cutBack(&sorted, facts) }
         try chooseEnds(of: sorted, at: time)
+        if !inherited.earlierLosses.isEmpty {
+            note(RestoreReport.note(earlierLossOf: Problem.list(inherited.earlierLosses.sorted())))
+        }
     }
 
     /// Shortens the logs that have half of a message.
@@ -139,7 +147,9 @@ package struct Restoration {
             ?? MessageCut(completing: shards, in: source, from: before)
         ends = cut.ends
         let isShort = replicas.values.contains { [ends] in ends[$0.group] != $0.lastIndex }
-        if isShort || erasures?.shards.isEmpty == false { openMessages = try cut.openMessages() }
+        if isShort || erasures?.sections.contains(where: { !$0.shards.isEmpty }) == true {
+            openMessages = try cut.openMessages()
+        }
         guard let time else { return }
         summary.kindsAsOf = time.times(of: old.kinds.map(\.name), points)?.mapValues(Self.text)
         summary.clockAhead = points.values.reduce(0) { $0 + $1.ahead }
@@ -283,6 +293,7 @@ package struct Restoration {
                 }
                 try write(shard, as: copies, to: file, progress)
             }
+            try NewCluster.record(inherited.acts(adding: lostErasures), after: new, in: file, folder: folder)
         }
         guard !inherited.incompleteKinds.isEmpty else { return }
         let names = Problem.list(inherited.incompleteKinds.sorted())
@@ -361,7 +372,7 @@ package struct Restoration {
             Entry(term: .zero, index: .zero, type: .record, payload: $0, checksum: 0)
         }
         let split = splitter.split(receipts, of: shard.id)
-        let records = eraser.records()
+        let records = eraser.records(newPepper: copies.count > 1 ? newPepper : nil)
         for position in copies.indices {
             let number = copies[position].shard.number
             try append(split.map { $0.content(in: number).payload } + records, to: &copies[position], file)
@@ -430,11 +441,8 @@ package struct Restoration {
         -> LogEraser
     {
         let lists = applicable.parts(for: shard)
-        var eraser = LogEraser([], pepper: nil)
-        for list in lists {
-            eraser.add(list.erased, pepper: list.pepper)
-            if inherited.isHeir(shard, of: list) { eraser.inherit(list.erased, pepper: list.pepper) }
-        }
+        var eraser = LogEraser()
+        for list in lists { eraser.add(list.erasures, isInherited: inherited.isHeir(shard, of: list)) }
         if let start { try eraser.survey(start.state) }
         if let start, !lists.isEmpty {
             try forEachPart(of: start, in: replica) { eraser.survey(part: $0) }
@@ -446,16 +454,8 @@ package struct Restoration {
         let skipped = lists.isEmpty ? withoutErasures[replica.group] : nil
         try survey(replica, after: max(start?.point.index ?? .zero, skipped ?? .zero), with: &eraser)
         if !eraser.keepsAllInherited { inherited.noteIncomplete(shard.kind) }
-        for (entity, obstacle) in eraser.kept {
-            let reason =
-                switch obstacle {
-                case .laterEvents: "it has events after the listed erasure, which is from another history"
-                case .messagesUnderWay: "it has messages on their way, which would be lost"
-                }
-            let kept = RestoreReport.NotErased(
-                kind: shard.kind, id: String(decoding: entity, as: UTF8.self), reason: reason)
-            summary.notErased = (summary.notErased ?? []) + [kept]
-        }
+        let kept = eraser.kept.map { RestoreReport.NotErased(kind: shard.kind, entity: $0.entity, $0.verdict) }
+        if !kept.isEmpty { summary.notErased = (summary.notErased ?? []) + kept }
         return eraser
     }
 

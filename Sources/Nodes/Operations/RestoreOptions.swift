@@ -1,4 +1,5 @@
 public import HoldfastEntities
+package import HoldfastPrimitives
 
 /// What to restore from a backup or an archive: the options of `holdfast journal restore`.
 public struct RestoreOptions: Sendable {
@@ -37,6 +38,10 @@ public struct RestoreOptions: Sendable {
     package var onPlan: @Sendable (RestoreReport) -> Void = { _ in }
     /// False for the functions of release 0.4 and before, which restore states that differ from their events.
     var checksStates = true
+    /// For a journal that was made from an archive: until when it has the archive's erasures.
+    package var erasuresCopiedUntil: WallTime?
+    /// For such a journal: the kinds whose erasures it has no shards for.
+    package var lostErasures: Set<String> = []
 
     /// Options that restore everything, or what was recorded up to a moment.
     public init(until: Moment? = nil) { self.until = until }
@@ -82,6 +87,11 @@ public struct RestoreReport: Encodable, Sendable {
     public internal(set) var erased: Int?
     /// Listed entities that are restored all the same; nil for none.
     public internal(set) var notErased: [NotErased]?
+    /// The source cluster's erasures are included up to this time, in ISO 8601. Later ones must be repeated. Nil if
+    /// neither the source nor the list has a time.
+    public internal(set) var erasuresCompleteUntil: String?
+    /// Set if the list may include later erasures too, because it is from a later cluster or has no time.
+    public internal(set) var laterErasures: LaterErasures?
     /// The kinds that get more shards; nil for none.
     public internal(set) var multiplied: [Multiplied]?
     /// Handlers that were paused, and still are; nil for none.
@@ -102,6 +112,14 @@ public struct RestoreReport: Encodable, Sendable {
             self.asOf = asOf
             self.ends = ends
         }
+    }
+
+    /// The origin of a list of erasures.
+    public struct LaterErasures: Encodable, Sendable {
+        /// The UUID of the cluster that has saved it.
+        public let cluster: String
+        /// Until when it has that cluster's erasures, in ISO 8601; nil for a list of release 0.9 or earlier.
+        public let until: String?
     }
 
     /// A kind that gets more shards.

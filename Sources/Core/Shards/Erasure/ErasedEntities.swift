@@ -11,6 +11,13 @@ public struct ErasedEntity: Codable, Hashable, Sendable {
     public var keys: [String]
     /// The erasure's entry; nil from release 0.3.
     public var index: LogIndex?
+    /// As `Erasure.time`. A tombstone does not store it, so it is nil once the erasure's entry is trimmed.
+    package var time: Int64?
+
+    /// Takes the time from the erasure's entry.
+    package mutating func setTime(from entry: Entry) {
+        time = Erasure.all(in: entry).last { $0.entity == UInt64(entity, radix: 16) }?.time
+    }
 }
 
 /// A page of the entities that a shard has erased.

@@ -152,8 +152,8 @@ extension ShardMachine {
             // A full list may follow entries with other keys.
             let hasKeys =
                 keys.count >= Erasure.keysMax || keys.contains { last?.requests.keys.containsSorted($0) != true }
+            clock.read(at: instant, wall: wall)
             if TagErasure.isName(entity) {
-                clock.read(at: instant, wall: wall)
                 revision = max(revision &+ 1, TagErasure.revision(at: clock.time))
             } else if !hasEntries, !hasKeys, revision == (last?.revision ?? 0), !work.hasItems(of: entity) {
                 guard let last else {
@@ -172,6 +172,7 @@ extension ShardMachine {
                 entity: hash, pepper: pepper, revision: revision, entries: Erasure.differences(entries), keys: keys,
                 first: first)
             erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
+            erasure.time = clock.time.milliseconds
             let parts = floor >= FormatVersion.longErasures ? erasure.takeExcessKeys() : []
             var records: [[UInt8]] = []
             for action in parts + [.erase(erasure)] {

@@ -7,18 +7,18 @@ package import HoldfastPrimitives
 /// Whether an entry belongs to an erased entity or to a later one of that id depends on the entries after it. So the log
 /// is read twice: `survey` gets the checkpoint that it begins with and every entry, then `strip` and `pass` get them again.
 package struct LogEraser {
-    /// Erasures that are known from elsewhere, and may have happened after the log was saved. There are several peppers
-    /// if the shard was multiplied since.
-    private var lists: [(pepper: UniqueID, erased: [UInt64: ErasedEntity])] = []
-    private var tags = ErasedTags()
+    /// Erasures that are known from elsewhere, and may have happened after the log was saved.
+    private var listed = ListedErasures()
     /// The listed erasures that the copy must have in the end, even if it has never had their entities.
-    private var inherited: [(pepper: UniqueID, erased: [ErasedEntity])] = []
+    private var inherited: [ListPart] = []
 
     // What the survey has found.
     private var own = TombstoneTable()
+    /// The times of those erasures, by their hashes, as far as their entries tell them.
+    private var ownTimes: [UInt64: Int64] = [:]
     /// Nil if there is no list.
     private var work: WorkTable?
-    private var lives: [[UInt8]: Life] = [:]
+    private var lives: [[UInt8]: LastWrite] = [:]
     /// Erasures in entries after the end of the copy.
     private var later: [Erasure] = []
     private var laterKeys: [UInt64] = []
@@ -38,13 +38,6 @@ package struct LogEraser {
     /// Whether the copy differs from the log so far.
     package private(set) var hasChanged = false
 
-    /// How far the log goes for a listed entity.
-    private struct Life {
-        var revision: UInt64 = 0
-        var index = LogIndex.zero
-        var time = WallTime.zero
-    }
-
     /// The newest entries and keys of an entity whose erasure is appended.
     private struct Found {
         var entries: Deque<LogIndex> = []
@@ -52,37 +45,15 @@ package struct LogEraser {
         var isPartial = false
     }
 
-    /// - Parameter erased: from the shard's `ErasurePage`s.
-    package init(_ erased: [ErasedEntity], pepper: UniqueID?) {
-        if let pepper { add(erased, pepper: pepper) }
-    }
+    package init() {}
 
-    /// Before the survey: adds the erasures of another shard that may have this one's entities.
-    package mutating func add(_ erased: [ErasedEntity], pepper: UniqueID) {
-        guard !erased.isEmpty else { return }
-        let position = lists.firstIndex { $0.pepper == pepper } ?? lists.count
-        if position == lists.count { lists.append((pepper, [:])) }
-        let byHash = erased.compactMap { one in UInt64(one.entity, radix: 16).map { ($0, one) } }
-        lists[position].erased.merge(byHash) { $1.isLater(than: $0) ? $1 : $0 }
-        tags.add(erased, pepper: pepper)
+    /// Before the survey: adds the erasures of a shard that may have had this one's entities.
+    /// - Parameter isInherited: whether the copy must also record those of entities that it does not have.
+    package mutating func add(_ part: ListPart, isInherited: Bool) {
+        guard !part.erased.isEmpty else { return }
+        listed.add(part)
+        if isInherited { inherited.append(part) }
         work = try? WorkTable(StoredWork(), rows: [], pepper: nil)
-    }
-
-    /// Before the survey: makes the copy remember these erasures, which must have been added too.
-    package mutating func inherit(_ erased: [ErasedEntity], pepper: UniqueID) {
-        if !erased.isEmpty { inherited.append((pepper, erased)) }
-    }
-
-    private func isListed(_ entity: [UInt8]) -> Bool { listing(of: entity) != nil || tags.listing(of: entity) != nil }
-
-    private func listing(of entity: [UInt8]) -> ErasedEntity? {
-        guard !entity.isEmpty else { return nil }
-        var latest: ErasedEntity?
-        for (pepper, erased) in lists {
-            guard let one = erased[Erasure.hash(entity, pepper)], latest.map(one.isLater) ?? true else { continue }
-            latest = one
-        }
-        return latest
     }
 
     // MARK: The survey
@@ -109,6 +80,9 @@ package struct LogEraser {
     /// Notes an entry that is retained before that checkpoint. A refusal may be all that is left of its entity.
     package mutating func survey(retained entry: Entry) {
         guard entry.type == .record, let record = try? EntryRecord(encoded: entry.payload) else { return }
+        for erasure in Erasure.all(in: entry) where own.row(ofHash: erasure.entity)?.index == entry.index {
+            ownTimes[erasure.entity] = erasure.time
+        }
         note(record.entity, revision: record.firstRevision &- 1, at: entry.index)
         if case .session? = record.request, lives[record.entity] != nil {
             retained[record.entity, default: []].append(entry.index)
@@ -134,6 +108,7 @@ package struct LogEraser {
             switch action {
             case .erase(let erasure) where isCopied:
                 own.add(erasure, at: entry.index, term: entry.term, forgottenThrough: .zero)
+                ownTimes[erasure.entity] = erasure.time
                 _ = work?.removeAll(of: erasure)
                 if isTrimmed { filter.add(erasure, before: entry.index) }
             case .erase(var erasure):
@@ -147,76 +122,47 @@ package struct LogEraser {
         guard isCopied else { return }
         work?.apply(actions, of: record.entity, in: entry.index, at: record.recordedAt, changed: { _ in }) { _ in }
         time = max(time, record.recordedAt)
-        guard isListed(record.entity) else { return }
-        let count = UInt64(EventArray.count(record.events) ?? 0)
-        note(record.entity, revision: record.firstRevision &+ count &- 1, at: entry.index)
+        guard !listed.listings(of: record.entity).isEmpty else { return }
+        note(record.entity, revision: LastWrite(record, at: entry.index).revision, at: entry.index)
     }
 
     private mutating func note(_ entity: [UInt8], revision: UInt64, at index: LogIndex) {
-        guard isListed(entity) else { return }
-        let life = lives[entity] ?? Life()
-        lives[entity] = Life(revision: max(life.revision, revision), index: max(life.index, index), time: time)
+        guard !listed.listings(of: entity).isEmpty else { return }
+        lives[entity, default: LastWrite()].advance(to: LastWrite(time: time, revision: revision, index: index))
     }
 
-    /// Whether the surveyed log has this erasure, or a later one of the same ID.
-    package func has(_ erased: ErasedEntity, pepper: UniqueID) -> Bool {
-        guard own.pepper == pepper, let hash = UInt64(erased.entity, radix: 16) else { return false }
-        return own.row(ofHash: hash).map { $0.revision >= erased.revision } ?? false
+    /// Whether the surveyed log has this erasure, or a later one of the same ID or tag.
+    package func has(_ listing: Listing) -> Bool {
+        own.pepper == listing.pepper && listing.erasure.isIncluded(in: ownErasure(ofHash: listing.hash))
     }
 
-    /// Why a listed entity is restored all the same.
-    package enum Obstacle: Sendable {
-        /// It was written after the erasure, which the log lacks: the list is from another history.
-        case laterEvents
-        /// Erasing it would lose messages that it has sent, as it would in a running cluster.
-        case messagesUnderWay
+    private func ownErasure(ofHash hash: UInt64) -> ErasureFacts? {
+        own.row(ofHash: hash).map { ErasureFacts(revision: $0.revision, index: $0.index, time: ownTimes[hash]) }
     }
 
-    private enum Verdict {
-        /// The log has the erasure, or there is none.
-        case leave
-        case erase
-        case keep(Obstacle)
+    private func ownErasure(of name: [UInt8]) -> ErasureFacts? {
+        own.pepper.flatMap { ownErasure(ofHash: Erasure.hash(name, $0)) }
     }
 
-    private func verdict(on entity: [UInt8]) -> Verdict {
-        guard let life = lives[entity] else { return .leave }
-        var verdict = verdictByID(on: entity, life)
-        if life.index > (own.row(of: entity)?.index ?? .zero) {
-            switch (verdictByTag(on: entity, writtenAt: life.time), verdict) {
-            case (.covered, _): verdict = .erase
-            case (.writtenLater, .leave): verdict = .keep(.laterEvents)
-            default: break
-            }
-        }
-        if case .erase = verdict, work?.hasMessagesUnderWay(from: entity) == true { return .keep(.messagesUnderWay) }
-        return verdict
+    /// Nil unless the entity is listed, and was written after the log's own last erasure of it.
+    private func judgement(of entity: [UInt8]) -> Judgement? {
+        guard let write = lives[entity], write.index > (own.row(of: entity)?.index ?? .zero) else { return nil }
+        return Judgement(of: entity, write, by: listed.listings(of: entity), own: ownErasure(of:))
     }
 
-    private func verdictByTag(on entity: [UInt8], writtenAt time: WallTime) -> ErasedTags.Verdict {
-        tags.verdict(on: entity, writtenAt: time) { own.row(of: $0)?.revision }
-    }
-
-    private func verdictByID(on entity: [UInt8], _ life: Life) -> Verdict {
-        guard let listing = listing(of: entity) else { return .leave }
-        if let last = own.row(of: entity), last.revision >= listing.revision {
-            // Without events in between, two erasures have the same revision.
-            guard last.revision == listing.revision, life.revision <= last.revision, life.index > last.index,
-                (listing.index ?? .zero) > life.index
-            else { return .leave }
-        }
-        return life.revision <= listing.revision ? .erase : .keep(.laterEvents)
-    }
-
-    /// The listed entities that are not erased, once the survey is complete.
-    package var kept: [(entity: [UInt8], obstacle: Obstacle)] {
+    /// The listed entities that are not erased, once the survey is complete. One that is `covered` is kept because
+    /// erasing it would lose messages that it has sent, as it would in a running cluster.
+    package var kept: [(entity: [UInt8], verdict: ErasureVerdict)] {
         lives.keys.sorted { $0.lexicographicallyPrecedes($1) }.compactMap { entity in
-            if case .keep(let obstacle) = verdict(on: entity) { (entity, obstacle) } else { nil }
+            guard let verdict = judgement(of: entity)?.verdict, verdict != .unaffected, !isToBeErased(entity) else {
+                return nil
+            }
+            return (entity, verdict)
         }
     }
 
     private func isToBeErased(_ entity: [UInt8]) -> Bool {
-        if case .erase = verdict(on: entity) { true } else { false }
+        judgement(of: entity)?.verdict == .covered && work?.hasMessagesUnderWay(from: entity) != true
     }
 
     // MARK: The copy
@@ -281,71 +227,71 @@ package struct LogEraser {
             return true
         }
         // Otherwise only an erasure that the whole log lacks can follow it.
-        if verdictByTag(on: entity, writtenAt: time) == .covered, !hasLaterErasure(ofTagOf: entity) {
-            return lives[entity] == nil || isToBeErased(entity)
+        guard judgement(of: entity) == nil || isToBeErased(entity) else { return false }
+        let delivery = LastWrite(time: time, revision: own.row(of: entity)?.revision ?? 0, index: LogIndex(.max))
+        let ofDelivery = Judgement(of: entity, delivery, by: listed.listings(of: entity)) { name in
+            later.last { $0.entity == Erasure.hash(name, $0.pepper) }?.facts ?? ownErasure(of: name)
         }
-        guard let listing = listing(of: entity),
-            !later.contains(where: { $0.revision >= listing.revision && $0.entity == Erasure.hash(entity, $0.pepper) })
-        else { return false }
-        guard lives[entity] == nil else { return isToBeErased(entity) }
-        // The message would be its first command.
-        return own.row(of: entity).map { $0.revision < listing.revision } ?? true
-    }
-
-    private func hasLaterErasure(ofTagOf entity: [UInt8]) -> Bool {
-        guard let listed = tags.listing(of: entity) else { return false }
-        return later.contains { $0.revision >= listed.revision && $0.entity == Erasure.hash(listed.name, $0.pepper) }
+        return ofDelivery.verdict == .covered
     }
 
     /// The key of the hashes in the copy. A shard has only one.
     private var pepper: UniqueID {
-        own.pepper ?? later.last?.pepper ?? inherited.first?.pepper ?? lists.first?.pepper ?? .zero
+        own.pepper ?? later.last?.pepper ?? inherited.first?.pepper ?? listed.firstPepper ?? .zero
     }
 
-    /// False if some inherited erasures have hashes with another key, which cannot be converted without their IDs.
-    package var keepsAllInherited: Bool { inherited.allSatisfy { $0.pepper == pepper } }
+    /// False if the copy cannot record some inherited erasures. Hashes with another key cannot be converted without
+    /// their IDs, and the record of an erasure would remove an entity that must stay.
+    package var keepsAllInherited: Bool {
+        let nothing = TagErasure.ofNothing(pepper: .zero).revision
+        return inherited.allSatisfy { $0.pepper == pepper || $0.erased.allSatisfy { $0.revision == nothing } }
+            && !lives.keys.contains { judgement(of: $0)?.outlivesErasureOfID == true }
+    }
 
     /// Records to append. Without them, a replica would consider erased entries a gap, and its list would be too short.
-    package func records() -> [[UInt8]] {
+    /// - Parameter newPepper: becomes the copy's hash key if it would have none. The parts of a divided shard need a
+    ///   common key, or a restore of an older backup could not take over the erasures of them all.
+    package func records(newPepper: UniqueID? = nil) -> [[UInt8]] {
         let pepper = pepper
         var erasures = later.map { $0.limited(to: end) }
-        var appended = Dictionary(later.lazy.map { ($0.entity, $0.revision) }, uniquingKeysWith: max)
-        func revision(ofHash hash: UInt64) -> UInt64? { appended[hash] ?? own.row(ofHash: hash)?.revision }
+        var appended = Dictionary(later.lazy.map { ($0.entity, $0.facts) }) { $1 }
+        func last(ofHash hash: UInt64) -> ErasureFacts? { appended[hash] ?? ownErasure(ofHash: hash) }
         for (entity, traces) in found.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
             let hash = Erasure.hash(entity, pepper)
-            var keys = Set(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
-            let listed = lists.first { $0.pepper == pepper }?.erased[hash]
-            keys.formUnion((listed?.keys ?? []).compactMap { UInt64($0, radix: 16) })
-            // Not the entity's own revision, which can be higher if its tag covers it. In the next list, that would
-            // also cover a new entity with this ID in the cluster that erased the tag.
-            let newest = max(listing(of: entity)?.revision ?? 0, revision(ofHash: hash) ?? 0)
-            erasures.append(
-                Erasure(
-                    entity: hash, pepper: pepper, revision: newest,
-                    entries: Erasure.differences(Array(traces.entries)), keys: keys.sorted(),
-                    first: traces.isPartial ? traces.entries.first?.rawValue : nil))
+            guard var erasure = judgement(of: entity)?.erasure(pepper: pepper, after: last(ofHash: hash)?.revision ?? 0)
+            else { continue }
+            erasure.entries = Erasure.differences(Array(traces.entries))
+            erasure.first = traces.isPartial ? traces.entries.first?.rawValue : nil
+            erasure.keys.insertSorted(traces.keys.map { Erasure.hash(entity, key: $0, pepper) })
+            erasure.time = [erasure.time, appended[hash]?.time?.milliseconds].compactMap { $0 }.max()
+            erasures.append(erasure)
         }
         // The entities that the log has are erased above, or must stay.
-        let present = Set(lives.keys.map { Erasure.hash($0, pepper) })
-        for one in inherited.filter({ $0.pepper == pepper }).flatMap(\.erased) {
-            guard let hash = UInt64(one.entity, radix: 16), !present.contains(hash),
-                revision(ofHash: hash).map({ $0 < one.revision }) ?? true
-            else { continue }
-            appended[hash] = one.revision
-            let keys = one.keys.compactMap { UInt64($0, radix: 16) }.sorted()
-            erasures.append(Erasure(entity: hash, pepper: pepper, revision: one.revision, entries: [], keys: keys))
+        let present = Set(lives.keys.filter { judgement(of: $0) != nil }.map { Erasure.hash($0, pepper) })
+        for part in inherited where part.pepper == pepper {
+            for listing in part.erased.lazy.compactMap(part.listing) where !present.contains(listing.hash) {
+                let (known, time) = (last(ofHash: listing.hash), listing.erasure.facts.time)
+                let revision = max(listing.erasure.revisionInCopy, known?.revision ?? 0)
+                guard !listing.erasure.isIncluded(in: known), time != nil || revision != known?.revision else {
+                    continue
+                }
+                var erasure = Erasure(
+                    entity: listing.hash, pepper: pepper, revision: revision, entries: [],
+                    keys: listing.keyHashes.sorted())
+                erasure.time = time?.milliseconds
+                appended[listing.hash] = erasure.facts
+                erasures.append(erasure)
+            }
         }
+        if let newPepper, own.pepper == nil, erasures.isEmpty { erasures = [TagErasure.ofNothing(pepper: newPepper)] }
         return ErasureFilter.records(of: erasures, following: lastRecord)
     }
 }
 
-extension ErasedEntity {
-    fileprivate func isLater(than other: ErasedEntity) -> Bool {
-        (revision, index ?? .zero) > (other.revision, other.index ?? .zero)
-    }
-}
-
 extension Erasure {
+    /// Without an index, as it is not in the copy yet.
+    fileprivate var facts: ErasureFacts { ErasureFacts(revision: revision, index: nil, time: time) }
+
     /// The erasures in an entry. Their records have no entity, so most entries are not decoded.
     package static func all(in entry: Entry) -> [Erasure] {
         var keys: [UInt64] = []

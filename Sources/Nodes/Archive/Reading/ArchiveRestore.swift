@@ -37,6 +37,9 @@ package struct ArchivedJournal: Sendable {
     package var origin: RestoreReport.ArchiveOrigin
     /// What the user should know about its content, as sentences.
     package var notes: [String]
+    /// As in `RestoreOptions`.
+    var erasuresCopiedUntil: WallTime?
+    var lostErasures: Set<String>
 }
 
 extension Archive {
@@ -57,6 +60,8 @@ extension Archive {
                 isPartial: options.isPartial, progress: options.progress(of: .downloading))
             var rest = options
             rest.until = nil
+            rest.erasuresCopiedUntil = journal.erasuresCopiedUntil
+            rest.lostErasures = journal.lostErasures
             var report = try await BlockingThread.value("holdfast-restore") { [rest, draft = target.draft] in
                 try Backups.write(journal.path, to: draft, rest)
             }
@@ -173,9 +178,8 @@ private struct PlanCopy {
         if erasures != nil { later = try await archive.erasures(in: coverage, adding: later) }
         let filters = later.filters(for: plan.history.id)
         let (kept, counts) = try draft.finish(at: ends, erasing: filters)
-        if filters.keys.contains(where: { $0 != .directory && !draft.has($0) }) {
-            notes.append(RestoreReport.note(lackingErasuresOf: "later kinds", in: "the old cluster's last list"))
-        }
+        let lost = filters.keys.contains { $0 != .directory && !draft.has($0) } ? ["later kinds"] : []
+        notes += lost.map { RestoreReport.note(lackingErasuresOf: $0, in: "the old cluster's last list") }
         if until != nil, counts.added > 0 { notes.insert(MessageCut.note(added: counts.added), at: 0) }
         if until == nil, counts.leftOut > 0 {
             notes.append(
@@ -184,7 +188,11 @@ private struct PlanCopy {
         }
         try file.close()
         let origin = RestoreReport.ArchiveOrigin(asOf: (until ?? min(moment.time, plan.through)).text, ends: kept)
-        return ArchivedJournal(path: folder + "/journal.db", origin: origin, notes: notes)
+        // The archive's list has the erasures up to its end, whatever moment is restored.
+        let end = erasures == nil ? nil : coverage.complete.last?.times.through
+        return ArchivedJournal(
+            path: folder + "/journal.db", origin: origin, notes: notes,
+            erasuresCopiedUntil: end == .zero ? nil : end, lostErasures: Set(lost))
     }
 
     /// Reads the snapshot, and the log up to well after the moment.

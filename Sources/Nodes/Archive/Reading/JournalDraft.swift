@@ -157,12 +157,3 @@ extension WriteBatch {
         return batch
     }
 }
-
-extension Entry {
-    /// Nil unless it is a record. Erased records keep their time.
-    var recordedAt: WallTime? {
-        guard type == .record else { return nil }
-        return BlankRecord(payload)?.recordedAt
-            ?? payload.withUnsafeBytes { BorrowedRecord($0).map { WallTime(milliseconds: $0.recordedAt) } }
-    }
-}

@@ -1,4 +1,5 @@
 import HoldfastEntities
+import HoldfastOperations
 import HoldfastPrimitives
 
 /// The readings of the cluster's clock in one history. All that readers conclude about wrong clocks is in this file.

@@ -10,8 +10,10 @@ package struct ErasedFromArchive: Encodable, Sendable {
     package var entities: Int
     /// Objects that were replaced.
     package var objects: Int
-    /// Entities that stay, because they were written after the listed erasure of their tag; nil for none.
+    /// How many listed entities stay, because they may have been written after their erasure; nil for none.
     package var notErased: Int?
+    /// Those entities; nil for none.
+    package var kept: [RestoreReport.NotErased]?
 }
 
 extension Archive {
@@ -25,7 +27,7 @@ extension Archive {
         let contents = try await Contents(of: self)
         var known = try await erasures(for: contents)
         let total = 2 &* (contents.log.values.reduce(0, &+) &+ contents.parts.values.reduce(0, &+))
-        var (finder, done) = (ListedEntities(list), Int64(0))
+        var (finder, done) = (ListedEntities(list, forArchiveOf: cluster), Int64(0))
         var unread: [String] = []
         let advice = "Put what is damaged back from a copy, or delete it, and run this again."
         for name in contents.pieces {
@@ -44,7 +46,7 @@ extension Archive {
             done &+= contents.bytes(of: name)
             progress(done, total)
         }
-        let (new, kept) = contents.histories.last.map { finder.erasures(in: $0.id, besides: known) } ?? ([], 0)
+        let (new, kept) = contents.histories.last.map { finder.erasures(in: $0.id, besides: known) } ?? ([], [])
         guard try await names(EndName.self) == contents.ends else {
             throw OperationFailure(
                 .unavailable, "in-use",
@@ -76,6 +78,8 @@ extension Archive {
                 "\(damaged("\(Problem.list(unread)) cannot be read").message) The entities are erased from all other "
                     + "objects. \(advice)")
         }
-        return ErasedFromArchive(entities: new.count, objects: objects, notErased: kept > 0 ? kept : nil)
+        return ErasedFromArchive(
+            entities: new.count, objects: objects, notErased: kept.isEmpty ? nil : kept.count,
+            kept: kept.isEmpty ? nil : kept)
     }
 }

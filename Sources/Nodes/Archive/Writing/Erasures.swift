@@ -50,9 +50,10 @@ extension Archiver {
             guard let group = status.shards.first(where: { $0.shard == shard.shard })?.group else { return [] }
             return shard.erased.compactMap { erased in
                 guard let index = erased.index, let entity = UInt64(erased.entity, radix: 16) else { return nil }
-                let erasure = Erasure(
+                var erasure = Erasure(
                     entity: entity, pepper: shard.pepper, revision: erased.revision, entries: [],
                     keys: erased.keys.compactMap { UInt64($0, radix: 16) }, first: index.rawValue)
+                erasure.time = erased.time
                 return ArchivedErasure(history: history, group: group, index: index, erasure: erasure)
             }
         }

@@ -9,11 +9,8 @@ import HoldfastShards
 
 /// Finds the entities in an archive's runs that a list of erasures covers, by their IDs or by their tags.
 struct ListedEntities {
-    private typealias Listing = (shard: Int, pepper: UniqueID, erased: ErasedEntity)
-
     private struct Match {
-        /// Of its newest record.
-        var time = WallTime.zero
+        var write = LastWrite()
         var isInCheckpoint = false
     }
 
@@ -26,102 +23,84 @@ struct ListedEntities {
         var matches: [[UInt8]: Match] = [:]
     }
 
-    /// By kind, pepper and the hash of the id.
-    private var lists: [String: [UniqueID: [UInt64: [Listing]]]] = [:]
     /// By kind.
-    private var tags: [String: ErasedTags] = [:]
+    private var listed: [String: ListedErasures] = [:]
     private var logs: [GroupID: Log] = [:]
 
-    init(_ list: ErasureList) {
-        for shard in list.shards {
-            guard let id = ShardID(shard.shard) else { continue }
-            tags[id.kind, default: ErasedTags()].add(shard.erased, pepper: shard.pepper)
-            for erased in shard.erased {
-                guard let hash = UInt64(erased.entity, radix: 16) else { continue }
-                let listing = (id.number, shard.pepper, erased)
-                lists[id.kind, default: [:]][shard.pepper, default: [:]][hash, default: []].append(listing)
-            }
-        }
+    /// - Parameter cluster: the archive's.
+    init(_ list: ErasureList, forArchiveOf cluster: UniqueID) {
+        for part in list.parts(forCopyOf: cluster) { listed[part.kind, default: ListedErasures()].add(part.erasures) }
     }
 
     mutating func look(in run: Run) throws {
         let kind = run.descriptor.kind
-        guard run.group != .directory, lists[kind] != nil else { return }
+        guard run.group != .directory, let listed = listed[kind] else { return }
         var log = logs.removeValue(forKey: run.group) ?? Log(kind: kind, number: run.descriptor.number)
         defer { logs[run.group] = log }
         log.end = max(log.end, run.end.index, run.checkpoint?.point.index ?? .zero)
-        var seen: [[UInt8]: Match] = [:]
         for entry in run.entries where entry.type == .record {
-            guard let id = entry.payload.withUnsafeBytes({ BorrowedRecord($0).map { [UInt8]($0.entity) } }) else {
-                continue
-            }
-            seen[id] = Match(time: entry.recordedAt ?? .zero)
+            let id = entry.payload.withUnsafeBytes { BorrowedRecord($0).map { [UInt8]($0.entity) } }
+            guard let id, !listed.listings(of: id).isEmpty else { continue }
+            let write = LastWrite(try EntryRecord(encoded: entry.payload), at: entry.index)
+            log.matches[id, default: Match()].write.advance(to: write)
         }
-        if var state = run.checkpoint?.state {
-            log.checkpointTime = max(log.checkpointTime, try state.newestTime())
-            _ = try state.remove { id in
-                seen[id, default: Match()].isInCheckpoint = true
-                return false
-            }
+        guard var state = run.checkpoint?.state else { return }
+        log.checkpointTime = max(log.checkpointTime, try state.newestTime())
+        let index = state.index
+        let revisions = state.entities.map { (id: $0.entity, revision: $0.revision) }
+        _ = try state.remove { id in
+            if !listed.listings(of: id).isEmpty { log.matches[id, default: Match()].isInCheckpoint = true }
+            return false
         }
-        for (id, new) in seen where !id.isEmpty {
-            guard !listings(of: id, in: kind).isEmpty || tags[kind]?.listing(of: id) != nil else { continue }
-            let old = log.matches[id] ?? Match()
-            log.matches[id] = Match(
-                time: max(old.time, new.time), isInCheckpoint: old.isInCheckpoint || new.isInCheckpoint)
+        for (id, revision) in revisions {
+            log.matches[id]?.write.advance(to: LastWrite(revision: revision, index: index))
         }
     }
 
-    private func listings(of id: [UInt8], in kind: String) -> [Listing] {
-        (lists[kind] ?? [:]).flatMap { pepper, listed in listed[Erasure.hash(id, pepper)] ?? [] }
-    }
-
-    /// Erasures after the archive's last entries. An id whose listed erasure is archived belongs to a new entity.
-    /// - Returns: also how many entities stay, because they were written after the erasure of their tag.
-    func erasures(in history: UInt64, besides known: ArchivedErasures) -> (new: [ArchivedErasure], kept: Int) {
+    /// Erasures after the archive's last entries.
+    /// - Returns: also the listed entities that must stay, although the archive lacks their erasure.
+    func erasures(in history: UInt64, besides known: ArchivedErasures) -> (
+        new: [ArchivedErasure], kept: [RestoreReport.NotErased]
+    ) {
         let filters = known.filters(for: history)
-        let revisions = filters.mapValues { filter in
-            Dictionary(filter.erasures.map { ($0.erasure.entity, $0.erasure.revision) }, uniquingKeysWith: max)
+        let archived = filters.mapValues { filter in
+            Dictionary(
+                filter.erasures.sorted { $0.before < $1.before }.map { erasure, index in
+                    (erasure.entity, ErasureFacts(revision: erasure.revision, index: index, time: erasure.time))
+                }
+            ) { $1 }
         }
         let groups = Dictionary(grouping: logs.sorted { $0.value.number < $1.value.number }, by: \.value.kind)
             .mapValues { $0.map(\.key) }
-        /// An erasure that the archive has in one shard concerns no other; `ApplicableErasures` has the reason.
-        func newestListing(of id: [UInt8], in group: GroupID, kind: String) -> Listing? {
-            let shards = groups[kind] ?? [group]
-            let applicable = listings(of: id, in: kind).filter { shard, pepper, erased in
-                let home = shards[shard % shards.count]
-                return home == group || revisions[home]?[Erasure.hash(id, pepper)] ?? 0 < erased.revision
-            }
-            return applicable.max { $0.erased.revision < $1.erased.revision }
-        }
         var new: [ArchivedErasure] = []
-        var kept = 0
+        var kept: [RestoreReport.NotErased] = []
         for (group, log) in logs {
-            guard let tags = tags[log.kind] else { continue }
-            let peppers = log.matches.keys.lazy.compactMap {
-                newestListing(of: $0, in: group, kind: log.kind)?.pepper ?? tags.listing(of: $0)?.pepper
-            }
+            guard let listed = listed[log.kind], let shards = groups[log.kind] else { continue }
+            let peppers = log.matches.keys.lazy.compactMap { listed.listings(of: $0).first?.pepper }
             guard let pepper = filters[group]?.pepper ?? peppers.first else { continue }
-            let archived = revisions[group] ?? [:]
-            let index = log.end.next
+            func own(_ name: [UInt8]) -> ErasureFacts? { archived[group]?[Erasure.hash(name, pepper)] }
             for (id, match) in log.matches {
-                let (hash, listing) = (Erasure.hash(id, pepper), newestListing(of: id, in: group, kind: log.kind))
-                let (own, listed) = (archived[hash] ?? 0, listing?.erased.revision ?? 0)
-                let time = max(match.time, match.isInCheckpoint ? log.checkpointTime : .zero)
-                let byTag = tags.verdict(on: id, writtenAt: time) { archived[Erasure.hash($0, pepper)] }
-                guard own < listed || byTag == .covered else {
-                    if byTag == .writtenLater { kept += 1 }
-                    continue
+                // An erasure that the archive has in one shard concerns no other; `ApplicableErasures` has the reason.
+                let listings = listed.listings(of: id).filter { listing in
+                    let home = shards[listing.shard % shards.count]
+                    return home == group || !listing.erasure.isIncluded(in: archived[home]?[listing.hash])
                 }
-                let keys = listing?.pepper == pepper ? listing?.erased.keys ?? [] : []
-                let erasure = Erasure(
-                    entity: hash, pepper: pepper, revision: max(own, listed), entries: [],
-                    keys: keys.compactMap { UInt64($0, radix: 16) }, first: index.rawValue)
-                new.append(
-                    ArchivedErasure(history: history, group: group, index: index, erasure: erasure, closesHistory: true)
-                )
+                var write = match.write
+                if match.isInCheckpoint { write.time = max(write.time, log.checkpointTime) }
+                let judgement = Judgement(of: id, write, by: listings, own: own)
+                switch judgement.verdict {
+                case .unaffected: break
+                case .undecidable, .writtenLater:
+                    kept.append(RestoreReport.NotErased(kind: log.kind, entity: id, judgement.verdict))
+                case .covered:
+                    var erasure = judgement.erasure(pepper: pepper, after: own(id)?.revision ?? 0)
+                    erasure.first = log.end.next.rawValue
+                    new.append(
+                        ArchivedErasure(
+                            history: history, group: group, index: log.end.next, erasure: erasure, closesHistory: true))
+                }
             }
         }
-        return (new, kept)
+        return (new, kept.sorted { ($0.kind, $0.id) < ($1.kind, $1.id) })
     }
 }

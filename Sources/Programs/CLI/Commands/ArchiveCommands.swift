@@ -277,14 +277,14 @@ struct ArchiveErase: AsyncParsableCommand {
         let list = try ErasureList(file: erasures)
         let archive = try await Archive.open(store.location(from).open())
         let erased = try await output.withBytesRead { try await archive.erase(list, progress: $0) }
-        let rest = erased.notErased.map {
-            "\(counted($0, "entity is", "entities are")) NOT erased, because the archive has later records than the "
-                + "erasure of the tag, which is from another history"
-        }
+        let lacking = Set(list.sections.flatMap { $0.mayLack ?? [] }).sorted()
+        if !lacking.isEmpty { StandardError.line(RestoreReport.note(earlierLossOf: Problem.list(lacking))) }
+        let rest = erased.notErased.map { "\(counted($0, "listed entity is", "listed entities are")) kept" }
         output.show(
             erased,
             text: "\(from): \(counted(erased.entities, "entity", "entities")) newly erased, "
                 + "\(counted(erased.objects, "object")) replaced; \(rest ?? "no object has an entity of the list")")
+        if !output.json { for entity in erased.kept ?? [] { StandardOutput.line(entity.text) } }
     }
 }
 

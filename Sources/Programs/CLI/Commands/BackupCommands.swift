@@ -298,15 +298,11 @@ struct JournalRestore: AsyncParsableCommand {
         for (kind, time) in (summary.kindsAsOf ?? [:]).sorted(by: { $0.key < $1.key }) {
             StandardOutput.line("\(kind) \(dryRun ? "would be" : "is") as of \(time)")
         }
-        if let count = summary.erased {
-            StandardOutput.line(
-                "\(counted(count, "entity was", "entities were")) erased since the backup, and "
-                    + "\(count == 1 ? "is" : "are") not restored")
+        if let count = summary.erased, !dryRun {
+            StandardOutput.line("The list of erasures has removed \(counted(count, "entity", "entities")).")
         }
-        for entity in summary.notErased ?? [] {
-            StandardOutput.line(
-                "\(entity.kind)/\(entity.id) is NOT erased: \(entity.reason). Erase it once the cluster runs.")
-        }
+        for entity in summary.notErased ?? [] { StandardOutput.line(entity.text) }
+        StandardOutput.line(summary.adviceOnErasures)
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if let shards = summary.unpinned { StandardOutput.line("No longer pinned to a node: \(Problem.list(shards))") }
         guard !dryRun else { return }
@@ -338,6 +334,10 @@ struct JournalRestore: AsyncParsableCommand {
         guard let needed = try? reader.applicable(optional), !needed.isEmpty else { return "" }
         return " --kinds " + (usual + needed.map(\.name)).joined(separator: ",")
     }
+}
+
+extension RestoreReport.NotErased {
+    var text: String { Printable.text("\(kind)/\(id) is NOT erased: \(reason).") }
 }
 
 extension OutputOptions {

@@ -43,7 +43,14 @@ extension JournalReader {
             guard let replica = try group(id)?.replica else { return [] }
             return try TombstoneRows.page(of: replica, from: first, count: count + 1, connection)
         }
-        return stale.erasures(from: first, stored: stored, count: count)
+        var page = stale.erasures(from: first, stored: stored, count: count)
+        for position in page.erased.indices {
+            guard let index = page.erased[position].index, index > .zero else { continue }
+            // An erasure without its time is still of use, so a damaged entry must not withhold the page.
+            let entry = try? entries(id, from: index, through: index, bytesMax: 1).entries.first
+            if let entry { page.erased[position].setTime(from: entry) }
+        }
+        return page
     }
 
     /// Replaces states that must be rebuilt by their next events. If those are trimmed, the state stays.

@@ -1,0 +1,179 @@
+package import HoldfastDirectory
+package import HoldfastEntities
+package import HoldfastPrimitives
+internal import HoldfastProtocol
+package import HoldfastShards
+
+/// All erasures of a cluster, to be applied to older backups and archives.
+///
+/// Release 0.9 and earlier neither write nor read the optional fields.
+package struct ErasureList: Codable, Sendable {
+    package var cluster: String
+    /// Shards with erasures.
+    package var shards: [Shard]
+    /// The list has every erasure that the cluster had at this time, in milliseconds since 1970.
+    package var completeUntil: Int64?
+    /// The clusters whose history this one continues, oldest first.
+    package var restoredFrom: [Ancestor]?
+    /// The kinds of which a restore could not pass all erasures on to this cluster.
+    package var mayLack: [String]?
+    /// What the file had before this list was saved into it, newest first. They have no earlier lists of their own.
+    package var earlier: [ErasureList]?
+
+    package struct Shard: Codable, Sendable {
+        /// `account/3`
+        package var shard: String
+        /// The key of the hashes.
+        package var pepper: UniqueID
+        /// The erasures of entities, and those of tags; see `TagErasure`.
+        package var erased: [ErasedEntity]
+        /// How the kind places its IDs; nil in the lists of release 0.8 and earlier.
+        package var shardsOfKind: Int?
+        package var isTagged: Bool?
+    }
+
+    package struct Ancestor: Codable, Sendable {
+        package var cluster: String
+        /// Of the restore, in milliseconds since 1970.
+        package var time: Int64
+    }
+
+    /// This list and the earlier ones.
+    package var sections: [ErasureList] {
+        var newest = self
+        newest.earlier = nil
+        return [newest] + (earlier ?? []).flatMap(\.sections)
+    }
+
+    /// The number of erased entities. Shards that were one before a restore multiplied them all list its erasures,
+    /// under the same pepper.
+    package var count: Int {
+        Dictionary(grouping: sections.flatMap(\.shards), by: \.pepper).values.reduce(0) {
+            $0 + Set($1.flatMap(\.erased).filter { !TagErasure.isRevision($0.revision) }.map(\.entity)).count
+        }
+    }
+
+    // MARK: Saving
+
+    /// This list, with everything that an earlier one has and this one lacks.
+    ///
+    /// Another cluster's list stays whole, because only it tells until when that cluster's erasures are known.
+    package func keeping(_ old: ErasureList) -> ErasureList {
+        var list = self
+        var kept: [ErasureList] = []
+        for var section in old.sections {
+            if section.cluster == cluster { section.shards = section.shards.compactMap { list.absorb($0) } }
+            if section.cluster != cluster || !section.shards.isEmpty { kept.append(section) }
+        }
+        list.earlier = kept.isEmpty ? nil : kept
+        return list
+    }
+
+    /// Takes over the times that trimming has removed from the cluster since.
+    /// - Returns: the erasures that this list does not replace, as after a recovery; nil for none.
+    private mutating func absorb(_ old: Shard) -> Shard? {
+        guard let own = shards.firstIndex(where: { $0.shard == old.shard && $0.pepper == old.pepper }) else {
+            return old
+        }
+        let positions = Dictionary(shards[own].erased.enumerated().map { ($1.entity, $0) }) { $1 }
+        var rest = old
+        rest.erased.removeAll { before in
+            guard let position = positions[before.entity] else { return false }
+            let now = shards[own].erased[position]
+            guard now.revision == before.revision, now.index == before.index else {
+                let hasTime = TagErasure.isRevision(now.revision) || (now.time ?? .min) >= (before.time ?? .min)
+                return now.revision >= before.revision && hasTime
+            }
+            shards[own].erased[position].time = now.time ?? before.time
+            return true
+        }
+        return rest.erased.isEmpty ? nil : rest
+    }
+
+    // MARK: Applying
+
+    /// A shard of one of the `sections`, as it relates to a backup or archive.
+    package struct Part: Sendable {
+        package var kind: String
+        package var isOfSameCluster: Bool
+        /// As in `Shard`.
+        package var shardsOfKind: Int?
+        package var isTagged: Bool?
+        package var erasures: ListPart
+    }
+
+    package func parts(forCopyOf copy: UniqueID) -> [Part] {
+        sections.flatMap { section in
+            let sharedUntil = section.sharedUntil(withCopyOf: copy.description).map { WallTime(milliseconds: $0) }
+            return section.shards.compactMap { shard -> Part? in
+                guard let id = ShardID(shard.shard) else { return nil }
+                return Part(
+                    kind: id.kind, isOfSameCluster: section.cluster == copy.description,
+                    shardsOfKind: shard.shardsOfKind, isTagged: shard.isTagged,
+                    erasures: ListPart(
+                        shard: id.number, pepper: shard.pepper, erased: shard.erased, sharedUntil: sharedUntil))
+            }
+        }
+    }
+
+    /// The cluster itself may have begun another history by a recovery after the list was saved. An ancestor may have
+    /// been written after the restore.
+    private func sharedUntil(withCopyOf copy: String) -> Int64? {
+        copy == cluster ? completeUntil ?? .max : restoredFrom?.first { $0.cluster == copy }?.time
+    }
+}
+
+/// Every restore keeps the audit log, so lists take their cluster's past from it.
+extension OperatorAct {
+    private static let restoreAction = "restore"
+    private static let restorePrefix = "a backup of cluster "
+    private static let lossAction = "drop-erasures"
+
+    package static func restore(of cluster: UniqueID) -> OperatorAct {
+        OperatorAct(source: localSource, action: restoreAction, subject: restorePrefix + cluster.description)
+    }
+
+    /// A restore could not pass all erasures of a kind on to the new cluster.
+    package static func loss(ofErasuresOf kind: String) -> OperatorAct {
+        OperatorAct(source: localSource, action: lossAction, subject: kind)
+    }
+
+    fileprivate var ancestor: ErasureList.Ancestor? {
+        guard action == Self.restoreAction, subject.hasPrefix(Self.restorePrefix) else { return nil }
+        return ErasureList.Ancestor(cluster: String(subject.dropFirst(Self.restorePrefix.count)), time: time)
+    }
+
+    package var kindWithLostErasures: String? { action == Self.lossAction ? subject : nil }
+}
+
+extension ClusterAccess {
+    /// - Parameter timeout: for each shard.
+    package func erasures(timeout: Duration = .seconds(10)) async throws(Failure) -> ErasureList {
+        // The time comes first, as an erasure that is made while the shards are read may be missed.
+        let time = try await status(timeout: timeout).time
+        let map = try await clusterMap(timeout: timeout)
+        var list = ErasureList(cluster: map.cluster.description, shards: [], completeUntil: time)
+        do throws(Failure) {
+            let acts = try await acts(timeout: timeout)
+            let ancestors = acts.compactMap(\.ancestor)
+            let lacking = acts.compactMap(\.kindWithLostErasures)
+            if !ancestors.isEmpty { list.restoredFrom = ancestors }
+            if !lacking.isEmpty { list.mayLack = lacking }
+        } catch {
+            guard error.code.rawValue == DirectoryRefusal.actsNotRecorded.code.rawValue else { throw error }
+        }
+        for kind in map.kinds {
+            let questions = try await questions(about: kind.name, timeout: timeout)
+            for number in 0..<kind.shards {
+                let (pepper, erased) = try await questions.erasures(in: number)
+                if let pepper, !erased.isEmpty {
+                    list.shards.append(
+                        ErasureList.Shard(
+                            shard: "\(kind.name)/\(number)", pepper: pepper, erased: erased,
+                            shardsOfKind: kind.shards, isTagged: kind.isTagged))
+                }
+            }
+        }
+        return list
+    }
+}

@@ -1,0 +1,77 @@
+import HoldfastPrimitives
+import TestSupport
+import Testing
+
+@testable import HoldfastEntities
+@testable import HoldfastShards
+
+/// An erasure covers what was written before it. Revisions count only within one history.
+@Suite(.queued) struct ErasureRuleTests {
+    struct Row: Sendable, CustomTestStringConvertible {
+        var testDescription: String
+        /// The listed erasure has revision 5 and index 50.
+        var time: Int64?
+        var sharedUntil: Int64?
+        var own: ErasureFacts?
+        var write: (time: Int64, revision: UInt64, index: UInt64)
+        var verdict: ErasureVerdict
+
+        init(
+            _ name: String, time: Int64? = nil, sharedUntil: Int64? = nil, own: (UInt64, UInt64, Int64?)? = nil,
+            write: (time: Int64, revision: UInt64, index: UInt64), _ verdict: ErasureVerdict
+        ) {
+            (testDescription, self.time, self.sharedUntil, self.write, self.verdict) = (
+                name, time, sharedUntil, write, verdict
+            )
+            self.own = own.map { ErasureFacts(revision: $0.0, index: LogIndex($0.1), time: $0.2) }
+        }
+    }
+
+    static let rows: [Row] = [
+        Row("written before", time: 100, write: (99, 4, 40), .covered),
+        Row("written in the same millisecond", time: 100, write: (100, 4, 40), .covered),
+        Row("written before, with more revisions", time: 100, write: (99, 9, 90), .covered),
+        Row("written later, with fewer revisions", time: 100, write: (101, 1, 10), .writtenLater),
+        Row("written later, after a recovery", time: 100, sharedUntil: 200, write: (101, 4, 40), .writtenLater),
+        Row("reused after this erasure", time: 100, own: (5, 50, 100), write: (100, 6, 51), .unaffected),
+        Row("reused under a slow clock", time: 100, own: (0, 9, 100), write: (90, 1, 10), .unaffected),
+        Row("reused after a later erasure", time: 100, own: (2, 9, 110), write: (120, 3, 10), .unaffected),
+        Row("reused after an earlier erasure", time: 100, own: (9, 90, 50), write: (60, 10, 91), .covered),
+        Row("reused, and written later", time: 100, own: (5, 40, 50), write: (120, 6, 91), .writtenLater),
+        Row("this erasure is trimmed in the copy", time: 100, own: (5, 50, nil), write: (100, 6, 51), .unaffected),
+        Row("another one is trimmed in the copy", time: 100, own: (5, 20, nil), write: (60, 6, 21), .covered),
+        Row("no time, one history", sharedUntil: 200, write: (99, 4, 40), .covered),
+        Row("no time, the revision of release 0.2", sharedUntil: 200, write: (99, 5, 40), .covered),
+        Row("no time, more revisions", sharedUntil: 200, write: (99, 6, 60), .undecidable),
+        Row("no time, written after the common history", sharedUntil: 200, write: (201, 4, 40), .undecidable),
+        Row("no time, another history", write: (99, 4, 40), .undecidable),
+        Row("no time, another history's erasure", own: (7, 20, 10), write: (99, 8, 40), .undecidable),
+        Row("no time, reused after this erasure", own: (5, 50, nil), write: (99, 6, 51), .unaffected),
+        Row("no time, reused twice", sharedUntil: 200, own: (8, 70, nil), write: (300, 9, 71), .unaffected),
+        Row("no time, erased again", sharedUntil: 200, own: (2, 20, nil), write: (99, 4, 40), .covered),
+        Row("no time, only refusals between", sharedUntil: 200, own: (5, 20, nil), write: (99, 5, 40), .covered),
+    ]
+
+    @Test(arguments: rows) func `each case has its verdict`(row: Row) {
+        let erasure = ListedErasure(
+            ErasureFacts(revision: 5, index: LogIndex(50), time: row.time),
+            sharedUntil: row.sharedUntil.map { WallTime(milliseconds: $0) })
+        let write = LastWrite(
+            time: WallTime(milliseconds: row.write.time), revision: row.write.revision, index: LogIndex(row.write.index)
+        )
+        #expect(erasure.verdict(on: write, own: row.own) == row.verdict)
+    }
+
+    @Test func `a copy records an erasure with its time, and without another history's revision`() {
+        let (id, pepper) = (Array("credit:@acme".utf8), UniqueID(high: 1, low: 2))
+        let erased = ErasedEntity(
+            entity: String(Erasure.hash(id, pepper), radix: 16), revision: 5, keys: [], index: LogIndex(50), time: 100)
+        for (sharedUntil, revision) in [(nil, 2), (WallTime(milliseconds: 200), 5)] as [(WallTime?, UInt64)] {
+            var listed = ListedErasures()
+            listed.add(ListPart(shard: 0, pepper: pepper, erased: [erased], sharedUntil: sharedUntil))
+            let judgement = Judgement(of: id, LastWrite(), by: listed.listings(of: id)) { _ in nil }
+            let recorded = judgement.erasure(pepper: pepper, after: 2)
+            #expect(judgement.verdict == .covered && recorded.revision == revision && recorded.time == 100)
+        }
+    }
+}
