@@ -112,7 +112,6 @@ def stop_archiving(life: Life) -> None:
     entities.erase(life)
     audit(life)
     audit_followers(life)
-    cluster.operate("cluster erasures", "--to", "erasures.json")
-    erased = cluster.run("archive erase", "--from", store.folder, "--erasures", "erasures.json")
+    erased = cluster.run("archive erase", "--from", store.folder, *copies.save_erasures(life))
     life.judge.expect("verified", erased.code == 0, str(erased))
     claims.erased_ids_are_gone(life, store.folder)

@@ -13,7 +13,7 @@ from ..life import Backup, Life
 from ..model import Entity
 from ..processes import shell
 from ..views import Views
-from .copies import erased_between, go_on_with, make, rest, take_backup
+from .copies import erased_between, go_on_with, make, rest, save_erasures, take_backup
 
 CREDITS, ESTIMATE = 10_000, 100
 DAYS = ["2026-12-30", "2026-12-31", "2027-01-01"]
@@ -125,20 +125,15 @@ def _undo_a_sale(life: Life, payer: Payer) -> None:
     shell(life.judge, f"rm -r {folder}")
 
 
-def _save_erasures(life: Life) -> list[str]:
-    life.cluster.operate("cluster erasures", "--to", "erasures.json")
-    return ["--erasures", "erasures.json"]
-
-
 def _leave_after_a_restore(life: Life, payer: Payer, gone: Payer, early: Backup, late: Backup) -> None:
     """Goes on from a backup that has neither payer, and erases one there. The list must cover both in the later one."""
     rest(life)
     node, erased = life.cluster.new_node(), erased_between(life, early.cut, None)
-    said = make(life, node, "journal restore", ["--from", early.path, *_save_erasures(life)])
+    said = make(life, node, "journal restore", ["--from", early.path, *save_erasures(life)])
     go_on_with(life, node, early.cut, erased, was_paused=early.is_paused, said=said)
     life.cluster.operate("entity erase", "--tag", payer.tag, "--yes")
     folder = f"revived{life.customers.number()}"
-    result = life.cluster.run("journal restore", "--from", late.path, "--data", folder, *_save_erasures(life))
+    result = life.cluster.run("journal restore", "--from", late.path, "--data", folder, *save_erasures(life))
     life.judge.expect("backup-complete", result.code == 0, str(result))
     found = claims.traces([Entity("ledger", each.tag) for each in (payer, gone)], [folder])
     life.judge.expect("nothing-is-left", not found, f"the newest list has left erased tags in a restore: {found}")

@@ -157,6 +157,13 @@ def go_on_with(life: Life, node: Node, cut: Cut, erased: list[Entity], *, was_pa
     grow_to(life, life.dice.choice([1, min(count, 3)]))
 
 
+def save_erasures(life: Life) -> list[str]:
+    """Begins a new file, as the old one would keep the erasures that a restore or a recovery has undone."""
+    shell(life.judge, "rm -f erasures.json")
+    life.cluster.operate("cluster erasures", "--to", "erasures.json")
+    return ["--erasures", "erasures.json"]
+
+
 def restore(life: Life) -> None:
     """From any backup of this cluster, to any of its moments, with or without the later erasures."""
     if not life.backups or life.dice.random() < 0.3:
@@ -172,8 +179,7 @@ def restore(life: Life) -> None:
         cut = dataclasses.replace(moment.cut, ended=backup.cut.ended)
         erased = erased_between(life, cut, backup.cut)
     if life.dice.random() < 0.6:
-        life.cluster.operate("cluster erasures", "--to", "erasures.json")
-        words += ["--erasures", "erasures.json"]
+        words += save_erasures(life)
         erased = erased_between(life, cut, None)
     said = make(life, node, "journal restore", words)
     if words == ["--from", backup.path]:
@@ -257,8 +263,7 @@ def _go_on_with_copy(life: Life, path: str, cut: Cut) -> None:
     else:
         words = ["--from", path]
         if life.dice.random() < 0.5:
-            life.cluster.operate("cluster erasures", "--to", "erasures.json")
-            words += ["--erasures", "erasures.json"]
+            words += save_erasures(life)
             erased = erased_between(life, cut, None)
         said = make(life, node, "journal restore", words)
     # The copy has the entries that were retained at its own end.
