@@ -271,30 +271,35 @@ struct ClusterErasures: AsyncParsableCommand {
         abstract: "Save the list of erasures, to apply it to a restored backup.",
         discussion: """
             An older backup still contains entities that were erased later. Keep a recent list with your backups, \
-            and pass it to every `journal restore --erasures`, so that the restored cluster's list includes it.
+            and pass it to every `journal restore --erasures`, so that the restored cluster's list includes it. \
+            The file keeps the erasures that it already has, even those of another cluster.
 
             The file contains keyed hashes of the erased IDs and tags, and the hash keys. Anybody who has it can test \
             whether an ID was erased, so only the user who owns the file can read it.
             """)
 
-    @Option(help: ArgumentHelp("The file to write or replace.", valueName: "file"), completion: .file())
+    @Option(help: ArgumentHelp("The file to write or update.", valueName: "file"), completion: .file())
     var to: String
 
     @OptionGroup var cluster: ClusterOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let list = try await cluster.withCluster { try await $0.erasures(timeout: cluster.limit) }
-        try AtomicFile.replace(try JSON.encode(list) + [UInt8(ascii: "\n")], at: to, mode: 0o600)
+        let new = try await cluster.withCluster { try await $0.erasures(timeout: cluster.limit) }
+        let list = try ErasureFile.save(new, to: to)
+        let until = list.completeUntil.map { Timestamp.iso8601(milliseconds: $0) }
+        let kept = list.count > new.count ? ", of which \(list.count - new.count) only the file had" : ""
         output.show(
-            Written(erasures: list.count, shards: list.shards.count, file: to),
-            text: "\(to): \(counted(list.count, "erasure"))")
+            Written(erasures: list.count, shards: list.shards.count, file: to, completeUntil: until),
+            text: "\(to): \(counted(list.count, "erasure"))\(kept)"
+                + (until.map { "; complete for cluster \(list.cluster) until \($0)" } ?? ""))
     }
 
     private struct Written: Encodable {
         var erasures: Int
         var shards: Int
         var file: String
+        var completeUntil: String?
     }
 }
 
