@@ -46,6 +46,12 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
         try await cluster.withLedger(ledger.id) { _, cluster in
             var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after, output: output)
             try await reader.skipErasure(in: cluster, timeout: self.cluster.limit)
+            let search = since.map {
+                StatementPeriod(ledger: ledger.id, since: $0, cluster: cluster, timeout: self.cluster.limit)
+            }
+            if let start = try await search?.start(after: reader.after) {
+                reader = EventReader(kind: Ledger.kind, id: ledger.id, after: start, output: output)
+            }
             if format.csv {
                 Spreadsheet.print(header: ["revision", "time", "event", "by", "balance", "why"])
             } else if !output.json {
@@ -60,7 +66,9 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
                 // The times of an entity's events never go back.
                 if !isLast, page.last?.recordedAt ?? .min <= period.upperBound {
                     (next, isLast) = try await reader.next(of: cluster, timeout: self.cluster.limit)
-                    try requireWholePeriod(trimmedThrough: reader.skippedThrough, nextTime: next.first?.recordedAt)
+                    if let trimmed = reader.skippedThrough, try await search?.follows(trimmedThrough: trimmed) != true {
+                        try requireWholePeriod(trimmedThrough: trimmed, nextTime: next.first?.recordedAt)
+                    }
                 } else {
                     isLast = true
                 }
@@ -70,7 +78,7 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
         }
     }
 
-    /// Trimmed events are known to be outside the period only if a later event precedes it too.
+    /// Trimmed events are also known to be outside the period if a later event of the ledger precedes it too.
     /// - Parameter nextTime: the time of the first event after the trimmed ones; nil if there is none.
     func requireWholePeriod(trimmedThrough revision: UInt64?, nextTime: Int64?) throws(Failure) {
         guard let revision, since != nil || until != nil else { return }
