@@ -39,7 +39,7 @@ import Testing
     private static let ids = tags.flatMap { tag in (0..<2).map { "\($0):\(tag)" } }
 
     @Test(arguments: [
-        Case(seed: 1, keepsFile: false), Case(seed: 3, keepsFile: true), Case(seed: 5, keepsFile: true, retained: 5),
+        Case(seed: 12, keepsFile: false), Case(seed: 3, keepsFile: true), Case(seed: 5, keepsFile: true, retained: 5),
     ])
     func `each copy loses what was written before an erasure, and nothing else`(run: Case) async throws {
         try await ArchivedNode.run(retaining: run.retained, isTagged: true) { test in
@@ -96,7 +96,9 @@ import Testing
                 let (folder, report) = try await test.restore(backup.path, with: file)
                 let balances = try await ArchivedNode.balances(Self.ids, in: folder)
                 #expect(balances == expected(backup.copy, report.notErased, at: steps).balances)
-                if !run.keepsFile, run.retained == nil { #expect(report.notErased == nil && report.notes == nil) }
+                guard !run.keepsFile, run.retained == nil else { continue }
+                #expect(report.notErased == nil)
+                #expect(report.notes == nil)
             }
             let kept = try await test.archive.erase(file).kept
             #expect(try await test.restored(Self.ids) == expected(try #require(archived), kept, at: steps).balances)

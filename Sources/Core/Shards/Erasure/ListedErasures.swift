@@ -87,8 +87,11 @@ package struct Judgement: Sendable {
     /// - Parameter own: returns the last erasure of a name in the entity's shard of the copy.
     package init(of entity: [UInt8], _ write: LastWrite, by listings: [Listing], own: ([UInt8]) -> ErasureFacts?) {
         self.entity = entity
+        let ownOfTag = Sharding.tag(of: entity).flatMap { own(TagErasure.name(of: $0)) }
         for listing in listings {
-            let one = listing.erasure.verdict(on: write, own: own(listing.name(for: entity)))
+            var one = listing.erasure.verdict(on: write, own: own(listing.name(for: entity)))
+            // The copy's erasure of the whole tag stands for that of an ID which it did not have then.
+            if one == .writtenLater, listing.erasure.isIncluded(in: ownOfTag) { one = .unaffected }
             verdict = max(verdict, one)
             if one == .covered { covering.append(listing) }
             if one != .unaffected, !listing.isOfTag { outlivesErasureOfID = true }
