@@ -187,7 +187,7 @@ def test_a_short_test_passes_with_the_default_retries_but_not_without_its_key(sh
 def test_a_call_of_several_commands_waits_for_only_one_slow_restart(shell: Shell) -> None:
     # The server logs its starts, and the calls that it has finished. After a start, it repeats the interrupted call.
     commands = f"for n in 1 2 3 4 5; do {ADD} -m 600 -H Idempotency-Key:$(grep -c done log)-$n; done"
-    start = "echo start >>log; if [ $(grep -c start log) = 2 ]; then sleep 10; fi"
+    start = "echo start >>log; if [ $(grep -c start log) = 2 ]; then sleep 23; fi"
     server = f"{start}; while :; do {commands}; echo done >>log; sleep 0.2; done"
     test = "until grep -q done log; do sleep 0.1; done; " + until_after("workload")
     options = f"--faults workload --serve '{server}' --test '{test}'"

@@ -53,7 +53,9 @@ extension Nemesis {
         proxy.changeFaults { $0.mode = .errors }
         defer { proxy.changeFaults { $0.heal() } }
         var steady: Set<ProxiedCommand>?
+        var turnStarts: [Int64] = []
         for _ in AnswerFaults.errors {
+            turnStarts.append(test.now)
             let admitted = try await takeTurn().map(\.family)
             let sentInEachTurn = steady?.intersection(admitted) ?? Set(admitted)
             steady = sentInEachTurn
@@ -64,6 +66,8 @@ extension Nemesis {
             guard try await waitForCommand(to: .errors, workload) else { break }
         }
         record.hasHappened = proxy.injected != before
+        // The calls that earlier faults have delayed have finished during these turns.
+        if turnStarts.count > Self.callLength { disturbedSince = turnStarts.suffix(Self.callLength).first }
     }
 
     /// Returns once the commands are chosen; see `waitForLongFault`.

@@ -21,8 +21,10 @@ final class Nemesis {
     var hasWorkloadSurvived = false
     /// Since when faults have followed each other without letting the delayed calls finish, on the run's clock.
     var disturbedSince: Int64?
-    /// Whether a command has triggered a fault yet.
-    var wasTriggered = false
+    /// When a command last triggered a fault.
+    var triggeredAt: Int64?
+    /// The longest time for which the first start or a quick fault has delayed a call.
+    var slowestRecovery = Duration.zero
     private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }

@@ -11,9 +11,9 @@ extension Nemesis {
     /// The proxy cannot see where a service's calls end. It assumes that a call sends at most so many requests after
     /// the one that a fault has interrupted.
     static let callLength = 4
-    /// How long quick faults may follow each other before the calls that they have delayed get to finish. With the 45
-    /// seconds that a server may take to start, a call stays within the 55 seconds that the guide promises.
-    private static let delayMax = Duration.seconds(10)
+    /// How long faults that follow each other may delay one call. The guide promises at most 55 seconds, and the rest is
+    /// for the call itself.
+    private static let delayMax = Duration.seconds(45)
 
     /// Causes faults until the test is over.
     func followTest(_ workload: ShellWorkload) async throws {
@@ -128,15 +128,26 @@ extension Nemesis {
             }
             proxy.noteFault(nil)
         }
+        if record.fault.isQuick {
+            slowestRecovery = max(slowestRecovery, .nanoseconds(test.now - (triggeredAt ?? 0)))
+        }
         if !step.isInFirstPass {
             try await letTestRun(step, workload)
-        } else if step.fault != .lag, let disturbedSince, test.now - disturbedSince > Self.delayMax.nanoseconds {
+        } else if wouldDelayCallTooLong(step.fault) {
             try await letCallsFinish()
         }
         guard try await waitForCommand(to: step.fault, workload), await canBegin(step, workload) else { return false }
         disturbedSince = disturbedSince ?? test.now
         try await fleet.checkAlive()
         return true
+    }
+
+    /// Letting calls finish uses up commands of a short test, so it happens only when necessary.
+    private func wouldDelayCallTooLong(_ fault: Fault) -> Bool {
+        // `lag` itself lets the calls finish.
+        guard let disturbedSince, fault != .lag else { return false }
+        let expected = fault.isQuick ? slowestRecovery : NemesisPlan.timeNeeded(for: fault)
+        return .nanoseconds(test.now - disturbedSince) + expected > Self.delayMax
     }
 
     private func letTestRun(_ step: PlannedFault, _ workload: ShellWorkload) async throws {
@@ -168,13 +179,13 @@ extension Nemesis {
         // Taken first, so that a command that arrives just now is not missed.
         let activity = await workload.activity()
         // The first command that has bypassed the proxy is itself the first trigger.
-        if waiting.isEmpty, !isBypassed || wasTriggered {
+        if waiting.isEmpty, !isBypassed || triggeredAt != nil {
             await workload.waitUntilActive(since: activity, within: settings.duration)
         }
         try Task.checkCancellation()
         if await workload.isOver { return await workload.hasCallers && !waiting.isEmpty }
         await workload.excuseTime(true)
-        wasTriggered = true
+        triggeredAt = test.now
         return true
     }
 
