@@ -64,7 +64,9 @@ import Testing
                 if seen.ids.count == 1 { throw Failure(.closed, "the handler's own client") }
             }
             let task = Task { try await service.run() }
-            try await wait("the second attempt is acknowledged") { await record(on: node)?.position != nil }
+            try await wait("the second attempt is acknowledged") {
+                (try? await node.consumers().list().first?.behind) == 0
+            }
             #expect(seen.ids == ["a", "a"])
             try await node.consumers().reset("mailer", to: .oldest)
             try await counters["a"].send(Counter.Increment(by: 1))

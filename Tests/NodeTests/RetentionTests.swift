@@ -219,6 +219,25 @@ struct RetentionTests {
         #expect(try (response.decoded() as ClusterMap).node == node.id)
     }
 
+    @Test func `a consumer that has processed nothing learns that its events are trimmed`() async throws {
+        defer { try? FileManager.default.removeItem(atPath: folder) }
+        var configuration = configuration("one")
+        configuration.engine.unreadEntriesMax = 20
+        try await withNode(configuration, kinds: [Counter.self]) { node in
+            let counters = try await node.entities(Counter.self, shards: 1)
+            try await counters["c"].send(Counter.Increment(by: 1))
+            #expect(try await counters.changes(as: "failing").first { _ in true }?.revision == 1)
+            try await wait("the first event is trimmed") {
+                for _ in 0..<20 { try await counters["c"].send(Counter.Increment(by: 1)) }
+                return try await counters.changes().first { _ in true }?.revision != 1
+            }
+            let error = await #expect(throws: FeedError.self) {
+                try await counters.changes(as: "failing").contains { _ in true }
+            }
+            #expect(error?.failure.code == .positionGone)
+        }
+    }
+
     @Test(arguments: [1_000_000, 100]) func `entries that a consumer has not read are kept, up to a bound`(
         unreadMax: Int
     )

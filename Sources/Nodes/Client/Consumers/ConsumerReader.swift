@@ -108,6 +108,13 @@ package struct ConsumerReader<Element> {
     {
         let start = position.map(FeedStart.after) ?? .oldest
         if follower?.events.start != start || follower?.events.resting != resting {
+            // A consumer that has acknowledged nothing would silently pass over events that are trimmed while its worker
+            // fails. So its first batch is empty, and ends before the oldest events.
+            let pinned = await questions.pinning(position, resting: resting)
+            guard pinned == position ?? questions.oldest else {
+                session.update { $0.noteBatch(BatchPositions(FeedBatch(position: pinned)), items: [], failure: nil) }
+                return false
+            }
             follower = KindFeed(questions, from: start, types: types, limit: limit, resting: resting)
                 .follower(pauses: pauses)
         }

@@ -112,6 +112,19 @@ extension KindQuestions {
         return position
     }
 
+    /// The same position, with a cursor in place of each “oldest event”, so that reading from it fails if those events are
+    /// trimmed meanwhile. Leaves out the resting shards, and those that do not respond.
+    func pinning(_ start: FeedPosition?, resting: Set<Int>) async -> FeedPosition {
+        var position = start ?? oldest
+        guard position.isOfHistory(of: oldest) else { return position }
+        let open = (0..<shards).filter { position.cursors[$0] == nil && !resting.contains($0) }
+        for (shard, answer) in await ask(open, { _ in (EventSelection(start: .oldest, limit: 0), .linearizable) }) {
+            // An upcast event comes in spite of the limit, and the page then ends after it.
+            if case .success(let page) = answer, page.events.isEmpty { position.cursors[shard] = page.through }
+        }
+        return position
+    }
+
     /// Asks each shard for an equal share, then those that have more for the rest. So one busy shard can fill a page,
     /// but cannot exclude the others.
     private func read(
