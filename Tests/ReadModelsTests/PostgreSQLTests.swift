@@ -423,6 +423,12 @@ struct PostgreSQLTests {
                 try await wait("what follows is counted") { try await model.read { try $0.sums()["a"] } == 4 }
                 #expect(try await all.standings().first?.stops == [])
 
+                // A rebuild meets the event again.
+                try await all.rebuild("sums")
+                try await wait("the rebuild waits") { try await all.standings().first?.stops.map(\.id) == ["a"] }
+                #expect(try await all.skip("sums").map(\.revision) == [2])
+                try await wait("the rebuild ends") { try await all.standings().first?.isRebuilding == false }
+
                 let admin = try await stranger()
                 try await admin.run { try $0.execute("DROP SCHEMA sums CASCADE") }
                 admin.close()

@@ -212,6 +212,13 @@ import Testing
                 #expect(log.lines.filter { $0.contains("cannot be applied") }.count == 1, "said once: \(log.lines)")
                 try await wait("the problem ends") { await node.concerns().isEmpty }
 
+                // A rebuild meets the event again.
+                try await all.rebuild("sums")
+                try await wait("the rebuild waits") { try await all.standings().first?.stops.map(\.id) == ["a"] }
+                #expect(try await all.skip("sums").map(\.revision) == [2])
+                try await wait("the rebuild ends") { try await all.standings().first?.isRebuilding == false }
+                #expect(try await model.read { try $0.sums()["a"] } == 4)
+
                 isMended.withLock { $0 = true }
                 try await all.rebuild("sums")
                 try await wait("the rows are new") { try await model.read { try $0.sums()["a"] } == 6 }

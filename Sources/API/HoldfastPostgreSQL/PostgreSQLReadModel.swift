@@ -176,6 +176,9 @@ public struct PostgreSQLReadModels: ReadModelSet {
                 name: projection.name, path: "schema \(projection.name)", kinds: projection.sources.map(\.kind))
             do {
                 status = try await reader(projection.name).read { [status] in try $0.status(from: status) }
+                if status.isRebuilt(by: projection.version) {
+                    status.stops = status.stops.adding(await inRebuild(of: projection.name) { try $0.stops() })
+                }
             } catch let error as PostgreSQLError where error.code == PostgreSQLError.noSuchTable {
                 // The schema does not exist yet.
             } catch { status.problem = "\(error)" }
@@ -192,6 +195,15 @@ public struct PostgreSQLReadModels: ReadModelSet {
     /// Skips the changes at which a read model's shards have stopped.
     public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
         try await reader(name).run { database in try database.transact { try $0.skipStops() } }
+            .adding(await inRebuild(of: name) { try $0.skipStops() })
+    }
+
+    /// Returns nothing if there is no rebuild. Its schema comes and goes at any time, so an error means the same.
+    private func inRebuild(
+        of name: String, _ body: @escaping @Sendable (PostgreSQLDatabase) throws -> [ReadModelStanding.Stop]
+    ) async -> [ReadModelStanding.Stop] {
+        let reader = SchemaReader(schema: SchemaStore.rebuildSchema(of: name), address: address)
+        return (try? await reader.run { try $0.transact(body) }) ?? []
     }
 
     private func reader(_ name: String) throws -> SchemaReader {

@@ -81,6 +81,8 @@ struct SchemaStore: RowStore {
 
     // MARK: Replacing
 
+    static func rebuildSchema(of name: String) -> String { name + "__rebuild" }
+
     /// Replaces this schema with the new one by renaming it. Copies the privileges on tables of the same names.
     func replace(with other: SchemaStore) async throws -> Bool {
         let (old, new) = (schema, other.schema)
@@ -147,7 +149,7 @@ struct SchemaStorage: RowStorage {
     let projection: PostgreSQLProjection
 
     var location: StoreLocation { StoreLocation(schema: projection.name) }
-    private var newSchema: String { projection.name + "__rebuild" }
+    private var newSchema: String { SchemaStore.rebuildSchema(of: projection.name) }
 
     func open() async throws -> SchemaStore? {
         try await SchemaStore.open(projection.name, at: address, for: projection, isExclusive: true)

@@ -92,7 +92,9 @@ struct ModelFolder: RowStorage {
     let projection: Projection
 
     var location: StoreLocation { StoreLocation(path: path) }
-    private var newPath: String { "\(path).rebuild" }
+    private var newPath: String { Self.rebuildPath(of: path) }
+
+    static func rebuildPath(of path: String) -> String { "\(path).rebuild" }
 
     func open() throws -> ModelFile? {
         let folder = (path as NSString).deletingLastPathComponent

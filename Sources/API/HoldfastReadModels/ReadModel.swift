@@ -112,9 +112,12 @@ public struct ReadModels: ReadModelSet {
             var status = ReadModelStanding(
                 name: projection.name, path: path(projection.name), kinds: projection.sources.map(\.kind))
             if FileIdentity(status.path) != nil {
-                do { status = try await open(projection.name).read { [status] in try $0.status(from: status) } } catch {
-                    status.problem = "\(error)"
-                }
+                do {
+                    status = try await open(projection.name).read { [status] in try $0.status(from: status) }
+                    if status.isRebuilt(by: projection.version) {
+                        status.stops = status.stops.adding(await inRebuild(of: projection.name) { try $0.stops() })
+                    }
+                } catch { status.problem = "\(error)" }
             }
             all.append(status)
         }
@@ -128,13 +131,23 @@ public struct ReadModels: ReadModelSet {
 
     /// Skips the changes at which the shards of a read model wait.
     public func skip(_ name: String) async throws -> [ReadModelStanding.Stop] {
-        try await open(name).write { try $0.skipStops() }
+        try await open(name).write { try $0.skipStops() }.adding(await inRebuild(of: name) { try $0.skipStops() })
+    }
+
+    /// Returns nothing if there is no rebuild. Its file comes and goes at any time, so an error means the same.
+    private func inRebuild(of name: String, _ body: @Sendable (Database) throws -> [ReadModelStanding.Stop]) async
+        -> [ReadModelStanding.Stop]
+    {
+        (try? await openFile(ModelFolder.rebuildPath(of: path(name))).writeWithoutTransaction(body)) ?? []
     }
 
     /// Opens a read model's file beside its writer, and leaves checkpoints to that.
     private func open(_ name: String) throws -> DatabaseQueue {
         try require(name, among: projections.map(\.name))
-        let path = path(name)
+        return try openFile(path(name))
+    }
+
+    private func openFile(_ path: String) throws -> DatabaseQueue {
         guard FileIdentity(path) != nil else {
             throw Failure(
                 .unavailable, "there is no \(path) yet; a node of this program makes it", retryAfterMilliseconds: 1_000)

@@ -141,10 +141,11 @@ package struct ReadModelDocument: Encodable, Sendable {
 
     private static func state(of model: ReadModelStanding, _ obstacle: Failure.Code?) -> String {
         if let problem = model.problem { return "cannot be read: \(problem)" }
-        if model.isRebuilding { return "is being rebuilt" }
         if let stop = model.stops.first {
-            return "waits at \(stop.kind)/\(stop.id), revision \(stop.revision): \(stop.error)"
+            return (model.isRebuilding ? "is being rebuilt, and " : "")
+                + "waits at \(stop.kind)/\(stop.id), revision \(stop.revision): \(stop.error)"
         }
+        if model.isRebuilding { return "is being rebuilt" }
         if model.version == nil { return "is not there yet" }
         if obstacle == .positionGone { return "needs events that are no longer kept" }
         return obstacle == nil ? "follows" : "is of another history"

@@ -59,7 +59,7 @@ extension ModelTables {
         return stops
     }
 
-    private func stops() throws -> [ReadModelStanding.Stop] {
+    package func stops() throws -> [ReadModelStanding.Stop] {
         try query("SELECT kind, id, revision, error FROM holdfast_stopped WHERE NOT skip ORDER BY kind, shard").map {
             ReadModelStanding.Stop(
                 kind: $0.text("kind"), id: $0.text("id"), revision: $0.number("revision"), error: $0.text("error"))
@@ -142,6 +142,15 @@ extension ReadModelStanding {
         self.init(name: name, path: path, version: nil, positions: [:], stops: [], isRebuilding: false)
         for kind in kinds { positions[kind] = .some(nil) }
     }
+
+    /// Whether a program with this version of the projection builds new rows beside these. Those have stops of their
+    /// own, because a rebuild meets every event again, including the ones that were skipped.
+    package func isRebuilt(by version: Int) -> Bool { isRebuilding || (self.version ?? version) != version }
+}
+
+extension [ReadModelStanding.Stop] {
+    /// The old rows and those of a rebuild may wait at the same change.
+    package func adding(_ others: Self) -> Self { self + others.filter { !contains($0) } }
 }
 
 extension ReadModelSet {
