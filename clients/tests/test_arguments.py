@@ -56,6 +56,7 @@ def test_javascript_counts_with_short_calls(url: str) -> None:
         await assert.rejects(counter.add(1, { maximum: 10 }), TypeError);
         await assert.rejects(counter.increment(1, { max: 10 }), TypeError);
         await assert.rejects(counter.increment(1, "key"), TypeError);
+        await assert.rejects(counter.get({ at: new Date() }), TypeError);
         assert.equal((await counter.set(0)).reply, 10);
         assert.equal((await client.atomic([counter.prepare.add(2, { max: 2 })]))[0].reply, 2);
         assert.deepEqual([await counter.get(), ...(await client.batch([counter.prepare.get()]))], [2, 2]);"""

@@ -127,6 +127,8 @@ struct TypeScriptSource {
                 """
                   /** The balance. */
                   get(options: AskOptions = {}): Promise<number> {
+                    // Other unknown options only cause a warning, but this one would give a wrong number.
+                    if ("at" in options) return Promise.reject(new TypeError("“get” has no option “at”; use state({ at })"));
                     return this.balance({}, options);
                   }
                 """)

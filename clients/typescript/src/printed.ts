@@ -52,6 +52,8 @@ export class Counter extends Entity<CounterState> {
   }
   /** The balance. */
   get(options: AskOptions = {}): Promise<number> {
+    // Other unknown options only cause a warning, but this one would give a wrong number.
+    if ("at" in options) return Promise.reject(new TypeError("“get” has no option “at”; use state({ at })"));
     return this.balance({}, options);
   }
   /** Its commands and queries, for a batch. */
