@@ -78,6 +78,20 @@ final class TwoClustersTests: Sendable {
         for position in 0..<3 { try await start(configuration("\(position)", at: position)).stop() }
     }
 
+    @Test func `a copy of the only member's directory is refused while the original runs at a seed`() async throws {
+        try await start(configuration("original", at: 0)).stop()
+        try FileManager.default.copyItem(atPath: "\(folder)/original", toPath: "\(folder)/copy")
+        var own = configuration("original", at: 0, seeds: [1])
+        own.seeds.append("localhost:\(reservations[0].port)")
+        let original = try await start(own)
+        let error = await #expect(throws: NodeError.self) {
+            try await Node.start(configuration("copy", at: 1, seeds: [0, 1])).stop()
+        }
+        #expect(error?.code == .refused && "\(String(describing: error))".contains("copies of each other"))
+        #expect(original.failure == nil)
+        await original.stop()
+    }
+
     @Test func `a cluster at a member's address is reported by both, and stops neither`() async throws {
         let first = try await start(configuration("first", at: 0))
         let second = try await start(configuration("second", at: 1, seeds: [0]))

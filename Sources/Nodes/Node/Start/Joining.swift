@@ -47,7 +47,8 @@ struct Joiner: Sendable {
         return .joined(map, node: member.id)
     }
 
-    /// Refuses a seed of another cluster, which means that the data directory and the command line do not match.
+    /// Refuses a seed of another cluster, which means that the data directory and the command line do not match. Also
+    /// refuses a seed that runs on a copy of this directory, which no peer would notice if the node is the only member.
     ///
     /// Call it once the node listens, and before it serves. Of two nodes that start together, the one that begins to
     /// listen later then sees the other. A node with data finds its cluster without seeds, so it hardly waits for one
@@ -56,6 +57,14 @@ struct Joiner: Sendable {
     func checkSeeds(belongTo cluster: UniqueID) async throws -> [HandshakeIdentity] {
         let answers = try await probe(otherSeeds, connectingWithin: .milliseconds(300))
         for (seed, answer) in zip(otherSeeds, answers) {
+            // The node may reach itself under another address.
+            if let answer, answer.file == identity.file, answer.starts.process != identity.starts.process {
+                throw NodeError(
+                    .refused,
+                    "the data directory \(configuration.dataDirectory) and that of the seed \(seed) are copies of each "
+                        + "other, and only one of them can be in use. Keep the one with the newer data, and start the "
+                        + "other node with an empty data directory, so that it joins")
+            }
             guard let other = answer?.cluster(otherThan: cluster) else { continue }
             throw NodeError(
                 .refused,
@@ -87,6 +96,8 @@ struct Joiner: Sendable {
         let clock = ContinuousClock()
         let end = clock.now + configuration.joinTimeout
         var last = "none responded"
+        let advice =
+            "to create a new cluster, give every node `--found` and the same seeds, which include its own address"
         var isFirst = true
         repeat {
             do {
@@ -105,12 +116,12 @@ struct Joiner: Sendable {
             if isFirst {
                 isFirst = false
                 configuration.logger.warning(
-                    "no seed has taken this node in; trying on", metadata: ["error": "\(last)"])
+                    "no seed has taken this node in; trying on", metadata: ["error": "\(last)", "advice": "\(advice)"])
             }
             try await clock.sleep(for: .milliseconds(250))
         } while clock.now < end
         let list = seeds.map(\.description).joined(separator: ", ")
-        throw NodeError(.join, "could not join a cluster through \(list): \(last)")
+        throw NodeError(.join, "could not join a cluster through \(list): \(last) (\(advice))")
     }
 
     private func joinRequest() throws -> Request {
