@@ -2,6 +2,13 @@
 groups:
   - name: holdfast
     rules:
+      - alert: HoldfastTwoClusters
+        expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="two-clusters"})'
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: 'nodes of two different clusters expect to be in one, so clients may reach either cluster''s data'
+          runbook: 'Decide which cluster has the data that you want to keep, and stop the nodes of the other. Do not run `holdfast cluster recover` on those. Set their data directories aside, because they may contain acknowledged commands, which `holdfast journal export` can read. Then start them with empty data directories and the seeds of the cluster that you keep. If both clusters are meant to exist, correct the seeds, or remove the member whose address the other cluster now uses.'
       - alert: HoldfastRecoveryUnfinished
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="recovery-unfinished"})'
         for: 15s
@@ -154,8 +161,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'a node cannot use its file of tokens, and still accepts its previous tokens, including revoked ones'
-          runbook: 'The problem''s message names the file and the reason. Correct the file, which the node then reloads without a restart. Do not restart the node before that, because it would not start.'
+          summary: 'a node cannot use its file of tokens, or one of the tokens in it'
+          runbook: 'The problem''s message names the file and the reason. Correct the file, which the node then reloads without a restart. If the whole file is unusable, the node still accepts its previous tokens, including revoked ones. Do not restart it then, because it would not start.'
       - alert: HoldfastCertificateUnusable
         expr: 'min by (job, namespace, nodes, subject) (holdfast_problem_start_time_seconds{problem="certificate-unusable"})'
         for: 2m
@@ -311,7 +318,7 @@ groups:
           summary: 'a node has restarted three times, or was unreachable four times, within 30 minutes'
           runbook: 'Read the node''s log, and check its memory and network. Do not stop any other node until this one is stable.'
       - alert: HoldfastRulesMismatch
-        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 37 and count without (problem) (holdfast_problems{problem=~"recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|tokens-unusable|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-failing|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 37)'
+        expr: 'holdfast_replicas unless (count without (problem) (holdfast_problems) == 38 and count without (problem) (holdfast_problems{problem=~"two-clusters|recovery-unfinished|no-majority|no-owner|kind-unserved|disk-full|disk-stalled|backlog-full|keys-full|open-files|node-unreachable|too-few-copies|replica-behind|archive-damaged|archive-second-writer|archive-behind|archive-erasure-overdue|archive-upkeep-failing|disk-low|keys-high|wal-held|maintenance-behind|tokens-unusable|certificate-unusable|certificate-expiring|clocks-apart|shard-time-ahead|shared-host|versions-differ|forms-differ|quarantine|work-failing|work-parked|consumer-failing|consumer-behind|consumer-stopped|read-model-behind|read-model-stopped"}) == 38)'
         for: 30m
         labels: {severity: warning}
         annotations:
