@@ -71,13 +71,14 @@ import Testing
 
     private static let arrived = Response.failed(RequestFailure(.notCommitted, .unavailable, "it arrived"))
 
-    /// Sends two requests while the lane's window is full. The second one's client leaves before there is room.
+    /// Sends two requests while the lane's window is full. The second one's client leaves before there is room. A batch
+    /// must have three requests.
     private static func queue(
         _ patient: String, and impatient: String, in lane: Lane, of backend: ScriptedBackend
     ) async throws {
         try await GatewayStage.serve(backend, change: { $0.requestTimeout = hangLimit }) { gateway, address in
             let admission = gateway.responder.admission
-            func waiting() -> Int { admission.used(.requests) + admission.used(.lists) }
+            func waiting() -> Int { admission.used(.smallBatches) / 3 + admission.used(.lists) }
             // Work of this size never counts as stalled during the test.
             let ticket = try #require(admission.startAtOnce([nil: 1 << 30], in: lane))
             try await HTTPConnection.with(address) { reader, writer in
