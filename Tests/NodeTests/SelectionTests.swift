@@ -280,7 +280,7 @@ private struct ConditionMaker {
                 ("\(field) != \("Ann")", "“name”"), ("due < \("30d")", "is a date"), ("due < \("90")", "is a date"),
                 ("date(due) < \("3600s")", "is a date"), ("due < 'x'", "is a date"),
                 ("risk < \(Rental.Risk.high)", "WHEN 'high' THEN 2"), ("urgency > 1", "WHEN 3 THEN 0"),
-                ("due - paidAt > 60", "unixepoch(due)"), ("count IN \(2...5)", "BETWEEN"),
+                ("due - paidAt > 60", "unixepoch(due)"), ("count IN \(2...)", "BETWEEN"),
                 ("terms->>'notice' + period > 1", "neither a number"), ("status * 2 = 0", "neither a number"),
                 ("terms->>'zip' != 10115", "is a string"), ("terms->>'zip' IN \([10115])", "is a string"),
                 ("ifnull(level, count) < \("5")", "is a number"), ("state->>'$.byStatus.paid' IS NULL", "an array"),
