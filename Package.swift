@@ -372,8 +372,8 @@ let package = Package(
             core(
                 "Bank", "BankBefore", "Baskets", "CHoldfastSQLite", "Fragile", "FragileNode", "Holdfast",
                 "HoldfastBinary", "HoldfastCLI", "HoldfastClient", "HoldfastCrashTesting", "HoldfastExamples",
-                "HoldfastJournal", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses", "HoldfastReadModels",
-                "HoldfastTesting", "Shop", "ShopBefore"),
+                "HoldfastJournal", "HoldfastLedger", "HoldfastNode", "HoldfastOperations", "HoldfastProcesses",
+                "HoldfastReadModels", "HoldfastTesting", "Shop", "ShopBefore"),
             path: "Tests/EndToEnd", exclude: ["Scripts", "Transcripts"]),
     ]
 )
