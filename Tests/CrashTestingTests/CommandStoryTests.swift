@@ -11,9 +11,12 @@ import Testing
     init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:], seed: 1) }
 
     /// The server sends a command, which fails as told or else is acknowledged.
-    private func send(_ key: String?, by amount: Int = 1, _ response: AnswerFault? = nil, during fault: Fault? = nil) {
+    private func send(
+        _ key: String?, to id: String = "calls", by amount: Int = 1, _ response: AnswerFault? = nil,
+        during fault: Fault? = nil
+    ) {
         var message = HTTPMessage(
-            startLine: "POST /v1/entities/counter/calls/add HTTP/1.1", body: Array(#"{"by":\#(amount)}"#.utf8))
+            startLine: "POST /v1/entities/counter/\(id)/add HTTP/1.1", body: Array(#"{"by":\#(amount)}"#.utf8))
         if let key { message.fields = [("idempotency-key", key)] }
         var request = ProxiedRequest(message, queries: [:])
         request.isOfServer = true
@@ -83,6 +86,22 @@ import Testing
         send(next)
         let cause = try cause()
         #expect(cause.observation.contains("with another key") && cause.advice.hasSuffix("Retry with the same key."))
+    }
+
+    @Test func `a command that keeps its key does not vouch for another command of the call`() throws {
+        send("call-1", to: "calls:@acme:day", .brokenAfterCommit, during: .workload)
+        send("call-1", to: "calls:@acme:day")
+        send(Self.random[0], to: "calls:@acme", .brokenAfterCommit, during: .workload)
+        send(Self.random[1], to: "calls:@acme")
+        #expect(try cause().observation.contains("sent the same command with another key"))
+    }
+
+    @Test func `the commands of one call have different roles, and those of different customers do not`() {
+        func roles(_ ids: String...) -> Int {
+            Set(ids.map { ProxiedCommand(kind: "counter", id: $0, name: "add").role }).count
+        }
+        #expect(roles("calls:@acme", "calls:@acme:day", "calls:@acme:month", "bytes:@acme") == 4)
+        #expect(roles("calls:@acme:day:1", "calls:@other:day:2") == 1 && roles("order:17", "order:18") == 1)
     }
 
     @Test func `a retry without a key is named`() throws {

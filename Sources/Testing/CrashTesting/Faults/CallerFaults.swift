@@ -115,7 +115,7 @@ extension Nemesis {
             for _ in 0..<Self.callLength {
                 proxy.noteFault(.workload)
                 if !families.isEmpty { _ = try await inject(.stalling(afterCommit: afterCommit), for: .seconds(1)) }
-                struck.formUnion(proxy.changeFaults { $0.struckFamilies })
+                struck.formUnion(proxy.changeFaults { $0.struckRoles })
                 guard try await killAndStart(workload, step) else { return }
                 record.hasHappened = true
                 guard try await prepare(step, workload) else { return }
@@ -131,11 +131,12 @@ extension Nemesis {
         record.isWhole = try await killAndStart(workload, step)
     }
 
-    /// Lets commands pass until one of another family waits.
+    /// Lets commands pass until one with another role waits.
     /// - Returns: false if none has come within the length of a call.
     private func advanceToCommand(outside struck: Set<ProxiedCommand>) async throws -> Bool {
-        var isFound: Bool { waiting.contains { !struck.contains($0.family) } }
-        for _ in 1..<Self.callLength where !isFound && !families.isSubset(of: struck) { try await takeTurn() }
+        var isFound: Bool { waiting.contains { !struck.contains($0.role) } }
+        var areAllStruck: Bool { fleet.proxy?.changeGate { $0.roles.isSubset(of: struck) } ?? true }
+        for _ in 1..<Self.callLength where !isFound && !areAllStruck { try await takeTurn() }
         return isFound
     }
 

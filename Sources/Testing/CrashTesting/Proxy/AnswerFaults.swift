@@ -102,7 +102,7 @@ struct AnswerFaults: Sendable {
             turns = [:]
             failedReads = []
             errorsGiven = [:]
-            struckFamilies = []
+            struckRoles = []
         }
     }
     private var turns: [Subject: Int] = [:]
@@ -111,8 +111,8 @@ struct AnswerFaults: Sendable {
     /// A response without a commit that `withhold` gives each command first, instead of the one that it has had least
     /// often. Otherwise a single caller with several commands would get the same response each time.
     var firstWithholding: AnswerFault?
-    /// The families whose commands were stalled in this mode.
-    private(set) var struckFamilies: Set<ProxiedCommand> = []
+    /// The roles of the commands that were stalled in this mode.
+    private(set) var struckRoles: Set<ProxiedCommand> = []
     /// What the fault `errors` has given to each family in this mode.
     private var errorsGiven: [ProxiedCommand: Set<AnswerFault>] = [:]
     private var failedReads: Set<Substring> = []
@@ -205,7 +205,7 @@ struct AnswerFaults: Sendable {
         switch mode {
         case .none, .dropping: return [:]
         case .stalling(let afterCommit):
-            struckFamilies.insert(first.family)
+            struckRoles.insert(first.role)
             return [position: afterCommit ? .brokenAfterCommit : .brokenBeforeCommit]
         case .errors:
             let turn = turns[subject] ?? Self.errorStarts[errorsStarted % Self.errorStarts.count]

@@ -14,8 +14,9 @@ struct CommandGate: Sendable {
     private var passed: Set<ProxiedCommand> = []
     /// How many attempts have had to wait in the whole run.
     private(set) var heldCount = 0
-    /// The `family` of each request's first command, for the whole run.
+    /// The `family` and the `role` of each request's first command, for the whole run.
     private(set) var families: Set<ProxiedCommand> = []
+    private(set) var roles: Set<ProxiedCommand> = []
 
     /// The first command of each waiting request, oldest first. Concurrent attempts with one key count once.
     var waiting: [ProxiedCommand] {
@@ -27,6 +28,7 @@ struct CommandGate: Sendable {
     mutating func arrive(_ commands: [ProxiedCommand]) -> Ticket? {
         guard let first = commands.first else { return nil }
         if families.count < Self.commandsMax { families.insert(first.family) }
+        if roles.count < Self.commandsMax { roles.insert(first.role) }
         guard !isOpen, !commands.allSatisfy(passed.contains) else {
             remember(commands)
             return nil
@@ -73,4 +75,12 @@ struct CommandGate: Sendable {
 extension ProxiedCommand {
     /// Stands for the commands with this name on all related entities. A service usually sends them from one place.
     var family: ProxiedCommand { ProxiedCommand(kind: kind, id: Self.family(of: id), name: name, isAtomic: isAtomic) }
+
+    /// Tells the commands of one call apart, as those on `calls:@acme` and `calls:@acme:day`, although they are of one
+    /// family. It leaves out the ID's tag and numbers, which differ from call to call.
+    var role: ProxiedCommand {
+        var role = family
+        role.id += id.split(separator: ":").dropFirst().filter { $0.allSatisfy(\.isLetter) }.joined(separator: ":")
+        return role
+    }
 }

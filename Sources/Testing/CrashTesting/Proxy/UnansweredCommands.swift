@@ -38,7 +38,10 @@ struct UnansweredCommands: Sendable {
         /// Whether that command seems to be a retry of the same call, with another key or without one.
         var isRepeated = false
 
-        var family: ProxiedCommand { ProxiedCommand(kind: kind, id: id, name: command, isAtomic: isAtomic).family }
+        var family: ProxiedCommand { keyless.family }
+        fileprivate var keyless: ProxiedCommand {
+            ProxiedCommand(kind: kind, id: id, name: command, isAtomic: isAtomic)
+        }
     }
 
     /// What a retry has in common with the first attempt, even if its key differs.
@@ -60,7 +63,7 @@ struct UnansweredCommands: Sendable {
     private var numbersOfKeyed: [ProxiedCommand: Int] = [:]
     /// The entries that no equal command has followed yet, oldest first.
     private var awaitingNext: [Content: [Int]] = [:]
-    /// The families in which a command has come again with its key after the server was killed.
+    /// The roles in which a command has come again with its key after the server was killed.
     private var keepingKeys: Set<ProxiedCommand> = []
     private var notedCount = 0
     /// False once a command has found no room.
@@ -72,7 +75,7 @@ struct UnansweredCommands: Sendable {
             entry.isRepeated = noted.hasNext
             if let key = entry.key, let next = entry.nextKey {
                 entry.isRepeated = KeyComparison(first: key, next: next)
-                    .suggestsRetry(keepsKeys: keepingKeys.contains(entry.family))
+                    .suggestsRetry(keepsKeys: keepingKeys.contains(entry.keyless.role))
             }
             return entry
         }
@@ -94,7 +97,7 @@ struct UnansweredCommands: Sendable {
     mutating func noteAnswer(to command: ProxiedCommand) {
         guard let number = numbersOfKeyed.removeValue(forKey: command), let noted = numbered.removeValue(forKey: number)
         else { return }
-        if noted.entry.fault == .workload { keepingKeys.insert(command.family) }
+        if noted.entry.fault == .workload { keepingKeys.insert(command.role) }
         stopAwaiting(number, noted.content)
     }
 

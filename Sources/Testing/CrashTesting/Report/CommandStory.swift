@@ -70,13 +70,15 @@ struct CommandStory: Hashable {
             "A retry without an idempotency key is applied a second time. Send the call's ID as the key."
         case .doubled where isKill:
             "A retried call counts twice unless it has the same key after a restart. Derive the key from the call's ID "
-                + "alone. A key that contains the time, or that the client generates, is new each time."
+                + "alone. A key that contains the time, or that the client generates, is new each time. If the two keys "
+                + "are of different calls, calls may be lost instead: record a call as done only after its command is "
+                + "acknowledged."
         case .doubled:
             "A command that gets 504 or no response may have taken effect, so a new key applies it twice. Retry with "
                 + "the same key."
         case .lost where isKill:
-            "The \(sender) probably reported success before Holdfast had acknowledged the command, so nobody retried "
-                + "the call. Wait for the acknowledgement before you respond."
+            "The \(sender) probably reported success, or recorded the call as done, before Holdfast had acknowledged "
+                + "the command. Wait for the acknowledgement before you respond, and send every command again in a retry."
         case .lost:
             "If the \(sender) reported success for a command that failed, it has ignored the error. Pass the error on, "
                 + "or retry until you get a final response."
