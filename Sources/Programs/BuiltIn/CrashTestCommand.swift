@@ -83,7 +83,7 @@ struct CrashTestCommand: AsyncParsableCommand {
         help: ArgumentHelp(
             """
             The faults to inject, separated by commas. The default is `kill,killall`, to which --run adds \
-            `pause,answers`. With --test, the default is `kill,killall,errors,withhold,doubt,lag,away,reads`, in \
+            `pause,answers`. With --test, the default is `kill,killall,errors,withhold,doubt,lag,reads,away`, in \
             which --serve replaces `doubt` by `workload`.
             """,
             valueName: "kill,killall,pause,…|all"), transform: Self.parseFaults)

@@ -58,8 +58,9 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
     /// Some HTTP commands commit, and get 504 through all their retries, but not for as long as clients try by default.
     case doubt
 
-    /// The defaults of `--test`, in their order. A correct service survives each.
-    static let ofTests: [Fault] = [.kill, .workload, .killall, .errors, .withhold, .doubt, .lag, .away, .reads]
+    /// The defaults of `--test`, in their order. A correct service survives each. `away` is last, because it lets a
+    /// short test run to its end.
+    static let ofTests: [Fault] = [.kill, .workload, .killall, .errors, .withhold, .doubt, .lag, .reads, .away]
 
     /// With a server, `withhold` finds all that `doubt` does.
     package static func defaultsOfTest(hasServer: Bool) -> [Fault] {

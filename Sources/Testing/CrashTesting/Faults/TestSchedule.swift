@@ -24,6 +24,7 @@ extension Nemesis {
         await workload.waitForFirstRequest(within: settings.duration, test.progress)
         while case let step = plan.next(), await canBegin(step, workload) {
             if !step.isInFirstPass { changeGate { $0.open() } }
+            if step.isInFirstPass, step.fault == .reads { try await letReadsRepeat() }
             if await isSkipped(step, workload) {
                 await workload.excuseTime(false)
                 try await Task.sleep(for: .milliseconds(50))
@@ -111,6 +112,13 @@ extension Nemesis {
         if coverage.lacking(.withhold).isEmpty {
             report.partlyWithheld = fleet.proxy?.changeFaults { $0.partlyWithheld } ?? []
         }
+    }
+
+    /// The fault `reads` spares the first reads of each entity, so a few calls must pass if no other fault has let them.
+    private func letReadsRepeat() async throws {
+        guard let proxy = fleet.proxy, proxy.changeFaults({ $0.hasReads }) else { return }
+        let turns = AnswerFaults.repeatedReadsMin * Self.callLength - proxy.changeGate { $0.heldCount }
+        for _ in 0..<max(0, turns) where !hasRepeatedReads { try await takeTurn { hasRepeatedReads } }
     }
 
     private var hasRepeatedReads: Bool { fleet.proxy?.changeFaults { !$0.repeatedReads.isEmpty } ?? false }
