@@ -84,6 +84,17 @@ private struct HarmlessShip: Entity {
         }
     }
 
+    @Test func `the guides' closures select by the enum's own order`() async throws {
+        try await run { (ships) async throws in
+            let risky = ships.all(tag: "@a").filter { $0.state.map { $0.hazard >= .high } ?? false }
+            let ids = try await risky.reduce(into: Set<String>()) { $0.insert($1.id) }
+            #expect(ids == ["extreme:@a", "high:@a"])
+            let erasure = try await ships.prepareErasure(tag: "@a") { $0.hazard < .high }
+            let report = await erasure.erase()
+            #expect(report.erased == 2)
+        }
+    }
+
     @Test func `only what the closure has seen is erased`() async throws {
         try await run { (ships) async throws in
             _ = try? await ships["refused:@a"].send(Ship.Declare(hazard: nil), requestID: "key")

@@ -140,9 +140,9 @@ package enum ProblemType: String, CaseIterable, Sendable {
                 """
                 Decide which cluster has the data that you want to keep, and stop the nodes of the other. Do not run \
                 `holdfast cluster recover` on those. Set their data directories aside, because they may contain \
-                acknowledged commands, which `holdfast journal export` can read. Then start them with empty data \
-                directories and the seeds of the cluster that you keep. If both clusters are meant to exist, correct \
-                the seeds, or remove the member whose address the other cluster now uses.
+                acknowledged commands that would otherwise be lost. Then start them with empty data directories and \
+                the seeds of the cluster that you keep. If both clusters are meant to exist, correct the seeds, or \
+                remove the member whose address the other cluster now uses.
                 """
             )
         case .recoveryUnfinished:
