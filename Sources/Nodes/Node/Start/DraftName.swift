@@ -1,7 +1,7 @@
 internal import Foundation
 internal import HoldfastPrimitives
 
-/// The name of a temporary file or folder that gets its real name when it is complete.
+/// The name of a temporary file or directory that gets its real name when it is complete.
 package enum DraftName {
     /// A unique name. A process id is not enough, as it repeats at every start of a container.
     package static func make(for purpose: String) -> String {

@@ -199,7 +199,7 @@ enum SeedProbe {
     static let timeout = Span.seconds(3)
 
     /// The node that answered; nil if there was none.
-    /// - Parameter identity: if it has a cluster, only nodes of that cluster answer.
+    /// - Parameter identity: if it has a cluster, only nodes of that cluster respond.
     static func ask(
         _ seed: NetworkAddress, _ network: TransportSettings, connectingWithin connectTimeout: Span = timeout,
         as identity: HandshakeIdentity = .client(), on loop: any EventLoop, _ logger: Logger
