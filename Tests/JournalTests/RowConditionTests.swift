@@ -8,6 +8,12 @@ import Testing
 
 @testable import HoldfastQueries
 
+extension RowCondition {
+    fileprivate func holds(id: [UInt8], revision: UInt64, state: [UInt8]?) throws -> Bool {
+        try RowEvaluator(self)?.holds(id: id, revision: revision, state: state) == true
+    }
+}
+
 /// Clients' expressions can read one row and nothing else.
 @Suite(.queued) struct RowConditionTests {
     private func holds(_ expression: String, state: String? = #"{"balance":5,"items":["a","b"],"name":"x"}"#) throws
@@ -16,8 +22,10 @@ import Testing
         try RowCondition(expression).holds(id: Array("alice".utf8), revision: 7, state: state.map { Array($0.utf8) })
     }
 
-    private func scalar(_ value: RowCondition, of state: String) throws -> JSONValue {
-        try RowCondition.Row.borrowing(id: [97], revision: 1, state: Array(state.utf8), value.scalar(of:))
+    private func scalar(_ value: String, of state: String) throws -> JSONValue? {
+        let evaluator = try RowEvaluator(values: [RowCondition(value: value)])
+        _ = try evaluator?.holds(id: [97], revision: 1, state: Array(state.utf8))
+        return evaluator?.value(at: 0)
     }
 
     @Test func `a condition is evaluated against a row's id, revision and state`() throws {
@@ -35,7 +43,7 @@ import Testing
     }
 
     @Test func `one condition serves many rows`() throws {
-        let condition = try RowCondition("state->>'n' % 2 = 0")
+        let condition = try #require(try RowEvaluator(RowCondition("state->>'n' % 2 = 0")))
         for number in 0..<10 {
             #expect(
                 try condition.holds(id: [97], revision: 1, state: Array("{\"n\":\(number)}".utf8)) == (number % 2 == 0))
@@ -132,7 +140,7 @@ import Testing
     }
 
     @Test func `a number in JSON text is ranked as a number`() throws {
-        let value = try RowCondition(value: "state->'n'")
+        let value = "state->'n'"
         #expect(try scalar(value, of: #"{"n":9}"#) == .integer(9))
         #expect(try scalar(value, of: #"{"n":"9"}"#) == .string(#""9""#))
         #expect(try holds("json_array_length(state->'items') > 1"))

@@ -14,6 +14,11 @@ public enum Checksum {
     /// The XXH64 of `bytes` under `seed`.
     public static func xxh64(_ bytes: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 { hash(bytes, seed: seed) }
 
+    /// The XXH64 of a number's eight bytes under `seed`.
+    package static func xxh64(littleEndian number: UInt64, seed: UInt64) -> UInt64 {
+        withUnsafeBytes(of: number.littleEndian) { hash($0, seed: seed) }
+    }
+
     /// Inlined, so that a known length needs no loops.
     @inline(__always)
     private static func hash(_ buffer: UnsafeRawBufferPointer, seed: UInt64) -> UInt64 {

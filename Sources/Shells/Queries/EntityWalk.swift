@@ -12,10 +12,13 @@ package struct EntityWalk {
     private let condition: RowCondition?
     /// Whether the result depends on the state of each entity that matches.
     private let needsStates: Bool
-    private let select: RowCondition?
-    private var result: Result
+    /// It has a statement of its own, as most entities of a ranking are never shown.
+    private let select: (expression: RowCondition, evaluator: RowEvaluator)?
+    private let result: Result
     /// The expressions of `result`.
     private let values: [RowCondition]
+    /// Evaluates `condition` and `values`; nil if there are none.
+    private let evaluator: RowEvaluator?
     private var hasCheckedNames = false
     private let timer: PageTimer?
     private var count = 0
@@ -27,16 +30,15 @@ package struct EntityWalk {
     private var ranking: Ranking?
     private var aggregate = Aggregate()
     private var grouping = Grouping()
-    /// The value of `group-by`, for an aggregate.
-    private var groupKey: RowCondition?
     /// The last rows, which have one key and are in neither `aggregate` nor `grouping` yet. A key is often a prefix of the id.
     private var run = Grouping.Group(key: .null, aggregate: Aggregate())
 
+    /// The numbers are positions in `values`.
     private enum Result {
         case list
         case revisions
-        case ranking(key: RowCondition)
-        case aggregate(sum: RowCondition?, min: RowCondition?, max: RowCondition?)
+        case ranking(key: Int)
+        case aggregate(sum: Int?, min: Int?, max: Int?, groupKey: Int?)
     }
 
     private static let rowsPerCheck = 64
@@ -45,25 +47,34 @@ package struct EntityWalk {
     package init(_ selection: EntitySelection, timer: PageTimer? = nil) throws(ConditionError) {
         self.timer = timer
         let (members, schema) = (selection.stateMembers, selection.stateSchema)
-        func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition? {
-            text.isEmpty ? nil : try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
-        }
         limit = Int(min(selection.limit, EntitySelection.limitMax))
         tagged = selection.tag.isEmpty ? nil : selection
         let use: CheckedExpression.Use = selection.result == .revisions ? .erasure : .value
-        condition =
+        let condition =
             selection.condition.isEmpty
             ? nil : try RowCondition(selection.condition, among: members, schema: schema, for: use)
         let isForFilter = selection.result == .revisions && selection.select == EntitySelection.wholeState
-        select =
-            selection.select.isEmpty || isForFilter
-            ? nil : try RowCondition(select: selection.select, among: members, schema: schema)
-        func key(_ text: String, isSorted: Bool = true) throws(ConditionError) -> RowCondition {
+        if selection.select.isEmpty || isForFilter {
+            select = nil
+        } else {
+            let expression = try RowCondition(select: selection.select, among: members, schema: schema)
+            select = try RowEvaluator(values: [expression]).map { (expression, $0) }
+        }
+        var values: [RowCondition] = []
+        func add(_ text: String, isSorted: Bool) throws(ConditionError) -> Int {
+            let database = (condition ?? values.first)?.database
+            values.append(
+                try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted, in: database))
+            return values.count - 1
+        }
+        func value(_ text: String, isSorted: Bool = true) throws(ConditionError) -> Int? {
+            text.isEmpty ? nil : try add(text, isSorted: isSorted)
+        }
+        func key(_ text: String, isSorted: Bool = true) throws(ConditionError) -> Int {
             // In SQL it would be the number of a column.
             guard Int(text.filter { !$0.isWhitespace }) == nil else { throw .loneConstant }
-            return try RowCondition(value: text, among: members, schema: schema, isSorted: isSorted)
+            return try add(text, isSorted: isSorted)
         }
-        var values: [RowCondition?] = []
         switch selection.result {
         case .states: result = .list
         case .revisions, .idsWithoutEvents: result = isForFilter ? .list : .revisions
@@ -71,25 +82,24 @@ package struct EntityWalk {
             let order = ListOrder(text)
             // Ties go by id, which is the first column. So these mean the same as a constant and as a column's number.
             let isByID = ["0", "1"].contains(order.value.filter { !$0.isWhitespace }) && !order.isDescending
-            let key = try isByID ? RowCondition(value: order.value) : key(order.value)
-            values = [key]
-            result = .ranking(key: key)
+            result = .ranking(key: try isByID ? add(order.value, isSorted: false) : key(order.value))
             ranking = Ranking(order, limit: limit)
         case .aggregate(let sum, let min, let max):
-            values = try [value(sum, isSorted: false), value(min), value(max)]
-            result = .aggregate(sum: values[0], min: values[1], max: values[2])
+            result = try .aggregate(sum: value(sum, isSorted: false), min: value(min), max: value(max), groupKey: nil)
         case .groups(let text, let sum, let min, let max):
-            groupKey = try key(text, isSorted: false)
-            values = try [value(sum, isSorted: false), value(min), value(max), groupKey]
-            result = .aggregate(sum: values[0], min: values[1], max: values[2])
+            let groupKey = try key(text, isSorted: false)
+            result = try .aggregate(
+                sum: value(sum, isSorted: false), min: value(min), max: value(max), groupKey: groupKey)
         }
         isExact = selection.result != .states
-        self.values = values.compactMap { $0 }
-        needsStates = isForFilter || self.values.contains(where: \.usesState)
+        self.condition = condition
+        self.values = values
+        evaluator = try RowEvaluator(condition, values: values)
+        needsStates = isForFilter || values.contains(where: \.usesState)
     }
 
     /// How the condition requires IDs to begin. The walk need not be given other entities.
-    package func beginning() -> IDBeginning? { condition?.requiredBeginning() }
+    package func beginning() -> IDBeginning? { evaluator?.requiredBeginning() }
 
     /// Whether to poll `isWanted` now.
     package var isCheckDue: Bool {
@@ -111,12 +121,12 @@ package struct EntityWalk {
             // A plain list shows that a state is missing. Other results would silently be wrong.
             if isExact, !isReadable, condition?.usesState == true { throw .unreadable(row) }
             // Entities of revision 0 do not exist.
-            guard stored.revision > 0 || stored.isQuarantined, try condition?.holds(for: row) ?? true else { return }
+            guard stored.revision > 0 || stored.isQuarantined, try evaluator?.evaluate(row) ?? true else { return }
             if needsStates, !isReadable { throw .unreadable(row) }
             try add(row, unapplied: stored.unappliedCount)
         }
         if !hasCheckedNames, let state, stored.revision > 0 {
-            try select?.checkQuotedNames(state: state)
+            try select?.expression.checkQuotedNames(state: state)
             hasCheckedNames = try condition?.checkNames(state: state) ?? true
             for value in values { hasCheckedNames = try value.checkNames(state: state) && hasCheckedNames }
         }
@@ -135,60 +145,88 @@ package struct EntityWalk {
         }
         guard hasCheckedNames, revision > 0, !stale.isOfOtherCode(state, version: version) else { return false }
         let row = RowCondition.Row(id: id, revision: revision, state: state)
-        if try condition?.holds(for: row) ?? true { try add(row, isLastID: true) }
+        if try evaluator?.evaluate(row) ?? true { try add(row, isLastID: true) }
         endRow()
         return true
     }
 
     private mutating func endRow() {
         count += 1
-        let size = (ranking?.bytes ?? bytes) + grouping.bytes
-        isFull = entities.count >= limit || size >= EntitySelection.pageBytesMax || timer?.isOver == true
+        if timer?.isOver == true { isFull = true }
     }
 
+    /// Call it when the result has grown.
+    private mutating func checkSize() {
+        let size = (ranking?.bytes ?? bytes) + grouping.bytes
+        if entities.count >= limit || size >= EntitySelection.pageBytesMax { isFull = true }
+    }
+
+    /// Adds the entity that `evaluator` has just accepted.
     /// - Parameter isLastID: whether it is known to sort after all earlier rows, so that it loses a tie.
+    @inline(__always)
     private mutating func add(_ row: RowCondition.Row, unapplied: Int = 0, isLastID: Bool = false)
         throws(ConditionError)
     {
         switch result {
         case .list: append(try listed(row))
         case .revisions: append(ListedEntity(id: row.name, revision: row.revision &+ UInt64(unapplied), state: nil))
-        case .ranking(let expression):
-            let key = try expression.scalar(of: row)
-            if isLastID, case .integer(let number) = key, ranking?.admitsAsLastID(number) == false { return }
-            guard ranking?.admits(key, id: row.name) == true else { return }
-            let entity = try listed(row)
-            ranking?.add((key, entity))
-        case .aggregate(let sum, let min, let max):
-            let term = Int128(try sum?.integer(of: row) ?? 0)
-            var extremes: Aggregate?
-            if min != nil || max != nil {
-                extremes = Aggregate()
-                extremes?.min = try min?.scalar(of: row) ?? .null
-                extremes?.max = try max?.scalar(of: row) ?? .null
+        case .ranking(let key):
+            if isLastID, let number = evaluator?.integer(at: key), ranking?.admitsAsLastID(number) == false { return }
+            try rank(row, by: value(at: key))
+        case .aggregate(let sum, let min, let max, let groupKey):
+            if let groupKey, evaluator?.isRepeated(at: groupKey) == false { enterGroup(value(at: groupKey)) }
+            if let sum {
+                guard let term = evaluator?.integer(at: sum) else {
+                    throw .term(of: row, isNull: value(at: sum).isNull)
+                }
+                run.aggregate.sum += Int128(term)
             }
-            if let key = try groupKey?.scalarUnlessRepeated(of: row), !run.has(key) { beginRun(of: key) }
             run.aggregate.count += 1
-            run.aggregate.sum += term
-            if let extremes { run.aggregate.add(extremes) }
+            if min != nil || max != nil { addExtremes(min: value(at: min), max: value(at: max)) }
         }
+    }
+
+    private func value(at position: Int?) -> JSONValue { position.flatMap { evaluator?.value(at: $0) } ?? .null }
+
+    private mutating func rank(_ row: RowCondition.Row, by key: JSONValue) throws(ConditionError) {
+        guard ranking?.admits(key, id: row.name) == true else { return }
+        let entity = try listed(row)
+        ranking?.add((key, entity))
+        checkSize()
+    }
+
+    private mutating func addExtremes(min: JSONValue, max: JSONValue) {
+        var extremes = Aggregate()
+        (extremes.min, extremes.max) = (min, max)
+        run.aggregate.add(extremes)
+    }
+
+    private mutating func enterGroup(_ key: JSONValue) {
+        guard !run.has(key) else { return }
+        beginRun(of: key)
+        checkSize()
     }
 
     private mutating func beginRun(of key: JSONValue) {
         aggregate.add(run.aggregate)
-        if groupKey != nil, run.aggregate.count > 0 { grouping.add(run.aggregate, to: run.key) }
+        if isGrouped, run.aggregate.count > 0 { grouping.add(run.aggregate, to: run.key) }
         run = Grouping.Group(key: key, aggregate: Aggregate())
     }
 
+    private var isGrouped: Bool { if case .aggregate(_, _, _, .some) = result { true } else { false } }
+
     private func listed(_ row: RowCondition.Row) throws(ConditionError) -> ListedEntity {
-        var shown: [UInt8]?
-        if let state = row.state { shown = try select?.value(of: row) ?? Array(state) }
+        var shown = row.state.map { Array($0) }
+        if shown != nil, let evaluator = select?.evaluator, try evaluator.evaluate(row) {
+            shown = evaluator.value(at: 0).string.map { Array($0.utf8) }
+        }
         return ListedEntity(id: row.name, revision: row.revision, state: shown.map(JSONText.init(checked:)))
     }
 
     private mutating func append(_ entity: ListedEntity) {
         entities.append(entity)
         bytes += (entity.state?.bytes.count ?? 0) + entity.id.utf8.count
+        checkSize()
     }
 
     /// - Parameter last: the id of the last row that was taken; nil if the shard has no more.
@@ -200,16 +238,17 @@ package struct EntityWalk {
             page.keys = first.map(\.key)
         }
         if case .aggregate = result { page.aggregate = aggregate }
-        if groupKey != nil { page.groups = grouping.groups }
+        if isGrouped { page.groups = grouping.groups }
         return orders?.published(page) ?? page
     }
 
     private var orders: PageOrders? {
-        switch result {
+        func order(at position: Int?) -> ValueOrder? { position.flatMap { values[$0].checked.order } }
+        return switch result {
         case .list, .revisions: nil
-        case .ranking(let key): PageOrders(keys: key.checked.order, min: nil, max: nil, groups: nil)
-        case .aggregate(_, let min, let max):
-            PageOrders(keys: nil, min: min?.checked.order, max: max?.checked.order, groups: groupKey?.checked.order)
+        case .ranking(let key): PageOrders(keys: order(at: key), min: nil, max: nil, groups: nil)
+        case .aggregate(_, let min, let max, let groupKey):
+            PageOrders(keys: nil, min: order(at: min), max: order(at: max), groups: order(at: groupKey))
         }
     }
 }

@@ -17,6 +17,8 @@ import CHoldfastSQLite
 /// Nothing here reads the wall clock, so a busy machine refuses no more than an idle one.
 final class ExpressionBudget {
     private(set) var valueBytesMax = 0
+    /// The number of expressions that one evaluation covers. Each adds its own allowance.
+    var expressionCount = 1
 
     private let handle: OpaquePointer
     private var functions: [CostlyFunction] = []
@@ -44,7 +46,7 @@ final class ExpressionBudget {
     /// Call it before each evaluation.
     func begin(stateBytes: Int) {
         checks = 0
-        workLeft = Self.work.base + Self.work.perStateByte * stateBytes
+        workLeft = (Self.work.base + Self.work.perStateByte * stateBytes) * expressionCount
         let bytesMax = min(Self.valueBytes.max, Self.valueBytes.base + Self.valueBytes.perStateByte * stateBytes)
         guard bytesMax != valueBytesMax else { return }
         valueBytesMax = bytesMax
@@ -70,8 +72,8 @@ final class ExpressionBudget {
         var time = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
         let used = Duration.seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
-        if checks == 2 { end = used + Self.processorTimeMax }
-        return checks > Self.checksMax || used > end
+        if checks == 2 { end = used + Self.processorTimeMax * expressionCount }
+        return checks > Self.checksMax * expressionCount || used > end
     }
 }
 

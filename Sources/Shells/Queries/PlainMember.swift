@@ -4,7 +4,7 @@ struct PlainMember {
     private let key: [UInt8]
 
     /// - Parameter name: needs no escapes in JSON.
-    init(_ name: Substring) { key = Array("\"\(name)\":".utf8) }
+    init(_ name: String) { key = Array("\"\(name)\":".utf8) }
 
     /// Nil unless the state is an object without white space whose member is a plain 64-bit integer.
     func integer(in state: UnsafeRawBufferPointer) -> Int64? {

@@ -12,7 +12,7 @@ final class RowTable {
 
     private let members: [PlainMember]
     /// Nil outside `step`, as its memory belongs to the caller. The table is then empty.
-    private var row: RowCondition.Row?
+    private(set) var row: RowCondition.Row?
     /// The number of rows that SQLite has moved to during the step.
     private var rowsRead = 0
     /// For each scan that SQLite has begun, what its patterns say about the ID.
@@ -25,7 +25,7 @@ final class RowTable {
 
     /// - Parameter handle: a connection that evaluates nothing once this object is gone.
     init(members: [String], in handle: OpaquePointer) throws(ConditionError) {
-        self.members = members.map { PlainMember($0[...]) }
+        self.members = members.map(PlainMember.init)
         terminatedID.initializeMemory(as: UInt8.self, repeating: 0)
         let result = sqlite3_create_module(handle, Self.name, Self.module, Unmanaged.passUnretained(self).toOpaque())
         guard result == SQLITE_OK else { throw ConditionError("SQLite cannot evaluate it: error \(result)") }
@@ -35,7 +35,7 @@ final class RowTable {
 
     /// Moves a statement over this table to the entity.
     /// - Returns: SQLite's result code, or nil if the statement has produced a row that is not this entity's.
-    func step(_ statement: OpaquePointer, to entity: RowCondition.Row) -> Int32? {
+    func step(_ statement: OpaquePointer?, to entity: RowCondition.Row) -> Int32? {
         (row, rowsRead) = (entity, 0)
         isIDTerminated = terminate(entity.id)
         let result = sqlite3_step(statement)

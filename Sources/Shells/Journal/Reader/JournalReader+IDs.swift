@@ -17,12 +17,13 @@ extension JournalReader {
         -> Result<EntityPage, ConditionError>
     {
         var page = EntityPage(entities: [], next: nil)
-        let condition: RowCondition
+        let evaluator: RowEvaluator?
         do throws(ConditionError) {
             let text = selection.condition.isEmpty ? "true" : selection.condition
-            condition = try RowCondition(text, among: selection.stateMembers)
+            let condition = try RowCondition(text, among: selection.stateMembers)
+            evaluator = condition.readsOnlyID ? try RowEvaluator(condition) : nil
         } catch { return .failure(error) }
-        guard condition.readsOnlyID else { return .success(page) }
+        guard let evaluator else { return .success(page) }
         var cursor: LogIndex? = LogIndex(min(UInt64(String(decoding: selection.after, as: UTF8.self)) ?? 0, 1 << 62))
         var seen: Set<[UInt8]> = []
         var bytes = 0
@@ -42,7 +43,7 @@ extension JournalReader {
                     seen.insert(entity).inserted
                 else { continue }
                 do throws(ConditionError) {
-                    guard try condition.holds(id: entity, revision: revision, state: nil) else { continue }
+                    guard try evaluator.holds(id: entity, revision: revision, state: nil) else { continue }
                 } catch { return .failure(error) }
                 page.entities.append(
                     ListedEntity(id: String(decoding: entity, as: UTF8.self), revision: revision, state: nil))

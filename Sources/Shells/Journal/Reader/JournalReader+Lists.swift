@@ -24,92 +24,23 @@ extension JournalReader {
     ) throws(JournalError) -> Result<EntityPage, ConditionError> {
         if selection.result == .idsWithoutEvents { return try idsWithoutEvents(id, selection, stale) }
         let timer = PageTimeLimit.isOn ? PageTimer(changedCount: changed.count) : nil
-        var walk: EntityWalk
+        let walk: EntityWalk
         do throws(ConditionError) { walk = try EntityWalk(selection, timer: timer) } catch {
             return .failure(error)
         }
-        let beginning = walk.beginning()
-        let changed = beginning.map { wanted in changed.filter { $0.entity.withUnsafeBytes(wanted.admits) } } ?? changed
-        let order = StateRows.order(of: changed)
-        let mayBorrow = quarantined.isEmpty && !stale.hasErasures
-        return try reading { () throws(JournalError) in
-            guard let replica = try group(id)?.replica else { return .success(EntityPage(entities: [], next: nil)) }
-            let row = try connection.prepare(
-                try selectStates(of: replica) + " AND entity >= ?1 ORDER BY entity"
-            )
-            row.bindText(1, copying: selection.start)
-            defer { row.reset() }
-            var tagSeek = TagSeek(selection.tag)
-            /// The next stored id, which is valid until the next call.
-            func next() throws(JournalError) -> UnsafeRawBufferPointer? {
-                while try row.step() {
-                    let id = row.borrowed(0)
-                    guard selection.prefix.isEmpty || id.starts(with: selection.prefix) else { return nil }
-                    let start: [UInt8]
-                    if let beginning, !beginning.admits(id) {
-                        guard let spelling = beginning.next(after: id) else { return nil }
-                        start = spelling
-                    } else {
-                        guard let skipped = tagSeek?.start(skipping: id) else { return id }
-                        start = skipped
+        let result = withoutActuallyEscaping(isWanted) { isWanted in
+            Result { () throws(JournalError) in
+                var scan = StateScan(
+                    walk, selection, changed: changed, quarantined: quarantined, stale: stale, isWanted: isWanted)
+                return try reading { () throws(JournalError) -> Result<EntityPage, ConditionError> in
+                    guard let replica = try group(id)?.replica else {
+                        return .success(EntityPage(entities: [], next: nil))
                     }
-                    row.reset()
-                    row.bindText(1, copying: start)
-                }
-                return nil
-            }
-            let checksumStart = StateRows.checksumStart(of: replica)
-            var storedID = try next()
-            var position = 0
-            while storedID != nil || position < changed.count {
-                let side = position < changed.count ? Self.compare(storedID, changed[order[position]].entity) : -1
-                var isTaken = false
-                if side < 0, mayBorrow, let id = storedID,
-                    let found = StateRows.borrowed(row, entity: id, checksumStart)
-                {
-                    do throws(ConditionError) {
-                        isTaken = try walk.takeInPlace(
-                            id: id, revision: found.revision, state: found.state, version: found.version, stale)
-                    } catch {
-                        return .failure(error)
-                    }
-                }
-                if isTaken, let id = storedID {
-                    if walk.isFull || (walk.isCheckDue && !isWanted()) {
-                        return .success(walk.page(endingAt: Array(id)))
-                    }
-                    storedID = try next()
-                    continue
-                }
-                let stored = side <= 0 ? try StateRows.entity(row, replica, path: path) : nil
-                guard let entity = Self.newest(stored, side >= 0 ? changed[order[position]] : nil) else { break }
-                if stored != nil { storedID = try next() }
-                while position < changed.count, changed[order[position]].entity == entity.entity { position += 1 }
-                if entity.isErased || stale.isErased(entity) { continue }
-                do throws(ConditionError) {
-                    try walk.take(entity, isHidden: !quarantined.isEmpty && quarantined.contains(entity.entity), stale)
-                } catch { return .failure(error) }
-                if walk.isFull || (walk.isCheckDue && !isWanted()) {
-                    return .success(walk.page(endingAt: entity.entity))
+                    return try scan.page(of: replica, in: self)
                 }
             }
-            return .success(walk.page(endingAt: nil))
         }
-    }
-
-    /// Negative if the stored id comes first, and 0 if both are equal. Nil comes last.
-    private static func compare(_ stored: UnsafeRawBufferPointer?, _ changed: [UInt8]) -> Int {
-        guard let stored else { return 1 }
-        for position in 0..<min(stored.count, changed.count) where stored[position] != changed[position] {
-            return stored[position] < changed[position] ? -1 : 1
-        }
-        return stored.count - changed.count
-    }
-
-    /// The newer of an entity's rows: a checkpoint may have been written since `changed` was taken.
-    private static func newest(_ stored: EntityRow?, _ changed: EntityRow?) -> EntityRow? {
-        guard let stored, let changed else { return stored ?? changed }
-        return changed.revision >= stored.revision ? changed : stored
+        return try result.get()
     }
 
     // MARK: The views and the file
@@ -222,11 +153,6 @@ extension JournalReader {
         }
         return true
     }
-}
-
-extension EntitySelection {
-    /// No ID below this can match. Nothing sorts between `after` and `after` with a zero byte.
-    fileprivate var start: [UInt8] { after.lexicographicallyPrecedes(prefix) ? prefix : after + [0] }
 }
 
 /// A group's status: a row of the view `shard_status`.

@@ -47,6 +47,7 @@ public final class JournalReader {
             path: path, access: index == nil ? Connection.readingAccess(path, options.files) : .readOnly, options)
         try connection.execute("PRAGMA query_only = ON")
         try connection.execute("PRAGMA cache_size = -\(cacheKiB)")
+        try StateScan.addFunction(to: connection)
         self.options = options
         self.index = index ?? PositionIndex()
         ownsIndex = index == nil

@@ -287,9 +287,7 @@ struct RowChecksum {
         return sum.value
     }
 
-    mutating func mix(_ number: UInt64) {
-        withUnsafeBytes(of: number.littleEndian) { value = Checksum.xxh64($0, seed: value) }
-    }
+    mutating func mix(_ number: UInt64) { value = Checksum.xxh64(littleEndian: number, seed: value) }
     mutating func mix(_ number: Int64) { mix(UInt64(bitPattern: number)) }
     mutating func mix(_ bytes: [UInt8]) { value = Checksum.xxh64(bytes, seed: value) }
     mutating func mix(_ bytes: UnsafeRawBufferPointer) { value = Checksum.xxh64(bytes, seed: value) }

@@ -1,3 +1,4 @@
+import CHoldfastSQLite
 import HoldfastPrimitives
 import HoldfastShards
 
@@ -22,7 +23,7 @@ enum StateRows {
     /// The columns that `entity` reads, also from files older than version 5.
     static func entityColumns(_ connection: Connection) throws(JournalError) -> String {
         let hasVersions = try connection.hasColumn("version", in: "entities")
-        return "entity, revision, state, unapplied, checksum, \(hasVersions ? "version" : "NULL")"
+        return "entity, revision, state, unapplied, checksum, \(hasVersions ? "version" : "NULL AS version")"
     }
 
     /// The rows' indexes in the table's order, in which SQLite finds and writes each page once.
@@ -61,39 +62,57 @@ enum StateRows {
 
     /// Reads the current row of a statement that selects `entityColumns`.
     static func entity(_ row: Statement, _ replica: Int64, path: String) throws(JournalError) -> EntityRow {
-        let entity = row.bytes(0)
-        let state = StoredState(
-            revision: row.unsigned(1), state: row.bytes(2),
-            version: row.isNull(5) ? nil : UInt32(truncatingIfNeeded: row.integer(5)),
-            unapplied: row.isNull(3) ? nil : row.bytes(3))
-        guard row.unsigned(4) == checksum(replica, entity, state) else {
-            throw .corrupt(
-                path, "the checksum of an entity of replica \(replica) at revision \(state.revision) is wrong")
-        }
-        return EntityRow(entity: entity, stored: state)
+        try Borrowed { sqlite3_column_value(row.handle, Int32($0)) }.verifiedCopy(replica, path: path)
     }
 
-    /// A row of `entities` in SQLite's memory, valid until the statement's next step.
+    /// A row of `entities` in SQLite's memory, valid until the statement moves on.
     struct Borrowed {
         var entity: UnsafeRawBufferPointer
         var revision: UInt64
         var state: UnsafeRawBufferPointer
+        var unapplied: UnsafeRawBufferPointer?
         var version: UInt32?
-    }
+        var checksum: UInt64
 
-    /// The same row without a copy; nil if it is quarantined or damaged, which `entity` reports.
-    static func borrowed(_ row: Statement, entity: UnsafeRawBufferPointer, _ start: RowChecksum) -> Borrowed? {
-        guard row.isNull(3) else { return nil }
-        let version = row.isNull(5) ? nil : UInt32(truncatingIfNeeded: row.integer(5))
-        let found = Borrowed(entity: entity, revision: row.unsigned(1), state: row.borrowed(2), version: version)
-        return row.unsigned(4) == checksum(start, found, unapplied: nil) ? found : nil
+        /// - Parameter column: gives SQLite's value for a position in `entityColumns`.
+        @inline(__always)
+        init(_ column: (Int) -> OpaquePointer?) {
+            func bytes(_ value: OpaquePointer?) -> UnsafeRawBufferPointer {
+                let start = sqlite3_value_blob(value)
+                return UnsafeRawBufferPointer(start: start, count: Int(sqlite3_value_bytes(value)))
+            }
+            entity = bytes(column(0))
+            revision = UInt64(bitPattern: sqlite3_value_int64(column(1)))
+            state = bytes(column(2))
+            unapplied = sqlite3_value_type(column(3)) == SQLITE_NULL ? nil : bytes(column(3))
+            checksum = UInt64(bitPattern: sqlite3_value_int64(column(4)))
+            version =
+                sqlite3_value_type(column(5)) == SQLITE_NULL
+                ? nil : UInt32(truncatingIfNeeded: sqlite3_value_int64(column(5)))
+        }
+
+        /// Whether it is neither quarantined nor damaged.
+        /// - Parameter start: from `checksumStart(of:)`.
+        @inline(__always)
+        func isHealthy(_ start: RowChecksum) -> Bool {
+            unapplied == nil && checksum == StateRows.checksum(start, entity, revision, state, nil, version)
+        }
+
+        func verifiedCopy(_ replica: Int64, path: String) throws(JournalError) -> EntityRow {
+            let id = Array(entity)
+            let stored = StoredState(
+                revision: revision, state: Array(state), version: version, unapplied: unapplied.map { Array($0) })
+            guard checksum == StateRows.checksum(replica, id, stored) else {
+                throw .corrupt(path, "the checksum of an entity of replica \(replica) at revision \(revision) is wrong")
+            }
+            return EntityRow(entity: id, stored: stored)
+        }
     }
 
     private static func checksum(_ replica: Int64, _ entity: [UInt8], _ state: StoredState) -> UInt64 {
         entity.withUnsafeBytes { entity in
             state.state.withUnsafeBytes { json in
-                let row = Borrowed(entity: entity, revision: state.revision, state: json, version: state.version)
-                return checksum(checksumStart(of: replica), row, unapplied: state.unapplied)
+                checksum(checksumStart(of: replica), entity, state.revision, json, state.unapplied, state.version)
             }
         }
     }
@@ -105,13 +124,17 @@ enum StateRows {
         return sum
     }
 
-    private static func checksum(_ start: RowChecksum, _ row: Borrowed, unapplied: [UInt8]?) -> UInt64 {
+    @inline(__always)
+    private static func checksum(
+        _ start: RowChecksum, _ entity: UnsafeRawBufferPointer, _ revision: UInt64, _ state: UnsafeRawBufferPointer,
+        _ unapplied: [UInt8]?, _ version: UInt32?
+    ) -> UInt64 {
         var sum = start
-        sum.mix(row.entity)
-        sum.mix(row.revision)
-        sum.mix(row.state)
+        sum.mix(entity)
+        sum.mix(revision)
+        sum.mix(state)
         sum.mix(unapplied)
-        if let version = row.version { sum.mix(Int64(version)) }
+        if let version { sum.mix(Int64(version)) }
         return sum.value
     }
 
