@@ -25,7 +25,8 @@ extension FuzzTarget {
                 while let part = try parser.next(&input) {
                     switch part {
                     case .head(let head):
-                        parts.append("\(head.target) \(head.hashValue)")
+                        parts.append("\(head.method) \(head.target) \(head.fields.hashValue) \(head.authority ?? "")")
+                        parts.append("\(head.length) \(head.isHTTP10) \(head.keepsAlive) \(head.expectsContinue)")
                     case .body(let piece): body += piece
                     case .end:
                         parts += ["\(body)", "."]

@@ -25,7 +25,7 @@ import Testing
                 }
                 expected.append(HTTPField(name: HTTPField.Name(name)!, value: value))
                 try (Array("\(name):".utf8) + value).withUnsafeBufferPointer { line in
-                    let field = try RequestHead.field(line[...])
+                    let field = try PartialHead.field(line[...])
                     fields.append(field.name, known: RequestFields.Name(field.name), value: field.value)
                 }
             }
@@ -43,10 +43,10 @@ import Testing
         var listed = AnswerFields.list(usual.list)
         usual.complete(requestID: "a-1")
         listed.complete(requestID: "a-1")
-        var (written, expected) = (ByteBuffer(), ByteBuffer())
-        usual.write(to: &written)
-        listed.write(to: &expected)
-        #expect(String(buffer: written) == String(buffer: expected))
+        var (written, expected) = ([UInt8](), [UInt8]())
+        written.append(atMost: usual.byteCountMax) { usual.write(to: &$0) }
+        expected.append(atMost: listed.byteCountMax) { listed.write(to: &$0) }
+        #expect(written == expected)
         #expect(usual.list == listed.list)
     }
 

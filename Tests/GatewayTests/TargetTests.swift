@@ -5,12 +5,16 @@ import Testing
 
 @testable import HoldfastGateway
 
+extension RequestTarget {
+    fileprivate init(_ text: String) throws(GatewayError) { try self.init(Array(text.utf8)) }
+}
+
 @Suite(.queued) struct TargetTests {
     @Test func `a Kelvin sign in a header's name does not match K`() throws {
         #expect("Idempotency-Key".withBytes(RequestFields.Name.init) == .idempotencyKey)
         #expect("Idempotency-\u{212A}ey".withBytes(RequestFields.Name.init) == nil)
         #expect(throws: GatewayError.self) {
-            try "Idempotency-\u{212A}ey: a".withBytes { _ = try RequestHead.field($0) }
+            try "Idempotency-\u{212A}ey: a".withBytes { _ = try PartialHead.field($0) }
         }
     }
 

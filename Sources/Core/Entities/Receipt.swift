@@ -20,15 +20,16 @@ public struct Receipt<Reply: Sendable>: Sendable {
         get { replay.isSet }
         set { replay.isSet = newValue }
     }
-    private var replay = ReplayFlag()
+    @usableFromInline var replay: ReplayFlag
 
     /// Creates a receipt, for example in a test.
-    public init(reply: Reply, shard: ShardID, index: LogIndex, term: Term, revision: UInt64) {
+    @inlinable public init(reply: Reply, shard: ShardID, index: LogIndex, term: Term, revision: UInt64) {
         self.reply = reply
         self.shard = shard
         self.index = index
         self.term = term
         self.revision = revision
+        replay = ReplayFlag()
     }
 }
 
@@ -36,13 +37,13 @@ extension Receipt: Equatable where Reply: Equatable {}
 extension Receipt: Hashable where Reply: Hashable {}
 
 /// Marks the answer to a repeated idempotency key. All flags are equal, so that a retry's answer equals the first.
-package struct ReplayFlag: Hashable, Sendable {
+@usableFromInline package struct ReplayFlag: Hashable, Sendable {
     package var isSet = false
 
-    package init() {}
+    @usableFromInline package init() {}
 
-    package static func == (left: ReplayFlag, right: ReplayFlag) -> Bool { true }
-    package func hash(into hasher: inout Hasher) {}
+    @usableFromInline package static func == (left: ReplayFlag, right: ReplayFlag) -> Bool { true }
+    @usableFromInline package func hash(into hasher: inout Hasher) {}
 }
 
 /// How a command ends without a reply. There is no plain time-out: each case states whether anything happened.

@@ -111,8 +111,8 @@ final class RequestDurations: Sendable {
     /// In seconds.
     private static let bounds = [0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
 
-    func record(_ route: String, _ status: HTTPResponse.Status, _ time: Duration) {
-        let nanoseconds = UInt64(max(0, time.span.nanoseconds))
+    func record(_ route: String, _ status: HTTPResponse.Status, _ time: Span) {
+        let nanoseconds = UInt64(max(0, time.nanoseconds))
         let bucket = Self.bounds.firstIndex { Double(nanoseconds) <= $0 * 1e9 } ?? Self.bounds.count
         served.withLock { $0[Key(route: route, status: status.code), default: Served()].add(nanoseconds, to: bucket) }
     }

@@ -35,6 +35,7 @@ final class Responder: Sendable {
     /// The scrape of `/metrics` that is in progress.
     let scrape = Mutex<Task<[UInt8], Never>?>(nil)
     private let browsers: BrowserPolicy
+    private let isTraced: Bool
     private let requestIDPrefix = hexadecimal(UInt64.random(in: .min ... .max)) + "-"
     private let requestIDCount = Atomic<UInt64>(0)
 
@@ -48,6 +49,7 @@ final class Responder: Sendable {
         self.access = access
         self.application = application
         self.security = security
+        isTraced = configuration.tracer != nil
         kinds = KindNames(backend)
         clocks = ShardClocks(backend)
         admission = Admission(configuration, backend)
@@ -78,8 +80,8 @@ final class Responder: Sendable {
     func limitedLane(of head: RequestHead) -> Lane? {
         guard head.method != .options else { return nil }
         let isOfEntities = head.target.withBytes { path in
-            path.starts(with: "/v1/entities/".utf8) || path.starts(with: "/v1/batch".utf8)
-                || path.starts(with: "/v1/atomic".utf8) || path.starts(with: "/v1/aggregates/".utf8)
+            path.starts(withText: "/v1/entities/") || path.starts(withText: "/v1/batch")
+                || path.starts(withText: "/v1/atomic") || path.starts(withText: "/v1/aggregates/")
         }
         return isOfEntities || application.serves(head.target) ? head.lane : nil
     }
@@ -107,7 +109,7 @@ final class Responder: Sendable {
             request.routing.withLock { $0.label = "preflight" }
             return .answer(preflight)
         }
-        guard let tracer = configuration.tracer else { return request.step { try route(request) } }
+        guard isTraced, let tracer = configuration.tracer else { return request.step { try route(request) } }
         // A span belongs to a task.
         return .task { [self] in
             await Self.inSpan(request, tracer) { await request.answer(after: request.step { try route(request) }) }
@@ -130,7 +132,7 @@ final class Responder: Sendable {
         let routing = request.routing.withLock { $0 }
         admission.release(routing.slot)
         if routing.ticket != nil { request.endTurn(hasFailed: answer.status.kind == .serverError) }
-        durations.record(routing.label, answer.status, .now - request.begun)
+        durations.record(routing.label, answer.status, request.elapsed)
         return complete(answer, request.id, request.head.fields)
     }
 
@@ -144,12 +146,8 @@ final class Responder: Sendable {
 
     /// The id to find a request by in answers and logs: the client's key, or a generated one.
     private func requestID(_ fields: RequestFields) -> String {
-        if let key = fields[.idempotencyKey], Limits.requestKeyBytes.contains(key.utf8.count),
-            key.isVisibleASCII
-        {
-            return key
-        }
-        return requestIDPrefix + String(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)
+        fields.withValidKey { String(decoding: UnsafeBufferPointer(rebasing: $0), as: UTF8.self) }
+            ?? requestIDPrefix + String(requestIDCount.wrappingAdd(1, ordering: .relaxed).newValue)
     }
 
     private func complete(_ answer: consuming Answer, _ requestID: String, _ fields: RequestFields) -> Answer {
@@ -162,12 +160,12 @@ final class Responder: Sendable {
 
     private func route(_ request: OpenRequest) throws -> AnswerStep {
         let head = request.head
-        if head.method == .options, head.target == "*" {
+        if head.target.count == 1, head.target[0] == UInt8(ascii: "*"), head.method == .options {
             return .answer(try Self.otherMethod(.options, than: HTTPOperation.all + application.operations))
         }
         try Self.checkImplemented(head.method)
         let target = try RequestTarget(head.target, or: application.routes)
-        if let names = target.name.isEmpty ? KindNames.Names() : kinds.knownNames(of: target.kind) {
+        if let names = target.name.isEmpty ? KindNames.Names.none : kinds.knownNames(of: target.kind) {
             return try route(request, to: target, names)
         }
         return .task { [self] in
@@ -229,7 +227,7 @@ final class Responder: Sendable {
 
     private static func checkImplemented(_ method: HTTPRequest.Method) throws(GatewayError) {
         switch method {
-        case .get, .head, .post, .put, .patch, .delete, .options, .trace: return
+        case .post, .get, .head, .put, .patch, .delete, .options, .trace: return
         // A registered method that no operation uses.
         case _ where method.rawValue == "QUERY": return
         case .connect:

@@ -1,5 +1,4 @@
 internal import HTTPTypes
-internal import NIOCore
 
 /// An answer's header fields, without those that `AnswerHead` adds.
 enum AnswerFields: Sendable {
@@ -32,13 +31,28 @@ enum AnswerFields: Sendable {
         }
     }
 
-    func write(to buffer: inout ByteBuffer) {
+    /// At least the number of bytes that `write` needs.
+    var byteCountMax: Int {
+        guard case .json(_, let requestID?) = self else {
+            return list.reduce(0) { $0 + $1.name.rawName.utf8.count + $1.value.utf8.count + ": \r\n".utf8.count }
+        }
+        // The fixed text below has less than 128 bytes.
+        return 128 + ByteCursor.digitsMax + requestID.utf8.count
+    }
+
+    func write(to cursor: inout ByteCursor) {
         guard case .json(let revision, let requestID?) = self else {
-            for field in list { buffer.writeString("\(field.name.rawName): \(field.value)\r\n") }
+            for field in list { cursor.write(string: "\(field.name.rawName): \(field.value)\r\n") }
             return
         }
-        buffer.writeStaticString("Content-Type: application/json\r\nCache-Control: no-store\r\n")
-        if let revision { buffer.write("ETag: \"", String(revision), "\"\r\n") }
-        buffer.write("X-Request-ID: ", requestID, "\r\nX-Content-Type-Options: nosniff\r\n")
+        cursor.write("Content-Type: application/json\r\nCache-Control: no-store\r\n")
+        if let revision {
+            cursor.write("ETag: \"")
+            cursor.write(number: revision)
+            cursor.write("\"\r\n")
+        }
+        cursor.write("X-Request-ID: ")
+        cursor.write(string: requestID)
+        cursor.write("\r\nX-Content-Type-Options: nosniff\r\n")
     }
 }

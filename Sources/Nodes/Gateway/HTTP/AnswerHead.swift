@@ -17,43 +17,46 @@ struct AnswerHead {
     }
 
     /// The bytes with which every response begins.
-    static let start: StaticString = "HTTP/1.1 "
+    static var start: StaticString { "HTTP/1.1 " }
 
-    var status: HTTPResponse.Status
-    var fields: AnswerFields
     var framing: Framing
     var date: String
-    /// The value of the Connection field; nil if the client's version implies it.
-    var connection: String?
+    /// The line with the Connection field; empty if the client's version implies it.
+    var connection: StaticString
 
-    func write(to buffer: inout ByteBuffer) {
-        if status == .ok {
-            buffer.writeStaticString("HTTP/1.1 200 OK\r\n")
-        } else {
-            buffer.write(Self.start, "\(status.code) \(status.reasonPhrase)")
+    /// Writes the head of an answer, and the bytes that follow it.
+    func write(_ answer: borrowing Answer, followedBy body: [UInt8], to buffer: inout ByteBuffer) {
+        let code = answer.status.code
+        let status = code == 200 ? "200 OK" : "\(code) \(answer.status.reasonPhrase)"
+        // The fixed text below has less than 128 bytes with a length and with `connection`.
+        let count = 128 + status.utf8.count + answer.headFields.byteCountMax + date.utf8.count + body.count
+        buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: count) { memory in
+            var cursor = ByteCursor(memory)
+            cursor.write(Self.start)
+            cursor.write(string: status)
+            cursor.write("\r\n")
+            answer.headFields.write(to: &cursor)
+            cursor.write("Date: ")
+            cursor.write(string: date)
+            switch framing {
+            // A 204 has no Content-Length, and a 304 has no body (RFC 9110 §8.6).
+            case .length where code == 204 || code == 304: break
+            case .length(let length):
+                cursor.write("\r\nContent-Length: ")
+                cursor.write(number: UInt64(length))
+            case .chunks: cursor.write("\r\nTransfer-Encoding: chunked")
+            case .untilClose, .none: break
+            }
+            cursor.write("\r\n")
+            cursor.write(connection)
+            cursor.write("\r\n")
+            body.withUnsafeBytes { cursor.write($0) }
+            return cursor.count
         }
-        fields.write(to: &buffer)
-        buffer.write("Date: ", date)
-        switch framing {
-        // A 204 has no Content-Length, and a 304 has no body (RFC 9110 §8.6).
-        case .length where status == .noContent || status == .notModified: break
-        case .length(let length): buffer.write("Content-Length: ", String(length))
-        case .chunks: buffer.write("Transfer-Encoding: ", "chunked")
-        case .untilClose, .none: break
-        }
-        if let connection { buffer.write("Connection: ", connection) }
-        buffer.writeStaticString("\r\n")
     }
 }
 
 extension ByteBuffer {
-    /// Writes a line of a head.
-    mutating func write(_ start: StaticString, _ value: String, _ end: StaticString = "\r\n") {
-        writeStaticString(start)
-        writeString(value)
-        writeStaticString(end)
-    }
-
     /// One chunk of a body (§7.1).
     static func chunk(_ bytes: [UInt8]) -> ByteBuffer {
         var buffer = ByteBuffer(string: String(bytes.count, radix: 16) + "\r\n")

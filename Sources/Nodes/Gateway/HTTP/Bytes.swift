@@ -1,3 +1,11 @@
+#if canImport(Darwin)
+    internal import Darwin
+#elseif canImport(Glibc)
+    internal import Glibc
+#elseif canImport(Musl)
+    internal import Musl
+#endif
+
 /// A part of a request that is read where it is, without a copy or reference count. Valid only during the call that
 /// gets it.
 typealias Bytes = Slice<UnsafeBufferPointer<UInt8>>
@@ -9,8 +17,32 @@ extension Bytes {
         return prefix(count)
     }
 
+    /// Like `firstIndex(of:)`, but compares many bytes at a time.
+    func position(of byte: UInt8) -> Index? {
+        guard let start = base.baseAddress, let found = memchr(start + startIndex, Int32(byte), count) else {
+            return nil
+        }
+        return UnsafeRawPointer(found) - UnsafeRawPointer(start)
+    }
+
+    /// Like `allSatisfy`, but without an early exit, which lets the compiler test many bytes at a time.
+    @inline(__always)
+    func consists(of isAllowed: (UInt8) -> Bool) -> Bool {
+        var rejected: UInt8 = 0
+        for byte in UnsafeBufferPointer(rebasing: self) { rejected |= isAllowed(byte) ? 0 : 1 }
+        return rejected == 0
+    }
+
+    @inline(__always)
+    func starts(withText text: StaticString) -> Bool {
+        guard let start = base.baseAddress, count >= text.utf8CodeUnitCount else { return false }
+        return memcmp(start + startIndex, text.utf8Start, text.utf8CodeUnitCount) == 0
+    }
+
+    var array: [UInt8] { Array(UnsafeBufferPointer(rebasing: self)) }
+
     /// Proxies may change or drop other bytes in a header field.
-    var isVisibleASCII: Bool { allSatisfy { $0 >= 0x21 && $0 <= 0x7E } }
+    var isVisibleASCII: Bool { consists { $0 &- 0x21 <= 0x7E - 0x21 } }
 
     /// Without the blanks and tabs at its ends.
     var trimmed: Bytes {
@@ -22,9 +54,9 @@ extension Bytes {
 
 extension String {
     /// Nil unless the bytes are UTF-8. Faster than `init(validating:as:)` for ASCII.
-    init?(utf8 bytes: some Collection<UInt8>) {
-        if bytes.allSatisfy({ $0 < 0x80 }) {
-            self.init(decoding: bytes, as: UTF8.self)
+    init?(utf8 bytes: Bytes) {
+        if bytes.consists(of: { $0 < 0x80 }) {
+            self.init(decoding: UnsafeBufferPointer(rebasing: bytes), as: UTF8.self)
         } else {
             self.init(validating: bytes, as: UTF8.self)
         }
@@ -38,24 +70,72 @@ extension String {
     var isVisibleASCII: Bool { withBytes(\.isVisibleASCII) }
 }
 
-/// For the answers to commands, which are written by hand for speed.
+/// Writes into memory of a known size. It is for the responses to commands, whose many short parts would each cost a
+/// call and a check of ownership in an array or a `ByteBuffer`.
+struct ByteCursor {
+    /// The length of the largest `UInt64`.
+    static let digitsMax = 20
+
+    private let memory: UnsafeMutableRawBufferPointer
+    private(set) var count = 0
+
+    init(_ memory: UnsafeMutableRawBufferPointer) { self.memory = memory }
+
+    /// Takes room for this many bytes.
+    @inline(__always)
+    private mutating func advance(by length: Int) -> UnsafeMutableRawBufferPointer {
+        precondition(length <= memory.count - count, "a response is longer than was calculated")
+        defer { count += length }
+        return UnsafeMutableRawBufferPointer(rebasing: memory[count..<count + length])
+    }
+
+    @inline(__always)
+    mutating func write(_ text: StaticString) {
+        write(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    @inline(__always)
+    mutating func write(_ bytes: UnsafeRawBufferPointer) { advance(by: bytes.count).copyMemory(from: bytes) }
+
+    mutating func write(string: String) {
+        var string = string
+        string.withUTF8 { write(UnsafeRawBufferPointer($0)) }
+    }
+
+    mutating func write(number: UInt64) {
+        var (length, rest) = (1, number)
+        while rest >= 10 { (length, rest) = (length + 1, rest / 10) }
+        let digits = advance(by: length)
+        rest = number
+        for position in digits.indices.reversed() {
+            digits[position] = UInt8(ascii: "0") + UInt8(rest % 10)
+            rest /= 10
+        }
+    }
+}
+
 extension [UInt8] {
+    func withBytes<Value, Failure>(_ body: (Bytes) throws(Failure) -> Value) throws(Failure) -> Value {
+        try withUnsafeBufferPointer { (bytes) throws(Failure) in try body(bytes[...]) }
+    }
+
+    @inline(__always)
+    mutating func append(atMost count: Int, _ write: (inout ByteCursor) -> Void) {
+        withUnsafeTemporaryAllocation(byteCount: count, alignment: 1) { memory in
+            var cursor = ByteCursor(memory)
+            write(&cursor)
+            append(
+                contentsOf: UnsafeRawBufferPointer(rebasing: memory[..<cursor.count]).assumingMemoryBound(
+                    to: UInt8.self))
+        }
+    }
+
     mutating func append(text: StaticString) {
         append(contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
     mutating func append(text: StaticString, _ number: UInt64) {
         append(text: text)
-        // The largest number has 20 digits.
-        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 20) { digits in
-            var rest = number
-            var first = digits.count
-            repeat {
-                first -= 1
-                digits[first] = UInt8(ascii: "0") + UInt8(rest % 10)
-                rest /= 10
-            } while rest > 0
-            append(contentsOf: UnsafeBufferPointer(rebasing: digits[first...]))
-        }
+        append(atMost: ByteCursor.digitsMax) { $0.write(number: number) }
     }
 }

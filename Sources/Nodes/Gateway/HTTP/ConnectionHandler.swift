@@ -33,6 +33,10 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private var channel: ObjectIdentifier?
     /// Nil once the connection has ended.
     private var context: ChannelHandlerContext?
+    /// This handler for other tasks, as long as `context` is set.
+    private var bound: Bound?
+    /// As the channel last reported it. Asking the channel takes a lock.
+    private var isWritable = true
     private var state = State.open
     private var parser: RequestParser
     /// Bytes that are not parsed yet.
@@ -76,6 +80,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     func handlerAdded(context: ChannelHandlerContext) {
         guard responder.connections.add(context.channel) else { return context.close(promise: nil) }
         self.context = context
+        bound = Bound(self, eventLoop: context.eventLoop)
+        isWritable = context.channel.isWritable
         channel = ObjectIdentifier(context.channel)
         isLate = responder.acceptQueue.noteAccepted(context.channel)
         loop.add(self)
@@ -83,6 +89,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     func handlerRemoved(context: ChannelHandlerContext) {
         self.context = nil
+        bound = nil
         loop.remove(self)
         abandon()
         if !isWorking { unregister() }
@@ -136,7 +143,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         guard state != .closing else { return }
         hasRead = true
-        var bytes = unwrapInboundIn(data)
+        var bytes = Self.unwrapInboundIn(data)
         lastInput = loop.now
         if exchange == nil, !parser.isWithinHead(input) { waitingSince = lastInput }
         if input.readableBytes == 0 { input = bytes } else { input.writeBuffer(&bytes) }
@@ -160,7 +167,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     }
 
     func channelWritabilityChanged(context: ChannelHandlerContext) {
-        if context.channel.isWritable {
+        isWritable = context.channel.isWritable
+        if isWritable {
             parse()
             advance()
         }
@@ -170,8 +178,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Whether to parse more input. Not while a complete request waits for its answer, nor while the client does not
     /// read its answers.
     private var mayParse: Bool {
-        guard state < .failed, let context else { return false }
-        guard let exchange else { return context.channel.isWritable }
+        guard state < .failed, context != nil else { return false }
+        guard let exchange else { return isWritable }
         return !exchange.hasArrived
     }
 
@@ -269,9 +277,8 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// Starts to answer the current request, unless that has begun. A loop, as pipelined requests may all be answered
     /// at once.
     private func startWork() {
-        while !isWorking, let exchange, case .waiting(let head) = exchange.stage, let context {
+        while !isWorking, let exchange, case .waiting = exchange.stage, let head = exchange.head, let bound {
             exchange.stage = .working
-            let bound = Bound(self, eventLoop: context.eventLoop)
             let request = responder.open(head, Self.body(of: exchange, bound), on: loop, from: bound)
             current = request
             take(responder.firstStep(of: request), of: request, bound)
@@ -280,7 +287,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     }
 
     private static func body(of exchange: Exchange, _ bound: Bound) -> OpenRequest.Body {
-        if case .success(let bytes) = exchange.body.result { return .arrived(bytes) }
+        if let bytes = exchange.body.whole { return .arrived(bytes) }
         return .awaited { () throws(GatewayError) in
             let body = try await withUnsafeContinuation { bound.value.awaitBody($0) }.get()
             if let error = bound.value.acquireSlot() { throw error }
@@ -293,15 +300,18 @@ final class ConnectionHandler: ChannelDuplexHandler {
         case .answer(let answer):
             write(responder.close(request, with: answer))
             current = nil
-        case .call(let call, let then):
-            loop.send(call, for: request) { response in
-                let connection = bound.value
-                connection.take(request.step { try then(response) }, of: request, bound)
-                // The next request may have arrived meanwhile.
-                connection.startWork()
-            }
+        case .call(let call, let then): loop.send(call, for: request, then: then)
         case .task(let work): loop.executor.run { await Self.run(work, for: request, bound) }
         }
+    }
+
+    /// Continues a request with the node's response to its `AnswerStep.call`.
+    static func resume(_ request: OpenRequest, with response: Response, then: AnswerStep.Continuation) {
+        guard let bound = request.connection else { return }
+        let connection = bound.value
+        connection.take(request.step { try then(response) }, of: request, bound)
+        // The next request may have arrived meanwhile.
+        connection.startWork()
     }
 
     private static func run(
@@ -322,17 +332,17 @@ final class ConnectionHandler: ChannelDuplexHandler {
 
     /// Frees the request's slot until the body has arrived, so that slow clients do not block others.
     private func awaitBody(_ waiter: RequestBody.Waiter) {
-        guard let body = exchange?.body else { return waiter.resume(returning: .failure(.incomplete)) }
-        if body.result == nil {
+        guard let exchange else { return waiter.resume(returning: .failure(.incomplete)) }
+        if exchange.body.isArriving {
             // Tells the client to send its body (RFC 9110 §10.1.1).
-            if exchange?.expectsContinue == true {
-                exchange?.expectsContinue = false
+            if exchange.expectsContinue {
+                exchange.expectsContinue = false
                 context?.writeAndFlush(
-                    wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
+                    Self.wrapOutboundOut(ByteBuffer(string: "HTTP/1.1 100 Continue\r\n\r\n")), promise: nil)
             }
             releaseSlot()
         }
-        body.notify(waiter)
+        exchange.body.notify(waiter)
     }
 
     // MARK: Writing
@@ -349,13 +359,11 @@ final class ConnectionHandler: ChannelDuplexHandler {
         // The connection may have ended.
         guard context != nil, let exchange else { return }
         let isStream = exchange.isHead && answer.fields[.contentType] == EventStream.fields[.contentType]
-        var buffer = begin(answer, isStream ? .none : .length(bytes.count))
-        if !exchange.isHead { buffer.writeBytes(bytes) }
-        finish(with: buffer)
+        finish(with: begin(answer, isStream ? .none : .length(bytes.count), followedBy: exchange.isHead ? [] : bytes))
     }
 
     /// Encodes the head of the answer. The request then no longer counts towards `requestsMax`.
-    private func begin(_ answer: Answer, _ framing: AnswerHead.Framing) -> ByteBuffer {
+    private func begin(_ answer: Answer, _ framing: AnswerHead.Framing, followedBy body: [UInt8] = []) -> ByteBuffer {
         var buffer = loop.takeBuffer()
         guard let exchange else { return buffer }
         // The unread rest of a body may be too long to skip, or never arrive.
@@ -365,10 +373,10 @@ final class ConnectionHandler: ChannelDuplexHandler {
         let isLast =
             state != .open || answer.closesConnection || !exchange.keepsAlive || framing == .untilClose
             || isInputClosed && input.readableBytes == 0 || leavesTooMuch
-        let head = AnswerHead(
-            status: answer.status, fields: answer.headFields, framing: framing, date: responder.date.text,
-            connection: isLast ? "close" : exchange.isHTTP10 ? "keep-alive" : nil)
-        head.write(to: &buffer)
+        let connection: StaticString =
+            isLast ? "Connection: close\r\n" : exchange.isHTTP10 ? "Connection: keep-alive\r\n" : ""
+        AnswerHead(framing: framing, date: responder.date.text, connection: connection)
+            .write(answer, followedBy: body, to: &buffer)
         if exchange.isProbed { buffer.moveReaderIndex(forwardBy: AnswerHead.start.utf8CodeUnitCount) }
         exchange.releaseSlot(in: responder.admission)
         exchange.keepsAlive = !isLast
@@ -381,7 +389,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         exchange.stage = .answered
         // The gateway may have started to shut down while a long answer was written.
         guard exchange.keepsAlive, state == .open else { return close(after: buffer) }
-        context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
+        context.writeAndFlush(Self.wrapOutboundOut(buffer), promise: nil)
         loop.reuse(buffer)
         if exchange.hasArrived { finishExchange() }
     }
@@ -399,7 +407,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
         let channel = context.channel
         sent.futureResult.whenComplete { _ in channel.close(mode: isSilent ? .all : .output, promise: nil) }
         // The promise of an empty write also completes after all earlier writes.
-        context.writeAndFlush(wrapOutboundOut(buffer), promise: sent)
+        context.writeAndFlush(Self.wrapOutboundOut(buffer), promise: sent)
         // Reading may have been paused.
         if !isSilent { context.read() }
     }
@@ -407,12 +415,13 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private func beginStream(_ answer: Answer, _ stream: EventStream) {
         guard let context, let exchange else { return }
         exchange.stage = .streaming(stream)
-        context.writeAndFlush(wrapOutboundOut(begin(answer, exchange.isHTTP10 ? .untilClose : .chunks)), promise: nil)
+        context.writeAndFlush(
+            Self.wrapOutboundOut(begin(answer, exchange.isHTTP10 ? .untilClose : .chunks)), promise: nil)
     }
 
     private func send(_ bytes: [UInt8]) throws -> EventLoopFuture<Void> {
         guard let context, let exchange, state != .closing else { throw ChannelError.ioOnClosedChannel }
-        return context.writeAndFlush(wrapOutboundOut(exchange.isHTTP10 ? ByteBuffer(bytes: bytes) : .chunk(bytes)))
+        return context.writeAndFlush(Self.wrapOutboundOut(exchange.isHTTP10 ? ByteBuffer(bytes: bytes) : .chunk(bytes)))
     }
 
     private func endStream() { finish(with: exchange?.isHTTP10 == true ? ByteBuffer() : .lastChunk) }
@@ -453,7 +462,7 @@ final class ConnectionHandler: ChannelDuplexHandler {
     private func probe(_ exchange: Exchange) {
         guard case .working = exchange.stage, exchange.hasArrived, !exchange.isProbed else { return }
         exchange.isProbed = true
-        context?.writeAndFlush(wrapOutboundOut(ByteBuffer(staticString: AnswerHead.start)), promise: nil)
+        context?.writeAndFlush(Self.wrapOutboundOut(ByteBuffer(staticString: AnswerHead.start)), promise: nil)
     }
 }
 

@@ -4,7 +4,7 @@ internal import HTTPTypes
 final class Exchange {
     enum Stage {
         /// Nothing has been done to answer it.
-        case waiting(RequestHead)
+        case waiting
         case working
         case streaming(EventStream)
         /// The rest of the body, if any, is read and dropped.
@@ -12,8 +12,11 @@ final class Exchange {
     }
 
     var stage: Stage
-    let fields: RequestFields
-    let body: RequestBody
+    /// Nil if it is invalid.
+    let head: RequestHead?
+    /// The fields of an invalid head, as far as they were valid.
+    private var validFields = RequestFields()
+    var body: RequestBody
     private(set) var isHead = false
     private(set) var isHTTP10 = false
     /// Whether the connection stays open after the answer.
@@ -29,8 +32,8 @@ final class Exchange {
     private var hasSlot = false
 
     init(_ head: RequestHead, _ responder: Responder) {
-        stage = .waiting(head)
-        fields = head.fields
+        stage = .waiting
+        self.head = head
         body = RequestBody(head.length, responder)
         isHead = head.method == .head
         isHTTP10 = head.isHTTP10
@@ -42,9 +45,12 @@ final class Exchange {
     /// For a head that is invalid after these fields. The error response is the connection's last answer.
     init(invalidAfter fields: RequestFields, _ responder: Responder) {
         stage = .working
-        self.fields = fields
+        head = nil
+        validFields = fields
         body = RequestBody(.known(0), responder)
     }
+
+    var fields: RequestFields { head?.fields ?? validFields }
 
     /// Counts the request towards the limit of concurrent requests, once.
     /// - Returns: the error to respond with if it is not admitted.
@@ -64,11 +70,15 @@ final class Exchange {
 }
 
 /// A request's body while it arrives. Used only on its connection's event loop, which completes or fails it.
-final class RequestBody {
+struct RequestBody: ~Copyable {
     typealias Waiter = UnsafeContinuation<Result<[UInt8], GatewayError>, Never>
 
-    /// Nil while more is expected.
-    private(set) var result: Result<[UInt8], GatewayError>?
+    private enum State {
+        case arriving, whole
+        indirect case failed(GatewayError)
+    }
+
+    private var state = State.arriving
     private var bytes: [UInt8] = []
     private var waiter: Waiter?
     private let bytesMax: Int
@@ -77,13 +87,17 @@ final class RequestBody {
     fileprivate init(_ length: RequestHead.BodyLength, _ responder: Responder) {
         bytesMax = responder.configuration.bodyBytesMax
         memory = responder.arrivingBytes
-        if case .known(let length) = length, length > bytesMax { fail(.bodyTooLarge(bytesMax)) }
+        if case .known(let length) = length, length > bytesMax { state = .failed(.bodyTooLarge(bytesMax)) }
     }
 
-    deinit { memory.release(bytes.count) }
+    deinit { if case .arriving = state { memory.release(bytes.count) } }
 
-    func append(_ part: [UInt8]) {
-        guard result == nil else { return }
+    var isArriving: Bool { if case .arriving = state { true } else { false } }
+    /// Nil unless all of it has arrived.
+    var whole: [UInt8]? { if case .whole = state { bytes } else { nil } }
+
+    mutating func append(_ part: [UInt8]) {
+        guard isArriving else { return }
         guard bytes.count + part.count <= bytesMax else { return fail(.bodyTooLarge(bytesMax)) }
         guard memory.acquire(part.count) else {
             let message =
@@ -94,22 +108,26 @@ final class RequestBody {
         if bytes.isEmpty { bytes = part } else { bytes += part }
     }
 
-    func end() { finish(.success(bytes)) }
+    mutating func end() { finish(.whole) }
 
     /// Fails the body, as the rest will not arrive or is not wanted.
-    func fail(_ error: GatewayError) { finish(.failure(error)) }
+    mutating func fail(_ error: GatewayError) { finish(.failed(error)) }
 
     /// Resumes `waiter` with the result, at once if there is one.
-    func notify(_ waiter: Waiter) {
-        if let result { waiter.resume(returning: result) } else { self.waiter = waiter }
+    mutating func notify(_ waiter: Waiter) {
+        switch state {
+        case .arriving: self.waiter = waiter
+        case .whole: waiter.resume(returning: .success(bytes))
+        case .failed(let error): waiter.resume(returning: .failure(error))
+        }
     }
 
-    private func finish(_ result: Result<[UInt8], GatewayError>) {
-        guard self.result == nil else { return }
-        self.result = result
+    private mutating func finish(_ result: State) {
+        guard isArriving else { return }
+        state = result
         // From now on, the limit of concurrent requests bounds its memory.
         memory.release(bytes.count)
-        bytes = []
-        waiter.take()?.resume(returning: result)
+        if case .failed = result { bytes = [] }
+        if let waiter = waiter.take() { notify(waiter) }
     }
 }

@@ -68,9 +68,12 @@ final class GatewayLoop: Sendable {
 
     // MARK: Requests
 
-    /// Sends a request to the node, and calls `then` on this loop. Not traced.
-    func send(_ request: consuming Request, for caller: OpenRequest, then: @escaping @Sendable (Response) -> Void) {
-        enqueue(NodeCall(request, timeout: caller.timeout, for: caller) { [responses] in responses.add($0, for: then) })
+    /// Sends a connection's request to the node, and resumes it on this loop. Not traced.
+    func send(_ request: consuming Request, for caller: OpenRequest, then: @escaping AnswerStep.Continuation) {
+        enqueue(
+            NodeCall(request, timeout: caller.timeout, for: caller) { [responses] in
+                responses.add(ResponseQueue.Waiting(response: $0, request: caller, then: then))
+            })
     }
 
     /// - Parameter caller: nil if the request is carried out even if the client disconnects.
@@ -88,6 +91,7 @@ final class GatewayLoop: Sendable {
 
     private func enqueue(_ call: NodeCall) {
         let isFirst = batch.withLock { batch in
+            if batch.isEmpty { batch.reserveCapacity(Self.batchSize) }
             batch.append(call)
             return batch.count == 1
         }
@@ -111,9 +115,10 @@ final class GatewayLoop: Sendable {
 
 /// Brings the responses of one turn of the node's loop to a gateway's loop together.
 private final class ResponseQueue: Sendable {
-    private struct Waiting {
+    struct Waiting {
         var response: Response
-        var receiver: @Sendable (Response) -> Void
+        var request: OpenRequest
+        var then: AnswerStep.Continuation
     }
 
     private let loop: any EventLoop
@@ -121,9 +126,9 @@ private final class ResponseQueue: Sendable {
 
     init(to loop: any EventLoop) { self.loop = loop }
 
-    func add(_ response: Response, for receiver: @escaping @Sendable (Response) -> Void) {
+    func add(_ item: Waiting) {
         let isFirst = waiting.withLock { waiting in
-            waiting.append(Waiting(response: response, receiver: receiver))
+            waiting.append(item)
             return waiting.count == 1
         }
         guard isFirst else { return }
@@ -133,7 +138,9 @@ private final class ResponseQueue: Sendable {
     }
 
     private func deliver() {
-        for item in waiting.withLock({ exchange(&$0, with: []) }) { item.receiver(item.response) }
+        for item in waiting.withLock({ exchange(&$0, with: []) }) {
+            ConnectionHandler.resume(item.request, with: item.response, then: item.then)
+        }
     }
 }
 

@@ -34,15 +34,14 @@ struct RequestFields: Hashable, Sendable {
 
         fileprivate var bit: UInt32 { 1 << rawValue }
 
-        private static let all = allCases
+        private static let byLength: [[Name]] = (0..<32).map { length in
+            allCases.filter { $0.text.utf8CodeUnitCount == length }
+        }
 
         init?(_ bytes: Bytes) {
-            let found = Self.all.first { name in
-                let text = name.text
-                return bytes.equalsIgnoringCase(
-                    UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
-            }
-            guard let found else { return nil }
+            guard bytes.count < Self.byLength.count,
+                let found = Self.byLength[bytes.count].first(where: { bytes.equalsIgnoringCase($0.text) })
+            else { return nil }
             self = found
         }
     }
@@ -58,6 +57,8 @@ struct RequestFields: Hashable, Sendable {
     private var fields: [Field] = []
     /// The `bit` of each known name that occurs.
     private var names: UInt32 = 0
+    /// The same for those that occur more than once.
+    private var repeatedNames: UInt32 = 0
 
     /// - Parameter known: the result of `Name(name)`.
     mutating func append(_ name: Bytes, known: Name?, value: Bytes) {
@@ -70,6 +71,7 @@ struct RequestFields: Hashable, Sendable {
         bytes.append(contentsOf: UnsafeBufferPointer(rebasing: name))
         bytes.append(contentsOf: UnsafeBufferPointer(rebasing: value))
         fields.append(Field(known: known, name: start..<middle, value: middle..<bytes.count))
+        repeatedNames |= names & (known?.bit ?? 0)
         names |= known?.bit ?? 0
     }
 
@@ -80,21 +82,20 @@ struct RequestFields: Hashable, Sendable {
 
     /// Whether the field occurs once, with this value in any case. Most requests then need no parsing.
     func has(_ name: Name, equalTo text: StaticString) -> Bool {
-        let wanted = UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
-        return withValue(of: name) { $0?.equalsIgnoringCase(wanted) ?? false }
+        withValue(of: name) { $0?.equalsIgnoringCase(text) ?? false }
     }
 
     /// Passes the value without copying it; nil unless the field occurs exactly once.
     func withValue<Value, Failure>(of name: Name, _ body: (Bytes?) throws(Failure) -> Value) throws(Failure) -> Value {
-        guard let position = fields.firstIndex(where: { $0.known == name }),
-            position == fields.lastIndex(where: { $0.known == name })
+        guard (names ^ repeatedNames) & name.bit != 0, let position = fields.firstIndex(where: { $0.known == name })
         else { return try body(nil) }
         return try bytes.withUnsafeBufferPointer { (bytes) throws(Failure) in try body(bytes[fields[position].value]) }
     }
 
     /// The caller's span; nil if it names none, or an invalid one.
     var traceparent: Traceparent? {
-        self[.traceparent].flatMap(Traceparent.init)?.with(state: self[named: "tracestate"])
+        guard contains(.traceparent) else { return nil }
+        return self[.traceparent].flatMap(Traceparent.init)?.with(state: self[named: "tracestate"])
     }
 
     /// The values for any name, which tracers and an application's routes may ask for.
@@ -127,6 +128,12 @@ extension RequestFields {
 }
 
 extension Bytes {
+    /// Most clients spell a name as the standards do.
+    fileprivate func equalsIgnoringCase(_ text: StaticString) -> Bool {
+        let other = UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount)
+        return count == other.count && (starts(withText: text) || equalsIgnoringCase(other))
+    }
+
     func equalsIgnoringCase(_ other: some Collection<UInt8>) -> Bool {
         func small(_ byte: UInt8) -> UInt8 {
             byte >= UInt8(ascii: "A") && byte <= UInt8(ascii: "Z") ? byte | 0x20 : byte

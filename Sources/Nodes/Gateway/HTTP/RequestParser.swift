@@ -28,7 +28,7 @@ struct RequestParser {
     private let bodyBytesMax: Int
     private var state = State.requestLine
     /// The head whose fields are arriving.
-    private var head: RequestHead?
+    private var head: PartialHead?
     /// How many bytes at the buffer's start contain no line end.
     private var scanned = 0
     /// How many bytes and fields the rest of the head or the trailers may have.
@@ -104,15 +104,16 @@ struct RequestParser {
             guard !line.isEmpty else { continue }
             bytesLeft = bytesMax
             fieldsLeft = fieldsMax
-            head = try RequestHead(line: line, targetBytesMax: bytesMax)
+            head = try PartialHead(line: line, targetBytesMax: bytesMax)
             state = .fields
         }
         while let line = try fieldLine(&input) {
             if line.isEmpty {
-                try head?.finish()
+                let finished = try head?.finish()
+                head = nil
                 bytesLeft = bytesMax
-                state = if case .known(let length) = head?.length { .sized(length) } else { .chunkSize }
-                return head.take()
+                state = if case .known(let length) = finished?.length { .sized(length) } else { .chunkSize }
+                return finished
             }
             try head?.add(line)
         }
@@ -124,7 +125,7 @@ struct RequestParser {
         guard !input.isEmpty else { return nil }
         let part = input.take(min(left, input.count))
         state = rest(left - part.count)
-        return .body(Array(UnsafeBufferPointer(rebasing: part)))
+        return .body(part.array)
     }
 
     /// Trailers are checked but ignored (RFC 9110 §6.5.1).
@@ -134,7 +135,7 @@ struct RequestParser {
                 state = .requestLine
                 return .end
             }
-            _ = try RequestHead.field(line)
+            _ = try PartialHead.field(line)
         }
         return nil
     }
@@ -174,7 +175,7 @@ struct RequestParser {
     private mutating func line(
         _ input: inout Bytes, within limit: Int, _ tooLong: @autoclosure () -> GatewayError
     ) throws(GatewayError) -> Bytes? {
-        guard let end = input.dropFirst(scanned).firstIndex(of: 0x0A) else {
+        guard let end = input.dropFirst(scanned).position(of: 0x0A) else {
             scanned = input.count
             // The carriage return may have arrived without the line feed.
             guard scanned <= limit + 1 else { throw tooLong() }
@@ -208,11 +209,9 @@ struct RequestParser {
 extension UInt8 {
     /// Whether the byte is allowed in a method or field name (RFC 9110 §5.6.2).
     var isTokenByte: Bool {
-        switch self {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"):
-            true
-        default: "!#$%&'*+.^_`|~".utf8.contains(self)
+        switch Unicode.Scalar(self) {
+        case "\"", "(", ")", ",", "/", ":", ";", "<", "=", ">", "?", "@", "[", "\\", "]", "{", "}": false
+        default: self > 0x20 && self < 0x7F
         }
     }
 

@@ -68,7 +68,7 @@ private struct AtomicOperation: Sendable {
         }
         let key = try idempotencyKey(http.fields)
         let wait = try http.number(.flowLimit)
-        return try http.withBody { body in
+        return try http.withBody(()) { http, body, _ in
             try http.responder.admission.checkDelay(in: http.open.lane)
             let document = try AtomicDocument(json: body)
             let request = document.request

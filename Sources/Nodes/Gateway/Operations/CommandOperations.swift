@@ -90,12 +90,13 @@ extension Responses {
 }
 
 private func command(_ request: APIRequest) throws -> AnswerStep {
-    let target = request.target
-    try EntityID.validate(target.id)
+    try EntityID.validate(request.target.id)
     let key = try idempotencyKey(request.fields)
     let condition = try RevisionCondition(match: request.fields[.ifMatch], noneMatch: request.fields[.ifNoneMatch])
-    let wait = target.query.isEmpty ? nil : try request.number(.flowLimit)
-    return try request.withBody { payload in
+    let wait = request.target.query.isEmpty ? nil : try request.number(.flowLimit)
+    return try request.withBody((key, condition, wait)) { request, payload, options in
+        let (key, condition, wait) = options
+        let target = request.target
         var command = EntityCommand(
             kind: target.kind, entity: target.id, name: target.name, payload: payload, request: key,
             caller: request.caller?.name)
@@ -283,12 +284,18 @@ extension Answer {
     }
 }
 
-func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
-    let valid: [UInt8]? = fields.withValue(of: .idempotencyKey) { value in
-        guard let value, Limits.requestKeyBytes.contains(value.count), value.isVisibleASCII else { return nil }
-        return Array(UnsafeBufferPointer(rebasing: value))
+extension RequestFields {
+    /// Nil unless the request has a valid idempotency key.
+    func withValidKey<Value>(_ body: (Bytes) -> Value) -> Value? {
+        withValue(of: .idempotencyKey) { key in
+            guard let key, Limits.requestKeyBytes.contains(key.count), key.isVisibleASCII else { return nil }
+            return body(key)
+        }
     }
-    if let valid { return .key(valid) }
+}
+
+func idempotencyKey(_ fields: RequestFields) throws(Failure) -> RequestID? {
+    if let valid = fields.withValidKey(\.array) { return .key(valid) }
     guard let text = fields[.idempotencyKey] else { return nil }
     guard text.isVisibleASCII else {
         throw Failure(.malformed, "the Idempotency-Key may only have visible ASCII characters, and no spaces")
@@ -308,14 +315,20 @@ extension [UInt8] {
     mutating func append(fieldsOf receipt: Receipt<[UInt8]>, unfinished: String?, ignored: [String]) {
         append(text: #""reply":"#)
         append(contentsOf: receipt.reply)
-        append(text: #","receipt":{"shard":""#)
-        // A kind's name needs no escaping.
-        receipt.shard.kind.withBytes { append(contentsOf: UnsafeBufferPointer(rebasing: $0)) }
-        append(text: "/", UInt64(receipt.shard.number))
-        append(text: #"","index":"#, receipt.index.rawValue)
-        append(text: #","term":"#, receipt.term.rawValue)
-        append(text: #","revision":"#, receipt.revision)
-        append(UInt8(ascii: "}"))
+        // The fixed text has less than 64 bytes, and a kind's name needs no escaping.
+        append(atMost: 64 + 4 * ByteCursor.digitsMax + receipt.shard.kind.utf8.count) { cursor in
+            cursor.write(#","receipt":{"shard":""#)
+            cursor.write(string: receipt.shard.kind)
+            cursor.write("/")
+            cursor.write(number: UInt64(receipt.shard.number))
+            cursor.write(#"","index":"#)
+            cursor.write(number: receipt.index.rawValue)
+            cursor.write(#","term":"#)
+            cursor.write(number: receipt.term.rawValue)
+            cursor.write(#","revision":"#)
+            cursor.write(number: receipt.revision)
+            cursor.write("}")
+        }
         if let unfinished {
             append(text: #","unfinished":"#)
             appendJSON(unfinished)
@@ -357,7 +370,7 @@ private func queryFromURL(_ request: APIRequest) throws -> AnswerStep {
 }
 
 private func queryFromBody(_ request: APIRequest) throws -> AnswerStep {
-    try request.withBody { body in
+    try request.withBody(()) { request, body, _ in
         guard body.first != urlPayloadPrefix else { throw GatewayError.malformed("the body is not JSON") }
         return .call(try request.query(request.target.name, payload: body)) { response in
             // Generated clients send `null` for an omitted body. It is tried first, as a query's decoder may accept it.

@@ -101,8 +101,8 @@ final class Admission: Sendable {
         update(lane) { $0.noteGivingUp(threadDelay: delay, now: $1) }
     }
 
-    func mayRetry(in lane: Lane, after wait: Duration, isGone: Bool) -> Bool {
-        update(lane) { $0.mayRetry(after: wait.span, isGone: isGone, now: $1) }
+    func mayRetry(in lane: Lane, after wait: Span, isGone: Bool) -> Bool {
+        update(lane) { $0.mayRetry(after: wait, isGone: isGone, now: $1) }
     }
 
     /// Nil if the request has to wait.
@@ -171,8 +171,8 @@ final class Admission: Sendable {
     {
         var slot = Quota.Slot(share: share, count: count)
         var number = 0
-        if let (first, sharding) = shards(of: kind), let entity = try? EntityID(utf8: id) {
-            number = sharding.shard(of: entity.bytes)
+        if let (first, sharding) = shards(of: kind), (try? EntityID.validate(id)) != nil {
+            number = sharding.shard(of: id)
             slot.shard = first + number
         }
         switch state.withLock({ $0.quota.acquire(slot) }) {

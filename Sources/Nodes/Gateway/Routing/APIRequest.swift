@@ -76,9 +76,13 @@ final class APIRequest: Sendable {
     }
 
     /// Goes on with the body: at once if it has arrived, otherwise in a task.
-    func withBody(_ next: @escaping @Sendable ([UInt8]) throws -> AnswerStep) throws -> AnswerStep {
-        if case .arrived(let bytes) = open.body { return try next(authorized(bytes)) }
-        return .task { [self] in try await open.take(next(await body())) }
+    /// - Parameter context: what `next` needs besides the request. A closure that captures nothing needs no allocation.
+    @inline(__always)
+    func withBody<Context: Sendable>(
+        _ context: Context, _ next: @escaping @Sendable (APIRequest, [UInt8], Context) throws -> AnswerStep
+    ) throws -> AnswerStep {
+        if case .arrived(let bytes) = open.body { return try next(self, authorized(bytes), context) }
+        return .task { [self] in try await open.take(next(self, await body(), context)) }
     }
 
     /// A body may take minutes to arrive, so the token is checked again after it.

@@ -1,4 +1,5 @@
 internal import HoldfastClient
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import NIOCore
 internal import Synchronization
@@ -7,9 +8,11 @@ internal import Synchronization
 ///
 /// Commands and reads say so step by step instead of awaiting, as a task would cost more than the rest of their work.
 enum AnswerStep: Sendable {
+    typealias Continuation = @Sendable (Response) throws -> AnswerStep
+
     case answer(Answer)
     /// Sends a request to the node, and goes on with its response.
-    case call(Request, then: @Sendable (Response) throws -> AnswerStep)
+    case call(Request, then: Continuation)
     /// Anything else that waits.
     case task(@Sendable () async throws -> Answer)
 }
@@ -40,7 +43,7 @@ final class OpenRequest: RemoteCaller {
     let loop: GatewayLoop
     /// Nil in an application's own server.
     let connection: ConnectionHandler.Bound?
-    let begun = ContinuousClock.now
+    let begun = MonotonicClock().now
     let routing: Mutex<Routing>
     private let admission: Admission
     private let hasLeft = Atomic(false)
@@ -59,6 +62,8 @@ final class OpenRequest: RemoteCaller {
         self.id = id
         self.loop = loop
     }
+
+    var elapsed: Span { MonotonicClock().now - begun }
 
     /// The step that `next` returns, or the answer to what it throws.
     func step(_ next: () throws -> AnswerStep) -> AnswerStep {
@@ -97,7 +102,7 @@ final class OpenRequest: RemoteCaller {
 
     func waitsOutOverload() -> Bool {
         wasRefused.store(true, ordering: .relaxed)
-        return admission.mayRetry(in: lane, after: .now - begun, isGone: isGone)
+        return admission.mayRetry(in: lane, after: elapsed, isGone: isGone)
     }
 
     /// Releases the request's slots, and keeps `slot` instead. Call it on the request's event loop.
@@ -108,7 +113,10 @@ final class OpenRequest: RemoteCaller {
     }
 
     /// The time for each call to the node, which is shorter if the request has waited for its turn.
-    var timeout: Duration { admission.timeout - .milliseconds(queuedMilliseconds.load(ordering: .relaxed)) }
+    var timeout: Duration {
+        let queued = queuedMilliseconds.load(ordering: .relaxed)
+        return queued == 0 ? admission.timeout : admission.timeout - .milliseconds(queued)
+    }
 
     /// Takes the step once the window has room for this number of commands. It needs no task if it need not wait.
     func inTurn(size: Int, _ step: AnswerStep) -> AnswerStep {
@@ -157,6 +165,7 @@ extension RequestHead {
     /// A single command is small, however long its body is.
     var lane: Lane {
         if case .known(let bytes) = length, bytes <= Self.bulkBytes { return .small }
-        return target.hasPrefix("/v1/batch") || target.hasPrefix("/v1/atomic") ? .bulk : .small
+        return target.withBytes { $0.starts(withText: "/v1/batch") || $0.starts(withText: "/v1/atomic") }
+            ? .bulk : .small
     }
 }

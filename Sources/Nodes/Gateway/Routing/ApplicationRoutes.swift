@@ -74,7 +74,7 @@ final class ApplicationRoutes: Sendable {
         path.split(separator: "/").map { $0.parameterName == nil ? $0 : "{}" }.joined(separator: "/")
     }
 
-    func serves(_ target: String) -> Bool {
+    func serves(_ target: [UInt8]) -> Bool {
         !routes.isEmpty && (try? RequestTarget(target, or: routes))?.route.isOfApplication == true
     }
 

@@ -1,7 +1,4 @@
 internal import HTTPTypes
-internal import HoldfastEntities
-internal import HoldfastShards
-internal import Synchronization
 
 /// The operations that share a path. Those below an entity share `…/{id}/{name}`, as only the kind's code can tell
 /// commands from queries.
@@ -15,89 +12,112 @@ final class Route: Sendable {
 
     fileprivate enum Segment: Equatable {
         case kind, id, name, command, query
-        case fixed(String)
+        case fixed
         /// A parameter of an application's route.
-        case parameter(String)
+        case parameter
 
         init(_ text: Substring) {
             self =
                 ["{kind}": .kind, "{id}": .id, "{name}": .name, "{command}": .command, "{query}": .query][text]
-                ?? .fixed(String(text))
+                ?? .fixed
         }
+    }
+
+    /// An operation, and the last segment of its own path.
+    private struct Entry {
+        let operation: HTTPOperation
+        let lastSegment: Segment
+        /// The text of that segment, if it is fixed.
+        let name: String?
     }
 
     let path: String
     let isOfApplication: Bool
     fileprivate let segments: [Segment]
-    private let entries: [(operation: HTTPOperation, lastSegment: Segment)]
+    /// The names of an application's parameters, in their order.
+    fileprivate let parameterNames: [String]
+    /// The path with a wildcard for each segment that is not fixed. No wildcard is valid UTF-8.
+    private let pattern: [UInt8]
+    private let entries: [Entry]
 
-    private init(_ path: String, _ operations: [HTTPOperation]) {
-        self.path = path
-        isOfApplication = false
-        segments = path.split(separator: "/", omittingEmptySubsequences: false).map(Segment.init)
-        entries = operations.map { ($0, Segment($0.path.split(separator: "/").last ?? "")) }
+    /// An empty id is malformed, not an unknown path.
+    private static let anySegment: UInt8 = 0xFE
+    private static let nonemptySegment: UInt8 = 0xFF
+
+    private convenience init(_ path: String, _ operations: [HTTPOperation]) {
+        let entries = operations.map { operation in
+            let last = operation.path.split(separator: "/").last ?? ""
+            return Entry(
+                operation: operation, lastSegment: Segment(last), name: Segment(last) == .fixed ? String(last) : nil)
+        }
+        self.init(path, entries, isOfApplication: false, segment: Segment.init)
     }
 
-    init(ofApplication path: String, _ operations: [HTTPOperation]) {
+    convenience init(ofApplication path: String, _ operations: [HTTPOperation]) {
+        let entries = operations.map { Entry(operation: $0, lastSegment: .name, name: nil) }
+        self.init(path, entries, isOfApplication: true) { $0.parameterName == nil ? .fixed : .parameter }
+    }
+
+    private init(_ path: String, _ entries: [Entry], isOfApplication: Bool, segment: (Substring) -> Segment) {
         self.path = path
-        isOfApplication = true
-        segments = path.split(separator: "/", omittingEmptySubsequences: false).map {
-            $0.parameterName.map(Segment.parameter) ?? .fixed(String($0))
+        self.entries = entries
+        self.isOfApplication = isOfApplication
+        let texts = path.split(separator: "/", omittingEmptySubsequences: false)
+        segments = texts.map(segment)
+        parameterNames = isOfApplication ? texts.compactMap(\.parameterName) : []
+        let parts = zip(texts, segments).map { text, segment in
+            segment == .fixed ? Array(text.utf8) : [segment == .id ? Self.anySegment : Self.nonemptySegment]
         }
-        entries = operations.map { ($0, .name) }
+        pattern = Array(parts.joined(separator: [UInt8(ascii: "/")]))
     }
 
     fileprivate static func matching(_ path: Bytes, or applicationRoutes: [Route]) -> Route? {
-        let count = path.count { $0 == UInt8(ascii: "/") } + 1
+        let count = UnsafeBufferPointer(rebasing: path).reduce(1) { $0 &+ ($1 == UInt8(ascii: "/") ? 1 : 0) }
         if count < bySegmentCount.count, let route = bySegmentCount[count].first(where: { $0.matches(path) }) {
             return route
         }
-        return applicationRoutes.first { $0.segments.count == count && $0.matches(path) }
+        return applicationRoutes.first { $0.matches(path) }
     }
 
-    /// - Parameter path: has as many segments as this route.
     private func matches(_ path: Bytes) -> Bool {
-        var rest = path
-        return segments.allSatisfy { segment in
-            let part = rest.takeSegment()
-            return switch segment {
-            case .fixed(let text): text.withBytes { $0.elementsEqual(part) }
-            // An empty id is malformed, not an unknown path.
-            case .id: true
-            default: !part.isEmpty
+        var position = path.startIndex
+        for byte in pattern {
+            if byte < Self.anySegment {
+                guard position < path.endIndex, path[position] == byte else { return false }
+                position += 1
+            } else {
+                let end = path[position...].position(of: UInt8(ascii: "/")) ?? path.endIndex
+                guard end > position || byte == Self.anySegment else { return false }
+                position = end
             }
         }
+        return position == path.endIndex
     }
 
     /// The operations for an entity's command or query `name`; all of them if the path has no name.
     ///
     /// A name that this node's program does not know may be either: the shard's owner decides.
     func operations(named name: String, _ names: KindNames.Names) -> [HTTPOperation] {
-        var found: [HTTPOperation] = []
-        forEachOperation(named: name, names) { found.append($0) }
-        return found
+        let role = names.role(of: name)
+        return entries.filter { applies($0, to: name, role, names) }.map(\.operation)
     }
 
-    /// The one of those that has this method.
+    /// The first of those that has this method.
     func operation(_ method: HTTPRequest.Method, named name: String, _ names: KindNames.Names) -> HTTPOperation? {
-        var found: HTTPOperation?
-        forEachOperation(named: name, names) { if found == nil, $0.method == method { found = $0 } }
-        return found
+        let role = names.role(of: name)
+        for index in entries.indices where applies(entries[index], to: name, role, names) {
+            if entries[index].operation.method == method { return entries[index].operation }
+        }
+        return nil
     }
 
     @inline(__always)
-    private func forEachOperation(named name: String, _ names: KindNames.Names, _ body: (HTTPOperation) -> Void) {
-        let isFixed = entries.contains { $0.lastSegment == .fixed(name) }
-        let isCommand = names.commands.contains(name)
-        let isQuery = names.queries.contains(name)
-        for (operation, segment) in entries {
-            let applies =
-                switch segment {
-                case .command: isCommand || !isQuery && !(isFixed && names.isRunning)
-                case .query: isQuery || operation.method == .get && !isCommand && !isFixed
-                default: name.isEmpty || segment == .fixed(name)
-                }
-            if applies { body(operation) }
+    private func applies(_ entry: Entry, to name: String, _ role: KindNames.Role, _ names: KindNames.Names) -> Bool {
+        var isFixed: Bool { entries.contains { $0.name == name } }
+        return switch entry.lastSegment {
+        case .command: role.isCommand || !role.isQuery && !(isFixed && names.isRunning)
+        case .query: role.isQuery || !role.isCommand && entry.operation.method == .get && !isFixed
+        default: name.isEmpty || entry.name == name
         }
     }
 
@@ -110,7 +130,7 @@ final class Route: Sendable {
 extension Bytes {
     /// Removes a path's first segment and the slash behind it.
     fileprivate mutating func takeSegment() -> Bytes {
-        let segment = prefix { $0 != UInt8(ascii: "/") }
+        let segment = self[..<(position(of: UInt8(ascii: "/")) ?? endIndex)]
         self = dropFirst(segment.count + 1)
         return segment
     }
@@ -151,18 +171,21 @@ struct RequestTarget: Sendable {
 
     /// Parses the request target of RFC 9112 §3.2.
     /// - Throws: 404 for an unknown path, 400 for one that cannot be decoded.
-    init(_ text: String, or applicationRoutes: [Route] = []) throws(GatewayError) {
-        var text = text
-        // The absolute form, which servers must accept.
-        if text.utf8.first != UInt8(ascii: "/"), let scheme = text.firstRange(of: "://") {
-            text = String(text[scheme.upperBound...].drop { $0 != "/" && $0 != "?" })
-        }
+    init(_ target: [UInt8], or applicationRoutes: [Route] = []) throws(GatewayError) {
+        let path = target.first == UInt8(ascii: "/") ? target : Self.path(of: String(decoding: target, as: UTF8.self))
+        self = try path.withBytes { (bytes) throws(GatewayError) in try RequestTarget(bytes, or: applicationRoutes) }
+    }
+
+    /// Servers must also accept the absolute form.
+    private static func path(of text: String) -> [UInt8] {
+        var text = text[...]
+        if let scheme = text.firstRange(of: "://") { text = text[scheme.upperBound...].drop { $0 != "/" && $0 != "?" } }
         if text.isEmpty || text.utf8.first == UInt8(ascii: "?") { text = "/" + text }
-        self = try text.withBytes { (bytes) throws(GatewayError) in try RequestTarget(bytes, or: applicationRoutes) }
+        return Array(text.utf8)
     }
 
     private init(_ bytes: Bytes, or applicationRoutes: [Route]) throws(GatewayError) {
-        var path = bytes.prefix { $0 != UInt8(ascii: "?") }
+        var path = bytes[..<(bytes.position(of: UInt8(ascii: "?")) ?? bytes.endIndex)]
         let items = bytes[path.endIndex...].dropFirst()
         guard let route = Route.matching(path, or: applicationRoutes) else {
             let path = String(decoding: path, as: UTF8.self)
@@ -170,13 +193,16 @@ struct RequestTarget: Sendable {
                 .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
         }
         self.route = route
+        var names = route.parameterNames[...]
         for segment in route.segments {
             let part = path.takeSegment()
             switch segment {
             case .kind: kind = try Self.decodedText(part, "the kind")
-            case .id: id = try Self.decoded(part, "the entity id") ?? Array(UnsafeBufferPointer(rebasing: part))
+            case .id: id = try Self.decoded(part, "the entity id") ?? part.array
             case .name, .command, .query: name = try Self.decodedText(part, "the command")
-            case .parameter(let name): parameters[name] = try Self.decodedText(part, name)
+            case .parameter:
+                let name = names.popFirst() ?? ""
+                parameters[name] = try Self.decodedText(part, name)
             case .fixed: break
             }
         }
@@ -203,7 +229,7 @@ struct RequestTarget: Sendable {
         throws(GatewayError) -> String
     {
         let bytes = try decoded(text, what, plus: plus)
-        guard let decoded = bytes.map({ String(utf8: $0) }) ?? String(utf8: text) else {
+        guard let decoded = bytes.map({ $0.withBytes(String.init(utf8:)) }) ?? String(utf8: text) else {
             throw .malformed("\(what) is not UTF-8")
         }
         return decoded
@@ -216,7 +242,7 @@ struct RequestTarget: Sendable {
     private static func decoded(_ text: Bytes, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
         throws(GatewayError) -> [UInt8]?
     {
-        guard text.contains(where: { $0 == UInt8(ascii: "%") || $0 == UInt8(ascii: "+") }) else { return nil }
+        if text.consists(of: { $0 != UInt8(ascii: "%") && $0 != UInt8(ascii: "+") }) { return nil }
         var bytes: [UInt8] = []
         var rest = text
         while let byte = rest.popFirst() {
@@ -231,41 +257,4 @@ struct RequestTarget: Sendable {
         }
         return bytes
     }
-}
-
-/// The commands and queries of the kinds that this process runs, cached so that requests need not wait for the node's
-/// event loop.
-final class KindNames: Sendable {
-    struct Names: Sendable {
-        var isRunning = false
-        var commands: Set<String> = []
-        var queries: Set<String> = []
-        /// For what its commands declare. A built-in kind's is known even if this node does not run it.
-        var code: (any Entity.Type)?
-    }
-
-    private let backend: any GatewayBackend
-    /// A running kind does not change until the process ends.
-    private let known = Mutex<[String: Names]>([:])
-
-    init(_ backend: any GatewayBackend) { self.backend = backend }
-
-    /// Nil if `names(of:)` would have to ask the node.
-    func knownNames(of kind: String) -> Names? { known.withLock { $0[kind] } }
-
-    func names(of kind: String) async -> Names {
-        if let names = knownNames(of: kind) { return names }
-        let running = await backend.runningKinds()
-        return known.withLock { known in
-            for runtime in running {
-                known[runtime.name] = Names(
-                    isRunning: true, commands: Set(runtime.commands), queries: Set(runtime.queries),
-                    code: runtime.entity)
-            }
-            return known[kind] ?? Names(code: BuiltInKinds.named(kind))
-        }
-    }
-
-    /// As `names(of:)`, after that has been called for the kind.
-    func routedNames(of kind: String) -> Names { knownNames(of: kind) ?? Names(code: BuiltInKinds.named(kind)) }
 }

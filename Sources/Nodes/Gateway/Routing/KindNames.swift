@@ -1,0 +1,58 @@
+internal import HoldfastEntities
+internal import HoldfastShards
+internal import Synchronization
+
+/// The commands and queries of the kinds that this process runs, cached so that requests need not wait for the node's
+/// event loop.
+final class KindNames: Sendable {
+    /// What a kind uses a name for.
+    struct Role: Sendable {
+        var isCommand = false
+        var isQuery = false
+    }
+
+    final class Names: Sendable {
+        static let none = Names()
+
+        let isRunning: Bool
+        /// For what its commands declare. A built-in kind's is known even if this node does not run it.
+        let code: (any Entity.Type)?
+        private let roles: [String: Role]
+
+        init(isRunning: Bool = false, commands: [String] = [], queries: [String] = [], code: (any Entity.Type)? = nil) {
+            self.isRunning = isRunning
+            self.code = code
+            var roles: [String: Role] = [:]
+            for name in commands { roles[name, default: Role()].isCommand = true }
+            for name in queries { roles[name, default: Role()].isQuery = true }
+            self.roles = roles
+        }
+
+        func role(of name: String) -> Role { roles[name] ?? Role() }
+    }
+
+    private let backend: any GatewayBackend
+    /// A running kind does not change until the process ends.
+    private let known = Mutex<[String: Names]>([:])
+
+    init(_ backend: any GatewayBackend) { self.backend = backend }
+
+    /// Nil if `names(of:)` would have to ask the node.
+    func knownNames(of kind: String) -> Names? { known.withLock { $0[kind] } }
+
+    func names(of kind: String) async -> Names {
+        if let names = knownNames(of: kind) { return names }
+        let running = await backend.runningKinds()
+        return known.withLock { known in
+            for runtime in running {
+                known[runtime.name] = Names(
+                    isRunning: true, commands: runtime.commands, queries: runtime.queries,
+                    code: runtime.entity)
+            }
+            return known[kind] ?? Names(code: BuiltInKinds.named(kind))
+        }
+    }
+
+    /// As `names(of:)`, after that has been called for the kind.
+    func routedNames(of kind: String) -> Names { knownNames(of: kind) ?? Names(code: BuiltInKinds.named(kind)) }
+}
