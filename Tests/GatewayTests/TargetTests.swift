@@ -6,7 +6,7 @@ import Testing
 @testable import HoldfastGateway
 
 extension RequestTarget {
-    fileprivate init(_ text: String) throws(GatewayError) { try self.init(Array(text.utf8)) }
+    fileprivate static func parse(_ text: String) throws(GatewayError) -> RequestTarget { try parse(Array(text.utf8)) }
 }
 
 @Suite(.queued) struct TargetTests {
@@ -19,24 +19,24 @@ extension RequestTarget {
     }
 
     @Test func `a combining mark does not hide the separator before it`() throws {
-        let query = try RequestTarget("/v1/cluster?a=\u{301}&\u{301}=b").query
+        let query = try RequestTarget.parse("/v1/cluster?a=\u{301}&\u{301}=b").query
         #expect(query.map { [$0.name, $0.value] } == [["a", "\u{301}"], ["\u{301}", "b"]])
     }
 
     @Test func `paths are decoded once, by segment`() throws {
-        let target = try RequestTarget("/v1/entities/counter/a%2Fb%252F/increment?x=%20y&z")
+        let target = try RequestTarget.parse("/v1/entities/counter/a%2Fb%252F/increment?x=%20y&z")
         #expect((target.kind, target.id, target.name) == ("counter", Array("a/b%2F".utf8), "increment"))
         #expect(target.query.map(\.name) == ["x", "z"] && target.query.map(\.value) == [" y", ""])
     }
 
     @Test func `a plus sign is a space in a query, and itself in a path`() throws {
-        let target = try RequestTarget("/v1/entities/counter/a+b/increment?x=1+%3c+2%2B3")
+        let target = try RequestTarget.parse("/v1/entities/counter/a+b/increment?x=1+%3c+2%2B3")
         #expect((target.kind, target.id, target.name) == ("counter", Array("a+b".utf8), "increment"))
         #expect(target.query.map(\.value) == ["1 < 2+3"])
     }
 
     @Test func `a trailing slash is refused`() {
-        #expect(throws: GatewayError.self) { try RequestTarget("/v1/entities/counter/a/") }
+        #expect(throws: GatewayError.self) { try RequestTarget.parse("/v1/entities/counter/a/") }
     }
 
     @Test func `the Accept header decides whether a client gets a stream`() {
@@ -49,8 +49,8 @@ extension RequestTarget {
     }
 
     @Test func `the absolute form is read as well`() throws {
-        #expect(try RequestTarget("http://host:1/v1/cluster?a=b").route.path == "/v1/cluster")
-        #expect(try RequestTarget("http://host").route.path == "/")
+        #expect(try RequestTarget.parse("http://host:1/v1/cluster?a=b").route.path == "/v1/cluster")
+        #expect(try RequestTarget.parse("http://host").route.path == "/")
     }
 
     @Test func `no request target causes a trap`() {
@@ -60,7 +60,7 @@ extension RequestTarget {
             let text = (0..<Int.random(in: 0...12, using: &generator)).map { _ in
                 pieces.randomElement(using: &generator)!
             }
-            _ = try? RequestTarget(text.joined())
+            _ = try? RequestTarget.parse(text.joined())
         }
     }
 
@@ -76,7 +76,7 @@ extension RequestTarget {
     @Test func `each operation is the only one for its method and path`() throws {
         let names = KindNames.Names(isRunning: true, commands: ["{command}"], queries: ["{query}"])
         for operation in HTTPOperation.all {
-            let target = try RequestTarget(operation.path)
+            let target = try RequestTarget.parse(operation.path)
             let found = target.route.operations(named: target.name, names).filter { $0.method == operation.method }
             #expect(found.map(\.id) == [operation.id])
         }

@@ -164,7 +164,7 @@ final class Responder: Sendable {
             return .answer(try Self.otherMethod(.options, than: HTTPOperation.all + application.operations))
         }
         try Self.checkImplemented(head.method)
-        let target = try RequestTarget(head.target, or: application.routes)
+        let target = try RequestTarget.parse(head.target, or: application.routes)
         if let names = target.name.isEmpty ? KindNames.Names.none : kinds.knownNames(of: target.kind) {
             return try route(request, to: target, names)
         }

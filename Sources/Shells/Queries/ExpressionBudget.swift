@@ -84,10 +84,19 @@ private final class CostlyFunction {
 
     private enum Shortcut: String { case glob, like, instr }
 
+    /// How the worst case follows from the arguments.
+    private enum Cost {
+        /// It compares each character of one string with each of the other.
+        case pairs
+        /// The same, with many bytes at a time.
+        case search
+        case repetitions
+    }
+
     private let name: String
     /// -1 for any number.
     private let argumentCounts: [Int32]
-    private let worstCase: (Arguments) -> Int
+    private let cost: Cost
     private let shortcut: Shortcut?
     /// It owns this function. A checked reference would cost two atomic operations for each call.
     private unowned(unsafe) let budget: ExpressionBudget
@@ -95,29 +104,29 @@ private final class CostlyFunction {
     /// By the number of arguments. The connection finalizes them when it closes.
     private var statements: [Int: OpaquePointer] = [:]
 
-    private init(
-        _ name: String, _ argumentCounts: [Int32], _ budget: ExpressionBudget, worstCase: @escaping (Arguments) -> Int
-    ) {
+    private init(_ name: String, _ argumentCounts: [Int32], _ budget: ExpressionBudget, _ cost: Cost) {
         self.name = name
         self.argumentCounts = argumentCounts
         self.budget = budget
-        self.worstCase = worstCase
+        self.cost = cost
         shortcut = Shortcut(rawValue: name)
     }
 
     static func all(charging budget: ExpressionBudget) -> [CostlyFunction] {
-        func pairs(_ arguments: Arguments) -> Int {
-            Int(sqlite3_value_bytes(arguments[0])) * Int(sqlite3_value_bytes(arguments[1]))
-        }
-        // These compare many bytes at a time.
         let searches = [("instr", 2), ("replace", 3), ("json_patch", 2), ("jsonb_patch", 2)].map { name, count in
-            CostlyFunction(name, [Int32(count)], budget) { pairs($0) / 16 }
+            CostlyFunction(name, [Int32(count)], budget, .search)
         }
         let patterns = ["glob", "trim", "ltrim", "rtrim", "unhex"].map {
-            CostlyFunction($0, [2], budget, worstCase: pairs)
+            CostlyFunction($0, [2], budget, .pairs)
         }
-        let formats = ["printf", "format"].map { CostlyFunction($0, [-1], budget, worstCase: repetitions) }
-        return searches + patterns + formats + [CostlyFunction("like", [2, 3], budget, worstCase: pairs)]
+        let formats = ["printf", "format"].map { CostlyFunction($0, [-1], budget, .repetitions) }
+        return searches + patterns + formats + [CostlyFunction("like", [2, 3], budget, .pairs)]
+    }
+
+    private func worstCase(_ arguments: Arguments) -> Int {
+        guard cost != .repetitions else { return Self.repetitions(arguments) }
+        let pairs = Int(sqlite3_value_bytes(arguments[0])) * Int(sqlite3_value_bytes(arguments[1]))
+        return cost == .search ? pairs / 16 : pairs
     }
 
     /// `%.9c` repeats a character nine times, and SQLite goes on counting when the result is too long already.

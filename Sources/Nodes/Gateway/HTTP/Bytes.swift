@@ -25,14 +25,6 @@ extension Bytes {
         return UnsafeRawPointer(found) - UnsafeRawPointer(start)
     }
 
-    /// Like `allSatisfy`, but without an early exit, which lets the compiler test many bytes at a time.
-    @inline(__always)
-    func consists(of isAllowed: (UInt8) -> Bool) -> Bool {
-        var rejected: UInt8 = 0
-        for byte in UnsafeBufferPointer(rebasing: self) { rejected |= isAllowed(byte) ? 0 : 1 }
-        return rejected == 0
-    }
-
     @inline(__always)
     func starts(withText text: StaticString) -> Bool {
         guard let start = base.baseAddress, count >= text.utf8CodeUnitCount else { return false }
@@ -40,9 +32,6 @@ extension Bytes {
     }
 
     var array: [UInt8] { Array(UnsafeBufferPointer(rebasing: self)) }
-
-    /// Proxies may change or drop other bytes in a header field.
-    var isVisibleASCII: Bool { consists { $0 &- 0x21 <= 0x7E - 0x21 } }
 
     /// Without the blanks and tabs at its ends.
     var trimmed: Bytes {
@@ -55,7 +44,7 @@ extension Bytes {
 extension String {
     /// Nil unless the bytes are UTF-8. Faster than `init(validating:as:)` for ASCII.
     init?(utf8 bytes: Bytes) {
-        if bytes.consists(of: { $0 < 0x80 }) {
+        if bytes.classes.contains(.ascii) {
             self.init(decoding: UnsafeBufferPointer(rebasing: bytes), as: UTF8.self)
         } else {
             self.init(validating: bytes, as: UTF8.self)
@@ -67,7 +56,7 @@ extension String {
         return try text.withUTF8 { bytes in Result { () throws(Failure) in try body(bytes[...]) } }.get()
     }
 
-    var isVisibleASCII: Bool { withBytes(\.isVisibleASCII) }
+    var isVisibleASCII: Bool { withBytes { $0.classes.contains(.visibleASCII) } }
 }
 
 /// Writes into memory of a known size. It is for the responses to commands, whose many short parts would each cost a
@@ -103,12 +92,13 @@ struct ByteCursor {
     }
 
     mutating func write(number: UInt64) {
-        var (length, rest) = (1, number)
-        while rest >= 10 { (length, rest) = (length + 1, rest / 10) }
+        var (length, bound) = (1, UInt64(10))
+        while length < Self.digitsMax, number >= bound { (length, bound) = (length + 1, bound &* 10) }
         let digits = advance(by: length)
-        rest = number
-        for position in digits.indices.reversed() {
-            digits[position] = UInt8(ascii: "0") + UInt8(rest % 10)
+        var rest = number
+        while length > 0 {
+            length -= 1
+            digits[length] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest % 10)
             rest /= 10
         }
     }

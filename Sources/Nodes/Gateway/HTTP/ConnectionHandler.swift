@@ -38,10 +38,11 @@ final class ConnectionHandler: ChannelDuplexHandler {
     /// As the channel last reported it. Asking the channel takes a lock.
     private var isWritable = true
     private var state = State.open
-    private var parser: RequestParser
+    // No access to these three calls back into this handler, so the checks at run time would only cost time.
+    @exclusivity(unchecked) private var parser: RequestParser
     /// Bytes that are not parsed yet.
-    private var input = ByteBuffer()
-    private var exchange: Exchange?
+    @exclusivity(unchecked) private var input = ByteBuffer()
+    @exclusivity(unchecked) private var exchange: Exchange?
     /// Whether no request has begun yet.
     private var isNew = true
     /// Whether the first request has waited long before the connection was accepted, and is not answered yet.

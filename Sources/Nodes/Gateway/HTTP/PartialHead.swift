@@ -1,11 +1,11 @@
 internal import HTTPTypes
 
 /// Parses a request's first line and fields, and derives the body's length and whether the connection stays open (RFC
-/// 9112 §3, §6, §9).
+/// 9112 §3, §6, §9). One value serves a connection's requests one after the other.
 struct PartialHead {
-    private let method: HTTPRequest.Method
-    private var target: [UInt8]
-    private let isHTTP10: Bool
+    private var method = HTTPRequest.Method.get
+    private var target: [UInt8] = []
+    private var isHTTP10 = false
     private(set) var fields = RequestFields()
     /// The value of the Host field, which is not among `fields`.
     private var host: String?
@@ -14,7 +14,7 @@ struct PartialHead {
     private var targetHost: String?
 
     /// `method SP request-target SP HTTP-version` (§3)
-    init(line: Bytes, targetBytesMax: Int) throws(GatewayError) {
+    mutating func begin(line: Bytes, targetBytesMax: Int) throws(GatewayError) {
         guard let first = line.position(of: 0x20), let last = line[(first + 1)...].position(of: 0x20),
             !line[(last + 1)...].contains(0x20), let method = Self.method(line[..<first])
         else {
@@ -32,10 +32,11 @@ struct PartialHead {
                 .httpVersionNotSupported, "version-not-supported",
                 "this is HTTP/\(major).\(minor); HTTP/1.1 and HTTP/1.0 are served")
         }
-        guard !path.isEmpty, path.consists(of: { $0 > 0x20 && $0 != 0x7F }) else {
+        let classes = path.classes
+        guard !path.isEmpty, classes.contains(.target) else {
             throw .malformed("the target of the request has a character that must be written as % and two digits")
         }
-        guard path.consists(of: { $0 < 0x80 }) || String(utf8: path) != nil else {
+        guard classes.contains(.ascii) || String(utf8: path) != nil else {
             throw .malformed("the target of the request is not UTF-8")
         }
         guard path.count <= targetBytesMax else { throw .targetTooLong }
@@ -79,12 +80,12 @@ struct PartialHead {
         guard line.first != 0x20, line.first != 0x09 else {
             throw .malformed("a header field goes on in a second line, which HTTP has given up")
         }
-        let name = line.prefix { $0.isTokenByte }
-        guard !name.isEmpty, line[name.endIndex...].first == UInt8(ascii: ":") else {
+        let name = line[..<(line.position(of: UInt8(ascii: ":")) ?? line.startIndex)]
+        guard !name.isEmpty, name.classes.contains(.token) else {
             throw .malformed("a header field is a NAME, a colon right behind it, and a value")
         }
         let value = line[(name.endIndex + 1)...]
-        guard value.consists(of: { $0.isFieldByte }) else {
+        guard value.classes.contains(.field) else {
             throw .malformed("the header field \(String(decoding: name, as: UTF8.self)) has a control character")
         }
         return (name, value.trimmed)
@@ -95,7 +96,7 @@ struct PartialHead {
         let known = RequestFields.Name(name)
         guard known != .host else {
             guard host == nil else { throw .malformed("the request has more than one Host") }
-            isHostValid = value.consists { $0.isHostByte }
+            isHostValid = value.classes.contains(.host)
             return host = String(decoding: UnsafeBufferPointer(rebasing: value), as: UTF8.self)
         }
         if let known, known.isSingleton, fields.contains(known) {
@@ -106,15 +107,18 @@ struct PartialHead {
         fields.append(name, known: known, value: value)
     }
 
-    /// Called after the last field.
-    func finish() throws(GatewayError) -> RequestHead {
+    /// Called after the last field. Afterwards it has no fields, and is ready for the next request.
+    mutating func finish() throws(GatewayError) -> RequestHead {
         // Requires exactly one valid host (§3.2).
         guard host != nil || isHTTP10 else { throw .malformed("the request has no Host, which HTTP/1.1 requires") }
         guard isHostValid else { throw .malformed("the Host of the request is no host") }
         let length = try bodyLength()
+        let (keepsAlive, expectsContinue) = (keepsAlive, try expectsContinue() && length != .known(0))
+        let authority = host.take()
         return RequestHead(
-            method: method, target: target, isHTTP10: isHTTP10, fields: fields, authority: targetHost ?? host,
-            length: length, keepsAlive: keepsAlive, expectsContinue: try expectsContinue() && length != .known(0))
+            method: method, target: exchange(&target, with: []), isHTTP10: isHTTP10,
+            fields: exchange(&fields, with: RequestFields()), authority: targetHost.take() ?? authority, length: length,
+            keepsAlive: keepsAlive, expectsContinue: expectsContinue)
     }
 
     private var keepsAlive: Bool {
@@ -161,17 +165,8 @@ struct PartialHead {
 
     /// A number that is too large for an integer becomes the largest one. The limit for bodies then reports it.
     private static func number(_ digits: Bytes) -> Int? {
-        guard !digits.isEmpty, digits.consists(of: { $0 &- UInt8(ascii: "0") < 10 }) else { return nil }
+        guard !digits.isEmpty, digits.allSatisfy({ $0 &- UInt8(ascii: "0") < 10 }) else { return nil }
         return digits.reduce(0) { $0 < Int.max / 10 ? $0 * 10 + Int($1 - UInt8(ascii: "0")) : .max }
-    }
-}
-
-extension UInt8 {
-    fileprivate var isHostByte: Bool {
-        switch Unicode.Scalar(self) {
-        case "/", "?", "#", "@", "\\", "\"", "<", ">", "^", "`", "{", "|", "}": false
-        default: self > 0x20 && self < 0x7F
-        }
     }
 }
 

@@ -68,8 +68,10 @@ struct RequestFields: Hashable, Sendable {
             fields.reserveCapacity(8)
         }
         let (start, middle) = (bytes.count, bytes.count + name.count)
-        bytes.append(contentsOf: UnsafeBufferPointer(rebasing: name))
-        bytes.append(contentsOf: UnsafeBufferPointer(rebasing: value))
+        bytes.append(atMost: name.count + value.count) { cursor in
+            cursor.write(UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: name)))
+            cursor.write(UnsafeRawBufferPointer(UnsafeBufferPointer(rebasing: value)))
+        }
         fields.append(Field(known: known, name: start..<middle, value: middle..<bytes.count))
         repeatedNames |= names & (known?.bit ?? 0)
         names |= known?.bit ?? 0

@@ -28,7 +28,7 @@ struct RequestParser {
     private let bodyBytesMax: Int
     private var state = State.requestLine
     /// The head whose fields are arriving.
-    private var head: PartialHead?
+    private var head = PartialHead()
     /// How many bytes at the buffer's start contain no line end.
     private var scanned = 0
     /// How many bytes and fields the rest of the head or the trailers may have.
@@ -51,7 +51,7 @@ struct RequestParser {
     }
 
     /// The fields of the incomplete head that have arrived, up to the first invalid one.
-    var fields: RequestFields { head?.fields ?? RequestFields() }
+    var fields: RequestFields { head.fields }
 
     /// Takes the next part from `input`; nil if it is incomplete.
     ///
@@ -104,18 +104,17 @@ struct RequestParser {
             guard !line.isEmpty else { continue }
             bytesLeft = bytesMax
             fieldsLeft = fieldsMax
-            head = try PartialHead(line: line, targetBytesMax: bytesMax)
+            try head.begin(line: line, targetBytesMax: bytesMax)
             state = .fields
         }
         while let line = try fieldLine(&input) {
             if line.isEmpty {
-                let finished = try head?.finish()
-                head = nil
+                let finished = try head.finish()
                 bytesLeft = bytesMax
-                state = if case .known(let length) = finished?.length { .sized(length) } else { .chunkSize }
+                state = if case .known(let length) = finished.length { .sized(length) } else { .chunkSize }
                 return finished
             }
-            try head?.add(line)
+            try head.add(line)
         }
         return nil
     }
@@ -156,7 +155,9 @@ struct RequestParser {
 
     /// Detects other protocols early, as they may never send a line end.
     private func checkBeginning(_ input: Bytes) throws(GatewayError) {
-        guard let first = input.first, !first.isTokenByte, first != 0x0D, first != 0x0A else { return }
+        guard let first = input.first, !input.prefix(1).classes.contains(.token), first != 0x0D, first != 0x0A else {
+            return
+        }
         throw .malformed("this is no HTTP request: it begins with the byte \(first)")
     }
 
@@ -196,7 +197,7 @@ struct RequestParser {
     private static func chunkSize(_ line: Bytes) throws(GatewayError) -> Int {
         let digits = line.prefix { $0.hexDigit != nil }
         let rest = line[digits.endIndex...].drop { $0 == 0x20 || $0 == 0x09 }
-        guard !digits.isEmpty, rest.isEmpty || rest.first == UInt8(ascii: ";"), rest.allSatisfy(\.isFieldByte) else {
+        guard !digits.isEmpty, rest.isEmpty || rest.first == UInt8(ascii: ";"), rest.classes.contains(.field) else {
             throw .malformed("the size of a chunk of the body cannot be read")
         }
         let significant = digits.drop { $0 == UInt8(ascii: "0") }
@@ -207,17 +208,6 @@ struct RequestParser {
 }
 
 extension UInt8 {
-    /// Whether the byte is allowed in a method or field name (RFC 9110 §5.6.2).
-    var isTokenByte: Bool {
-        switch Unicode.Scalar(self) {
-        case "\"", "(", ")", ",", "/", ":", ";", "<", "=", ">", "?", "@", "[", "\\", "]", "{", "}": false
-        default: self > 0x20 && self < 0x7F
-        }
-    }
-
-    /// Whether the byte is allowed in a field value (RFC 9110 §5.5).
-    var isFieldByte: Bool { self >= 0x20 && self != 0x7F || self == 0x09 }
-
     var hexDigit: UInt8? {
         switch self {
         case UInt8(ascii: "0")...UInt8(ascii: "9"): self - UInt8(ascii: "0")

@@ -288,7 +288,9 @@ extension RequestFields {
     /// Nil unless the request has a valid idempotency key.
     func withValidKey<Value>(_ body: (Bytes) -> Value) -> Value? {
         withValue(of: .idempotencyKey) { key in
-            guard let key, Limits.requestKeyBytes.contains(key.count), key.isVisibleASCII else { return nil }
+            guard let key, Limits.requestKeyBytes.contains(key.count), key.classes.contains(.visibleASCII) else {
+                return nil
+            }
             return body(key)
         }
     }

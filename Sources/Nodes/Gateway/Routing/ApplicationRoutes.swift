@@ -75,7 +75,7 @@ final class ApplicationRoutes: Sendable {
     }
 
     func serves(_ target: [UInt8]) -> Bool {
-        !routes.isEmpty && (try? RequestTarget(target, or: routes))?.route.isOfApplication == true
+        !routes.isEmpty && (try? RequestTarget.parse(target, or: routes))?.route.isOfApplication == true
     }
 
     fileprivate func readModels(of responder: Responder) throws -> [any Service] {

@@ -152,7 +152,7 @@ extension [HTTPOperation] {
 }
 
 /// A request's route, and the decoded parts of its path and query.
-struct RequestTarget: Sendable {
+final class RequestTarget: Sendable {
     struct QueryItem: Sendable {
         var name: String
         var value: String
@@ -160,20 +160,20 @@ struct RequestTarget: Sendable {
 
     let route: Route
     /// `kind`, `id` and `name` are empty if the path has no such segment.
-    private(set) var kind = ""
-    private(set) var id: [UInt8] = []
-    private(set) var name = ""
+    let kind: String
+    let id: [UInt8]
+    let name: String
     /// Of an application's route, by name.
-    private(set) var parameters: [String: String] = [:]
-    private(set) var query: [QueryItem] = []
+    let parameters: [String: String]
+    let query: [QueryItem]
 
     var hasID: Bool { route.segments.contains(.id) }
 
     /// Parses the request target of RFC 9112 §3.2.
     /// - Throws: 404 for an unknown path, 400 for one that cannot be decoded.
-    init(_ target: [UInt8], or applicationRoutes: [Route] = []) throws(GatewayError) {
-        let path = target.first == UInt8(ascii: "/") ? target : Self.path(of: String(decoding: target, as: UTF8.self))
-        self = try path.withBytes { (bytes) throws(GatewayError) in try RequestTarget(bytes, or: applicationRoutes) }
+    static func parse(_ target: [UInt8], or applicationRoutes: [Route] = []) throws(GatewayError) -> RequestTarget {
+        let path = target.first == UInt8(ascii: "/") ? target : path(of: String(decoding: target, as: UTF8.self))
+        return try path.withBytes { (bytes) throws(GatewayError) in try RequestTarget(bytes, or: applicationRoutes) }
     }
 
     /// Servers must also accept the absolute form.
@@ -192,7 +192,8 @@ struct RequestTarget: Sendable {
             throw GatewayError(
                 .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
         }
-        self.route = route
+        var (kind, id, name) = ("", [UInt8](), "")
+        var parameters = [String: String]()
         var names = route.parameterNames[...]
         for segment in route.segments {
             let part = path.takeSegment()
@@ -201,12 +202,13 @@ struct RequestTarget: Sendable {
             case .id: id = try Self.decoded(part, "the entity id") ?? part.array
             case .name, .command, .query: name = try Self.decodedText(part, "the command")
             case .parameter:
-                let name = names.popFirst() ?? ""
-                parameters[name] = try Self.decodedText(part, name)
+                let parameter = names.popFirst() ?? ""
+                parameters[parameter] = try Self.decodedText(part, parameter)
             case .fixed: break
             }
         }
-        if !items.isEmpty { query = try Self.items(items) }
+        query = items.isEmpty ? [] : try Self.items(items)
+        (self.route, self.kind, self.id, self.name, self.parameters) = (route, kind, id, name, parameters)
     }
 
     private static func items(_ text: Bytes) throws(GatewayError) -> [QueryItem] {
@@ -242,7 +244,7 @@ struct RequestTarget: Sendable {
     private static func decoded(_ text: Bytes, _ what: String, plus: UInt8 = UInt8(ascii: "+"))
         throws(GatewayError) -> [UInt8]?
     {
-        if text.consists(of: { $0 != UInt8(ascii: "%") && $0 != UInt8(ascii: "+") }) { return nil }
+        if text.classes.contains(.literal) { return nil }
         var bytes: [UInt8] = []
         var rest = text
         while let byte = rest.popFirst() {

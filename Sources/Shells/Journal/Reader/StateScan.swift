@@ -70,8 +70,9 @@ struct StateScan {
                 guard let values, let scan = sqlite3_value_pointer(values[6], StateScan.pointerType) else {
                     return sqlite3_result_error_code(context, SQLITE_MISUSE)
                 }
+                let row = StateRows.Borrowed { values[($0 + 1) % 6] }
                 // Without a result the function is null, and the statement continues.
-                if !scan.assumingMemoryBound(to: StateScan.self).pointee.take(StateRows.Borrowed { values[$0] }) {
+                if !scan.assumingMemoryBound(to: StateScan.self).pointee.take(row) {
                     sqlite3_result_int(context, 1)
                 }
             }, nil, nil, nil)
@@ -85,10 +86,11 @@ struct StateScan {
         (self.replica, checksumStart, path) = (replica, StateRows.checksumStart(of: replica), reader.path)
         // Staged states are merged from two tables. A limit keeps SQLite from calling the function before that merge.
         let limit = try reader.stagedCheckpoint(of: replica)?.isComplete == true ? "LIMIT -1" : ""
+        // With the last column first, SQLite decodes a row's header in one pass.
         let statement = try reader.connection.prepare(
             """
             SELECT 1 FROM (\(try reader.selectStates(of: replica)) AND entity >= ?1 ORDER BY entity \(limit))
-            WHERE \(Self.function)(entity, revision, state, unapplied, checksum, version, ?2)
+            WHERE \(Self.function)(version, entity, revision, state, unapplied, checksum, ?2)
             """)
         reason = .seek(selection.start)
         while true {
