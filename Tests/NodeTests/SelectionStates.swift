@@ -39,7 +39,8 @@ struct Rental: Entity {
     enum Status: String, Codable { case open, paid }
     enum Level: Int, Codable { case low = 1, high = 10 }
 
-    // `Risk`, `Urgency` and `Load` are not stored in their order, but `Grade` and `Floor` are.
+    // `Risk`, `Priority`, `Urgency` and `Load` are not stored in their order, but `Grade` and `Floor` are.
+    enum Priority: String, Codable, OrderedByDeclaration { case critical, high, normal, low }
     enum Risk: String, Codable, OrderedByDeclaration { case low, medium, high, extreme }
     enum Urgency: Int, Codable, OrderedByDeclaration { case low = 3, high = 1 }
     enum Load: Codable, Hashable, Comparable { case empty, partial(percent: Int), full }
@@ -122,6 +123,8 @@ struct Rental: Entity {
     var load = Load.empty
     var grade = Grade.good
     var floor = Floor.ninth
+    var priority = Priority.low
+    var offers: [Decimal] = []
 
     enum Event: Codable { case put(seed: UInt64) }
     mutating func apply(_ event: Event) { if case .put(let seed) = event { self = Rental(seed: seed) } }
@@ -180,5 +183,7 @@ extension Rental {
         load = pick(.empty, .partial(percent: 9), .partial(percent: 10), .full)
         grade = pick(.good, .poor)
         floor = pick(.ninth, .tenth)
+        priority = pick(.critical, .high, .normal, .low)
+        offers = [1_250, price, decimal()]
     }
 }

@@ -280,6 +280,9 @@ private struct ConditionMaker {
                 ("\(field) != \("Ann")", "“name”"), ("due < \("30d")", "is a date"), ("due < \("90")", "is a date"),
                 ("date(due) < \("3600s")", "is a date"), ("due < 'x'", "is a date"),
                 ("risk < \(Rental.Risk.high)", "WHEN 'high' THEN 2"), ("urgency > 1", "WHEN 3 THEN 0"),
+                ("risk < 'hihg'", "CASE"), ("risk BETWEEN 'a' AND 'low'", "CASE"),
+                (#"state->'risk' < '"low"'"#, "CASE"),
+                ("unixepoch() - due > 60", "unixepoch(due)"), ("due + \(0) < unixepoch()", "unixepoch(due)"),
                 ("due - paidAt > 60", "unixepoch(due)"), ("count IN \(2...)", "BETWEEN"),
                 ("terms->>'notice' + period > 1", "neither a number"), ("status * 2 = 0", "neither a number"),
                 ("terms->>'zip' != 10115", "is a string"), ("terms->>'zip' IN \([10115])", "is a string"),
@@ -292,7 +295,7 @@ private struct ConditionMaker {
                     try await stored.rentals.prepareErasure(matching: condition)
                 }
             }
-            for field in ["risk", "load", "terms->>'risk'"] {
+            for field in ["risk", "terms->>'risk'", "ifnull(terms->>'risk', 'a')"] {
                 await stored.expectRejection(saying: "CASE") { try await stored.rentals.list(orderBy: field, limit: 1) }
                 await stored.expectRejection(saying: "CASE") {
                     try await stored.rentals.maximum(of: field, as: String.self)
@@ -325,6 +328,7 @@ private struct ConditionMaker {
         try await store { (stored) async throws in
             let (ids, none) = (["r1", "r2"], Rental.Level?.none)
             let isListed: (Rental) -> Bool = { $0.name == "Ann Lee" }
+            let isOf2026: (Rental) -> Bool = { $0.due.timeIntervalSince1970 < 1_798_761_600 }
             let cases: [(EntityExpression, (Rental) -> Bool)] = [
                 ("name IN \("Ann Lee")", isListed), ("name IN (\("x,y"), \("Ann Lee"))", isListed),
                 ("name IN \(["a,b"])", { $0.name == "a,b" }), ("count * \(" 0.5") > 4.6", { $0.count == 10 }),
@@ -353,10 +357,33 @@ private struct ConditionMaker {
                 ("\("") = '' OR status != \("")", { _ in true }), ("price IS DISTINCT FROM 25", { $0.price != 25 }),
                 ("price IS NOT NULL AND Price > 50", { $0.price > 50 }), ("+price > 50", { $0.price > 50 }),
                 ("25 IN (SELECT DISTINCT value FROM json_each(rates))", { $0.rates["eur"] == 25 }),
+                ("due + 0 = 2026", isOf2026), ("1 * date(due) = 2026", isOf2026), ("2030 - due = 4", isOf2026),
+                ("strftime('%Y', '2030-01-01') - due = 4", isOf2026), ("urgency > 0", { $0.urgency != nil }),
+                ("priority <= 'high'", { $0.priority <= .high }),
+                ("priority > \(Rental.Priority.critical)", { $0.priority > .critical }),
             ]
             for (index, (expression, holds)) in cases.enumerated() {
                 await stored.check(Condition(expression: expression, text: "case \(index)", holds: holds))
             }
+        }
+    }
+
+    @Test func `the names of cases sort alphabetically, even in an enum with its own order`() async throws {
+        try await store { (stored) async throws in
+            let sorted = try await stored.rentals.list(orderBy: "load", limit: 1_000)
+            let names = sorted.compactMap { $0.state.map { "\($0.load)".prefix(4) } }
+            #expect(names == names.sorted() && Set(names).count == 3)
+        }
+    }
+
+    @Test(arguments: ["value", "(value) ASC NULLS LAST", "ifnull(value, 0)", "key IS NULL DESC, j.value"])
+    func `a subquery sorts decimals by their values`(order: String) async throws {
+        try await store { (stored) async throws in
+            let lowest = "(SELECT value FROM json_each(offers) AS j ORDER BY \(order) LIMIT 1)"
+            let expected = stored.ids { $0.offers.min() == $0.price }
+            #expect(try await stored.list("\(sql: lowest) = price") == expected && !expected.isEmpty)
+            let compound = "NOT EXISTS (SELECT value FROM json_each(offers) UNION SELECT 1 ORDER BY value)"
+            #expect(try await stored.list("\(sql: compound)").isEmpty)
         }
     }
 

@@ -4,9 +4,10 @@ package import HoldfastProtocol
 /// A caller's SQLite expression, checked and rewritten for a kind's types. This is the only entry to the checker.
 ///
 /// Where the schema gives an operand's type, an operation means what it means in Swift, or is rejected. Everything else
-/// means what it means in SQLite, including functions, `LIKE` and the precision of arithmetic. An erasure also rejects a
-/// value that matches nothing, if that could select more. **These rules are frozen.** Add no guess at what an author
-/// meant, because each one also rejects conditions that are right. For more, a Swift program selects with a closure.
+/// means what it means in SQLite, including functions, `LIKE`, the conversion `x + 0`, the alphabetical order of an
+/// enum's names, and the precision of arithmetic. An erasure also rejects a value that matches nothing, if that could
+/// select more. **These rules are frozen.** Add no guess at what an author meant, because each one also rejects
+/// conditions that are right. For more, a Swift program selects with a closure.
 package struct CheckedExpression: Sendable {
     package enum Mistake: Error {
         case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn, castToDate
@@ -65,7 +66,7 @@ package struct CheckedExpression: Sendable {
         let tokens = ExpressionToken.all(in: rewriter.bytes)
         guard schema != nil || tokens.contains(where: { $0.isBound || $0.syntax.hasPrefix("date") }) else { return }
         let (tree, scope) = (ExpressionTree(tokens.map(\.markingClause)), FieldScope(state: state))
-        order = tree.outcomes.compactMap { scope.field(of: $0)?.type }.min()?.order
+        order = scope.order(of: tree)
         let conversion = use == .sorted ? rewriter.conversion(comparing: [tree], isOrder: true, in: scope) : nil
         rewriter.visit(tree, as: conversion?.order == nil ? nil : conversion, in: scope)
         mistake = rewriter.mistake ?? ExpressionCheck.firstMistake(in: tree, of: rewriter.bytes, for: use, in: scope)

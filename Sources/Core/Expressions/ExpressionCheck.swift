@@ -130,7 +130,7 @@ struct ExpressionCheck {
 
 extension ExpressionTree {
     /// The string or integer that it consists of.
-    fileprivate var constant: JSONValue? {
+    var constant: JSONValue? {
         if let token, token.isText { return .string(token.text) }
         guard !readsEntity, let number = Int64(spelling) else { return nil }
         return .integer(number)

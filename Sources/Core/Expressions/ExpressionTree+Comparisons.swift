@@ -19,6 +19,35 @@ extension ExpressionTree {
             ? operators != ["+"] || parts.count > 1 : has("abs", "round", "sign", "sum", "avg", "total")
     }
 
+    /// Whether it wants the number at the beginning of a string: `x + 0`, `x * 1`, or a year minus a date's year.
+    var convertsToNumber: Bool {
+        guard parts.count == 2 else { return false }
+        if operators == ["-"] {
+            let left = parts[0].spelling
+            return (left.count == 4 && UInt(left) != nil) || left.lowercased().hasPrefix("strftime(%y,")
+        }
+        let neutral: Double? = [["+"]: 0, ["*"]: 1][operators]
+        return neutral != nil && parts.contains { $0.token?.isBound == false && Double($0.spelling) == neutral }
+    }
+
+    /// What a subquery's `ORDER BY` sorts by, except other subqueries. A compound has none, because SQLite requires its
+    /// terms to stay equal to its columns.
+    func orderTerms(in bytes: [UInt8]) -> [ExpressionTree] {
+        guard isSubquery else { return [] }
+        // `markingClause` has replaced the text of these words.
+        func word(_ index: Int) -> String { String(decoding: bytes[tokens[index].range], as: UTF8.self).lowercased() }
+        let clause = parts.drop { word(max(tokens.startIndex, $0.tokens.startIndex - 1)) != "order" }
+        if tokens.indices.contains(where: { ["union", "intersect", "except"].contains(word($0)) }) { return [] }
+        return clause.enumerated().map { position, part in
+            // The first part begins with BY.
+            var term = part.tokens.dropFirst(position == 0 ? 1 : 0)
+            while term.count > 1, ["asc", "desc", "nulls", "first", "last"].contains(word(term.endIndex - 1)) {
+                term = term.dropLast()
+            }
+            return ExpressionTree(Array(term))
+        }.filter { !$0.isSubquery }
+    }
+
     var isDateFunction: Bool { level == .operand && has("date", "datetime") }
 
     /// Whether it may return the value of this part unchanged.

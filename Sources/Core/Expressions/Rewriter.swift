@@ -80,12 +80,19 @@ struct Rewriter {
             wrappers.append((" \((order == .date ? TypedFunction.dateValue : .decimalValue).rawValue)(", ")"))
         }
         for wrapper in wrappers { edits.append((range.lowerBound..<range.lowerBound, wrapper.open)) }
-        visitParts(of: node, passing: passed, in: node.isSubquery ? scope.entering(node) : scope)
+        let inner = node.isSubquery ? scope.entering(node) : scope
+        let keys = node.orderTerms(in: bytes).compactMap { term -> (range: Range<Int>, call: String)? in
+            guard let range = term.range, let order = inner.order(of: term) else { return nil }
+            return function(for: .sortKey(order), of: term, in: inner).map { (range, $0) }
+        }
+        for (range, call) in keys { edits.append((range.lowerBound..<range.lowerBound, " \(call)(")) }
+        visitParts(of: node, passing: passed, in: inner)
+        for (range, _) in keys { edits.append((range.upperBound..<range.upperBound, ")")) }
         for wrapper in wrappers.reversed() { edits.append((range.upperBound..<range.upperBound, wrapper.close)) }
     }
 
     private mutating func visitParts(of node: ExpressionTree, passing passed: Conversion?, in scope: FieldScope) {
-        if node.isLogic || node.calculates, !isSwitchedOff { requireNumbers(in: node, scope) }
+        if node.isLogic || node.calculates, !isSwitchedOff, !node.convertsToNumber { requireNumbers(in: node, scope) }
         var conversions: [Int: Conversion] = [:]
         for (sides, isOrder) in node.comparisons {
             var tested = sides
@@ -159,7 +166,9 @@ struct Rewriter {
         let isMissingTest = sides.count == 2 && sides.contains { $0.spelling.isEmpty }
         for node in sides.flatMap(\.outcomes) {
             guard let field = scope.field(of: node) else { continue }
-            if isOrder, !isMissingTest, let cases = field.ownOrder { rejectOrder(of: node.text(in: bytes), cases) }
+            if isOrder, !isMissingTest, let cases = field.ownOrder, !field.allowsStoredOrder(among: sides) {
+                rejectOrder(of: node.text(in: bytes), cases)
+            }
             if !isOrder, field.isBoundOfRange { reject(Self.rangeAdvice) }
             if let type = field.type { fields.append((node, field, type)) }
         }
@@ -328,6 +337,20 @@ extension [ExpressionTree] {
     fileprivate func without(_ missingValues: [String]) -> [ExpressionTree] {
         let exempt = flatMap(\.defaults).map(\.spelling) + missingValues
         return filter { !exempt.contains($0.spelling) }
+    }
+}
+
+extension StateField {
+    /// Whether an enum with its own order may be compared by its stored values: its names may be sorted alphabetically,
+    /// and a constant may be a bound if it divides the raw values in the same way in both orders.
+    fileprivate func allowsStoredOrder(among sides: [ExpressionTree]) -> Bool {
+        guard type != .enumeration else { return sides.count == 1 }
+        let bounds = sides.compactMap(\.constant)
+        guard !isJSON, !bounds.isEmpty, bounds.count == sides.count - 1, let cases = ownOrder else { return false }
+        return bounds.allSatisfy { bound in
+            let signs = cases.map { $0.sorts(before: bound) ? -1 : bound.sorts(before: $0) ? 1 : 0 }
+            return signs == signs.sorted()
+        }
     }
 }
 

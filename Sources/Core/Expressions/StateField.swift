@@ -148,6 +148,11 @@ struct FieldScope {
         return found
     }
 
+    /// The type of a node's value, if its strings do not sort like it.
+    func order(of node: ExpressionTree) -> ValueOrder? {
+        node.outcomes.compactMap { field(of: $0)?.type }.min()?.order
+    }
+
     func hasField(_ name: String) -> Bool { state.property(name) != nil }
 
     /// The constant paths that a node itself follows, each with the field at which it begins.

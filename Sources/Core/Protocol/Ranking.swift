@@ -74,7 +74,7 @@ package struct Ranking: Sendable {
 
 extension JSONValue {
     /// SQLite's order: null, then numbers by their exact values, then texts by their bytes.
-    func sorts(before other: JSONValue) -> Bool {
+    package func sorts(before other: JSONValue) -> Bool {
         switch (self, other) {
         case (.integer(let left), .integer(let right)): left < right
         case (.number(let left), .number(let right)): left < right
