@@ -105,14 +105,14 @@ import Testing
         #expect(report().workload?.unanswered?.examples.last?.summary.contains("`rate`") == true)
     }
 
-    @Test(arguments: [("attempt~call~1", "call"), ("input", "random")])
-    func `only the settlement of an attempt is followed under its Settlement-Key`(hold: String, key: String) {
+    @Test(arguments: [("attempt~call~1", true, "call"), ("input", true, "random"), ("input", false, "call")])
+    func `a settlement is followed under the key that a node stores`(hold: String, hasOwnKey: Bool, key: String) {
         let payload = #"{"hold":"\#(hold)"}"#
         let atomic = #"{"kind":"ledger","commands":[{"id":"a","command":"settle","payload":\#(payload)}]}"#
         for (path, body) in [("/v1/atomic", atomic), ("/v1/entities/ledger/a/settle", payload)] {
             let message = HTTPMessage(
                 startLine: "POST \(path) HTTP/1.1",
-                fields: [("idempotency-key", "random"), ("settlement-key", "call")],
+                fields: [("settlement-key", "call")] + (hasOwnKey ? [("idempotency-key", "random")] : []),
                 body: Array(body.utf8))
             #expect(ProxiedRequest(message, queries: [:]).commands[0]?.key == key)
         }

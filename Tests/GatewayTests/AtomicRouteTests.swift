@@ -118,9 +118,9 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `the settlement of an ordinary hold keeps its own key`(isAtomic: Bool) async throws {
+    func `the settlement of an ordinary hold keeps its own key, if it has one`(isAtomic: Bool) async throws {
         try await run { (address) async throws in
-            for hold in ["input", "output"] {
+            for hold in ["input", "output", "call"] {
                 let (path, payload) = ("/v1/entities/ledger/a:@t/", #"{"hold":"\#(hold)","by":-3}"#)
                 func settle(_ fields: [String]) async throws -> HTTPAnswer {
                     guard isAtomic else {
@@ -130,7 +130,8 @@ import Testing
                     return try await post([part], kind: "ledger", fields, at: address)
                 }
                 _ = try await HTTPAnswer.to("POST", path + "reserve", [], body: payload, at: address)
-                #expect(try await settle(["Idempotency-Key: \(hold)", "Settlement-Key: call"]).status == 200)
+                let own = hold == "call" ? [] : ["Idempotency-Key: \(hold)"]
+                #expect(try await settle(own + ["Settlement-Key: call"]).status == 200)
                 #expect(try await settle(["Idempotency-Key: \(hold)"]).fields["idempotent-replayed"] == "true")
             }
         }

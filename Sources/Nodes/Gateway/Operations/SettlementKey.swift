@@ -12,8 +12,8 @@ extension Parameter {
         """
         For a request that reserves or settles on ledgers: the idempotency key of the call's settlement. The \
         settlement of a hold named `attempt~CALL~…`, also by a single `settle` command, is stored under this key \
-        instead of its `Idempotency-Key`. The field `payment` of a reservation's response, or of an error, then says \
-        whether another attempt has paid for the call.
+        instead of its `Idempotency-Key`, and so is any settlement without one. The field `payment` of a reservation's \
+        response, or of an error, then says whether another attempt has paid for the call.
         """,
         Parameter.idempotencyKey.schema, isDeclared: false)
 }
@@ -31,8 +31,8 @@ struct SettlementKey: Sendable {
         id = try RequestID(key: text)
     }
 
-    /// Whether a `settle` command with this payload ends an attempt of a call. Any other keeps its own key, because a
-    /// caller may send the header with all its requests.
+    /// Whether a `settle` command with this payload ends an attempt of a call. Any other keeps its own key if it has
+    /// one, because a caller may send the header with all its requests.
     static func applies(toSettlement payload: [UInt8]) -> Bool {
         (try? JSONValue.parse(payload))?["hold"]?.string.flatMap(Ledger.call(ofHold:)) != nil
     }

@@ -117,7 +117,8 @@ struct ProxiedRequest {
     /// - Parameter payloads: of all commands in the request.
     private func key(of command: String, _ payloads: [JSONValue?]) -> String? {
         let isAttempt = payloads.contains { $0?["hold"]?.string.flatMap(Ledger.call(ofHold:)) != nil }
-        return (command == "settle" && isAttempt ? message["settlement-key"] : nil) ?? message["idempotency-key"]
+        let own = message["idempotency-key"]
+        return command == "settle" && (isAttempt || own == nil) ? message["settlement-key"] ?? own : own
     }
 
     var isRead: Bool { read != nil }
