@@ -281,7 +281,7 @@ import Testing
             tokens.create(name: "other", role: .write, created: ""),
         ]
         let edited = String(decoding: try JSON.encode(tokens), as: UTF8.self)
-            .replacing(#""limits""#, with: #""\#(key)""#).replacing(#""role""#, with: #""comment":"","role""#)
+            .replacing(#""limits""#, with: #""\#(key)""#)
         // As `token create` and `token revoke` do.
         try Data(try JSON.encode(AccessTokens(json: Array(edited.utf8)))).write(to: URL(fileURLWithPath: file))
         let log = InMemoryLogHandler()
@@ -293,6 +293,28 @@ import Testing
         #expect(admitted == [nil, "other"])
         let errors = log.entries.map { $0.metadata["error"]?.description ?? "" }
         #expect(errors.count == 1 && ["“shop”", "“\(key)”", "“limits”"].allSatisfy { errors.joined().contains($0) })
+    }
+
+    @Test(arguments: [
+        #""kinds":["order"]"#, #""prefix":"shop:""#, #""Name":"Shop""#, #""limit":1000"#, #""_limits":{"kinds":[]}"#,
+        #""limits":{"kinds":["order"]},"limit":{}"#, #""note":1e999"#,
+    ])
+    func `any other unknown key keeps its token valid, and is logged even after the file is rewritten`(fields: String)
+        throws
+    {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("tokens-\(UUID().uuidString)").path
+        defer { try? FileManager.default.removeItem(atPath: file) }
+        var tokens = AccessTokens()
+        let token = tokens.create(name: "shop", role: .write, created: "")
+        let edited = String(decoding: try JSON.encode(tokens), as: UTF8.self)
+            .replacing(#""role""#, with: fields + #","role""#)
+        try Data(try JSON.encode(AccessTokens(json: Array(edited.utf8)))).write(to: URL(fileURLWithPath: file))
+        let log = InMemoryLogHandler()
+        let list = try AccessList(file: file, logger: Logger(label: "test") { _ in log })
+        list.reload()
+        #expect("Bearer \(token ?? "")".withBytes { (try? list.admit($0, for: .write))?.name } == "shop")
+        #expect(log.entries.map(\.level) == [.warning])
+        #expect(fields.contains(#""\#(log.entries.first?.metadata["keys"]?.description ?? "")":"#))
     }
 
     @Test func `a missing token file is logged once each time that it disappears`() throws {

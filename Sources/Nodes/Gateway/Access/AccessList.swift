@@ -34,7 +34,7 @@ final class AccessList: Sendable {
         self.file = file
         self.logger = logger
         isStream = FileKind.isStream(file)
-        state = Mutex(State(contents: try Self.contents(try Self.read(file), file)))
+        state = Mutex(State(contents: try Self.contents(try Self.read(file), file, logger)))
         reportRefusal()
     }
 
@@ -45,7 +45,7 @@ final class AccessList: Sendable {
         do throws(NodeError) {
             let bytes = try Self.read(file)
             if state.withLock({ $0.contents.bytes != bytes }) {
-                let contents = try Self.contents(bytes, file)
+                let contents = try Self.contents(bytes, file, logger)
                 state.withLock { $0.contents = contents }
                 logger.info("the tokens have been reloaded", metadata: ["tokens": "\(contents.callers.count)"])
             }
@@ -102,7 +102,7 @@ final class AccessList: Sendable {
     }
 
     /// A token with a flaw is left out. Refusing the whole file would keep revoked tokens valid, or stop a start.
-    private static func contents(_ bytes: [UInt8], _ file: String) throws(NodeError) -> Contents {
+    private static func contents(_ bytes: [UInt8], _ file: String, _ logger: Logger) throws(NodeError) -> Contents {
         let tokens: [AccessTokens.Token]
         do throws(JSONError) { tokens = try AccessTokens(json: bytes).tokens } catch {
             throw NodeError(.configuration, "the file of tokens \(file) cannot be used: \(error)")
@@ -117,6 +117,12 @@ final class AccessList: Sendable {
                 contents.callers[digest] = AccessCaller(
                     digest: digest, role: token.role, name: name, limits: token.limits ?? AccessLimits())
             }
+        }
+        let ignored = Set(tokens.filter { $0.flaw == nil }.flatMap(\.ignoredKeys)).sorted()
+        if !ignored.isEmpty {
+            logger.warning(
+                "tokens have unknown keys, which do not restrict them. Put a restriction into `limits`",
+                metadata: ["keys": "\(ignored.prefix(10).joined(separator: ", "))", "path": "\(file)"])
         }
         return contents
     }

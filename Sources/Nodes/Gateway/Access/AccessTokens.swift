@@ -23,9 +23,9 @@ package struct AccessTokens: Codable, Hashable, Sendable {
         package var sha256: String
         /// ISO 8601.
         package var created: String
-        /// The fields whose keys resemble known ones. They are written back as they are, because dropping a misspelt
-        /// `limits` would make the token valid without its limits.
-        fileprivate var misspelt: [String: JSONValue] = [:]
+        /// The fields with other keys. They are written back as they are, because dropping a misspelt `limits` would
+        /// make the token valid without its limits.
+        fileprivate var unknown: [String: JSONValue] = [:]
     }
 
     package static let nameBytes = 1...64
@@ -97,7 +97,6 @@ extension AccessTokens.Token {
 
     private static let keys = ["name", "role", "limits", "sha256", "created"]
 
-    /// Ignores other unknown keys, such as comments.
     package init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: Key.self)
         name = try fields.decode(String.self, forKey: Key("name"))
@@ -105,8 +104,9 @@ extension AccessTokens.Token {
         limits = try fields.decodeIfPresent(AccessLimits.self, forKey: Key("limits"))
         sha256 = try fields.decode(String.self, forKey: Key("sha256"))
         created = try fields.decode(String.self, forKey: Key("created"))
-        for key in fields.allKeys where Self.meant(by: key.stringValue) != nil {
-            misspelt[key.stringValue] = try fields.decode(JSONValue.self, forKey: key)
+        for key in fields.allKeys where !Self.keys.contains(key.stringValue) {
+            // A note with a number that is out of range must not make the whole file unusable.
+            unknown[key.stringValue] = (try? fields.decode(JSONValue.self, forKey: key)) ?? .object([:])
         }
     }
 
@@ -117,18 +117,20 @@ extension AccessTokens.Token {
         try fields.encodeIfPresent(limits, forKey: Key("limits"))
         try fields.encode(sha256, forKey: Key("sha256"))
         try fields.encode(created, forKey: Key("created"))
-        for (key, value) in misspelt.sorted(by: { $0.key < $1.key }) { try fields.encode(value, forKey: Key(key)) }
+        for (key, value) in unknown.sorted(by: { $0.key < $1.key }) { try fields.encode(value, forKey: Key(key)) }
     }
 
-    /// The known key that an unknown one resembles.
-    private static func meant(by key: String) -> String? {
-        keys.contains(key) ? nil : NearestName.misspelt(as: key, among: keys)
-    }
+    /// The keys that have no effect. Each may be a note, or a restriction in the wrong place, so they are only reported.
+    package var ignoredKeys: [String] { unknown.keys.sorted() }
 
-    /// Why no request is admitted with this token; nil if it is valid.
+    /// Why no request is admitted with this token; nil if it is valid. A leading `_` comments a key out.
     package var flaw: String? {
-        guard let key = misspelt.keys.min(), let meant = Self.meant(by: key) else { return nil }
-        return "its key “\(key)” is not known: did you mean “\(meant)”?"
+        let misspelt = ignoredKeys.first { key in
+            unknown[key]?.object != nil && !key.hasPrefix("_")
+                && NearestName.misspelt(as: key, among: ["limits"]) != nil
+        }
+        guard limits == nil, let misspelt else { return nil }
+        return "its key “\(misspelt)” is not known: did you mean “limits”?"
     }
 
     /// Nil if the text is not a digest.

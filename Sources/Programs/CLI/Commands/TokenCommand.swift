@@ -155,6 +155,11 @@ struct TokenList: ShowingCommand {
         for token in tokens {
             let limits = token.flaw.map { "refused, because \($0)" } ?? Self.text(token.limits)
             table.add(token.name, token.role.rawValue, token.created, limits)
+            for key in token.ignoredKeys where token.flaw == nil {
+                StandardError.note(
+                    "the token “\(token.name)” has the unknown key “\(key)”, which does not restrict it.",
+                    asJSON: options.output.json)
+            }
         }
         options.output.show(
             tokens.map {
