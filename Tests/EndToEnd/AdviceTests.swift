@@ -19,6 +19,16 @@ extension EndToEnd {
             }
         }
 
+        @Test func `completions offer the commands that the help leaves out`() async throws {
+            try await Stage.run { stage in
+                let help = try await stage.run(["--help"]).output
+                let script = try await stage.run(["--generate-completion-script", "bash"]).output
+                for command in ["dev", "effects", "projection", "simulate"] {
+                    #expect(!help.contains("\n  \(command) ") && script.contains("_holdfast_\(command)"), "\(command)")
+                }
+            }
+        }
+
         @Test func `the removal of the only node with a kind says what it waits for`() async throws {
             try await Stage.run { stage in
                 let first = try await stage.startOne(arguments: ["--shards", "1"])

@@ -24,6 +24,8 @@ package struct Program: Sendable {
     package var commands: [any ProgramCommand.Type] = []
     /// Changes the configuration from options and variables.
     package var configure: @Sendable (inout NodeConfiguration) -> Void = { _ in }
+    /// The parser leaves hidden commands out of completions too, so none is hidden then.
+    private var isPrintingCompletions = false
 
     package init(name: String, kinds: [any Entity.Type]) {
         self.name = name
@@ -60,9 +62,10 @@ package struct Program: Sendable {
         ProcessTraps.takeOver()
         // The default of macOS is 256, and each connection takes one file. On Linux, the operator sets the limit.
         if holdfast_is_macos() { holdfast_raise_open_files_limit(10_240) }
-        let status = await Self.$current.withValue(self) {
-            await Invocation(Array(CommandLine.arguments.dropFirst())).run()
-        }
+        let arguments = Array(CommandLine.arguments.dropFirst())
+        var program = self
+        program.isPrintingCompletions = arguments.contains { $0.hasPrefix("--generate-completion-script") }
+        let status = await Self.$current.withValue(program) { await Invocation(arguments).run() }
         status.exit()
     }
 
@@ -107,7 +110,7 @@ package struct Program: Sendable {
     /// runs, and the manual describes it.
     func forApplications(_ command: CommandConfiguration) -> CommandConfiguration {
         var command = command
-        command.shouldDisplay = !isBuiltIn
+        command.shouldDisplay = !isBuiltIn || isPrintingCompletions
         return command
     }
 
