@@ -95,6 +95,9 @@ extension EndToEnd {
                         == .code(0))
                 let written = try await stage.run(["cluster", "erasures", "--to", list], at: node)
                 #expect(written.exit == .code(0) && written.output.contains("1 erasure"), "\(written)")
+                let piped = try await stage.run(["cluster", "erasures", "--to", "/dev/stdout"], at: node)
+                #expect(piped.exit == .code(0) && piped.errors.contains("1 erasure"), "\(piped)")
+                #expect((try? JSONValue.parse(piped.output))?["shards"]?.array?.count == 1, "\(piped)")
                 let mode = try FileManager.default.attributesOfItem(atPath: list)[.posixPermissions] as? NSNumber
                 #expect(mode == 0o600)
                 #expect(try stage.content(list).range(of: Data(Self.name.utf8)) == nil)

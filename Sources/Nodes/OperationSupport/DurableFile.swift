@@ -9,6 +9,9 @@ package enum DurableFile {
         guard file >= 0 else { throw failed(path) }
         defer { close(file) }
         try fill(file, bytes, path)
+        // Pipes and terminals cannot be flushed.
+        var status = stat()
+        if fstat(file, &status) == 0, status.st_mode & S_IFMT != S_IFREG { return }
         guard fsync(file) == 0 else { throw failed(path) }
     }
 

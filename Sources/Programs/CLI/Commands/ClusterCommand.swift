@@ -289,10 +289,13 @@ struct ClusterErasures: AsyncParsableCommand {
         let list = try ErasureFile.save(new, to: to)
         let until = list.completeUntil.map { Timestamp.iso8601(milliseconds: $0) }
         let kept = list.count > new.count ? ", of which \(list.count - new.count) only the file had" : ""
+        let text =
+            "\(to): \(counted(list.count, "erasure"))\(kept)"
+            + (until.map { "; complete for cluster \(list.cluster) until \($0)" } ?? "")
+        // The list must be all that a pipe gets.
+        guard !["/dev/stdout", "/dev/fd/1"].contains(to) else { return StandardError.note(text, asJSON: output.json) }
         output.show(
-            Written(erasures: list.count, shards: list.shards.count, file: to, completeUntil: until),
-            text: "\(to): \(counted(list.count, "erasure"))\(kept)"
-                + (until.map { "; complete for cluster \(list.cluster) until \($0)" } ?? ""))
+            Written(erasures: list.count, shards: list.shards.count, file: to, completeUntil: until), text: text)
     }
 
     private struct Written: Encodable {

@@ -13,7 +13,8 @@ package enum AtomicFile {
     /// - Throws: 74, with the reason; then nothing has changed.
     package static func replace(_ bytes: [UInt8], at path: String, mode: mode_t) throws(CommandFailure) {
         let target = try DurableFile.resolved(path)
-        let former = Paths.status(of: target)
+        // Not of `target`, because the link `/dev/stdout` leads to no path if it stands for a pipe.
+        let former = Paths.status(of: path)
         // Devices and pipes are written to, not replaced.
         if let former, former.st_mode & S_IFMT != S_IFREG { return try DurableFile.write(bytes, to: path) }
         let draft = "\(target).\(DraftName.make(for: purpose))"
