@@ -104,6 +104,20 @@ import Testing
         #expect(roles("calls:@acme:day:1", "calls:@other:day:2") == 1 && roles("order:17", "order:18") == 1)
     }
 
+    @Test(arguments: ["call-N-T", "T:N"])
+    func `concurrent callers are paired with their own retries`(pattern: String) {
+        func key(_ call: Int, at time: Int) -> String {
+            pattern.replacing("N", with: "\(call)").replacing("T", with: "\(1_799_054_400 + time)")
+        }
+        func command(_ key: String) -> ProxiedCommand {
+            ProxiedCommand(kind: "counter", id: "a", name: "add", key: key)
+        }
+        var unanswered = UnansweredCommands()
+        for call in 1...4 { unanswered.note(.init(outcome: .committed, sentAt: ""), of: command(key(call, at: 0))) }
+        for call in [3, 1, 4, 2] { unanswered.noteArrival(of: command(key(call, at: 2)), payload: nil) }
+        #expect(unanswered.entries.map(\.nextKey) == (1...4).map { key($0, at: 2) })
+    }
+
     @Test func `a retry without a key is named`() throws {
         send(nil, .unknownAfterCommit, during: .errors)
         send(nil)

@@ -5,10 +5,17 @@ struct KeyComparison {
     let first: String
     let next: String
 
+    /// How many parts the keys share, such as a call's number. It is highest if the next key extends the first.
+    var likeness: Int { isExtension ? .max : Set(Self.parts(of: first)).intersection(Self.parts(of: next)).count }
+
+    private var isExtension: Bool {
+        !first.isEmpty && next.hasPrefix(first) && next.dropFirst(first.count).first?.isNumber == false
+    }
+
     /// - Parameter keepsKeys: whether the sender has repeated such a command with its key after a restart. Its keys then
     ///   come from its calls, however random they look.
     func suggestsRetry(keepsKeys: Bool) -> Bool {
-        if next.hasPrefix(first), next.dropFirst(first.count).first?.isNumber == false { return true }
+        if isExtension { return true }
         guard Self.looksGenerated(next, beside: first) else { return false }
         return !keepsKeys || !Self.looksGenerated(first, beside: next)
     }

@@ -81,14 +81,14 @@ struct UnansweredCommands: Sendable {
         }
     }
 
-    /// Each new command can follow one entry: the one whose key it extends, or else the oldest.
+    /// Each new command can follow one entry: the oldest of those whose keys are most like its own.
     mutating func noteArrival(of command: ProxiedCommand, payload: JSONValue?) {
         let content = Content(command, payload)
-        guard numbersOfKeyed[command] == nil, let numbers = awaitingNext[content], let oldest = numbers.first else {
-            return
+        guard numbersOfKeyed[command] == nil, let numbers = awaitingNext[content] else { return }
+        let likenesses = numbers.map {
+            KeyComparison(first: numbered[$0]?.entry.key ?? "", next: command.key ?? "").likeness
         }
-        let extended = numbers.first { numbered[$0]?.entry.key.map { command.key?.hasPrefix($0) } == true }
-        let number = extended ?? oldest
+        guard let (number, _) = zip(numbers, likenesses).min(by: { $0.1 > $1.1 }) else { return }
         numbered[number]?.entry.nextKey = command.key
         numbered[number]?.hasNext = true
         stopAwaiting(number, content)
