@@ -1,6 +1,7 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import HoldfastShards
 import TestSupport
 import Testing
 
@@ -52,6 +53,18 @@ import Testing
         #expect(late.allSatisfy { node.responses[$0] == .failed(.expiredPage) })
         _ = node.ask(list)
         #expect(running().count == 1)
+    }
+
+    @Test func `a forwarded page that expires reports overload, and another read a timeout`() throws {
+        let cluster = try ThreeEngines(KindRuntime(Counter.self), shards: 1)
+        let page = Request.shard(ShardQuestion(kind: "counter", shard: 0, topic: .entities(EntitySelection(limit: 1))))
+        let history = Request.history(
+            EntityHistory(kind: "counter", entity: [97], after: 0, from: .zero, limit: 1, consistency: .linearizable))
+        // These engines have no journals, so no read ends. Two of them pass the requests on.
+        let asked = cluster.engines.map { (cluster.ask(page, at: $0.node), cluster.ask(history, at: $0.node)) }
+        try cluster.pass(.seconds(10))
+        #expect(asked.allSatisfy { cluster.responses[$0.0] == .failed(.expiredPage) })
+        #expect(asked.count { cluster.responses[$0.1] == .failed(.unansweredForwarded) } == 2)
     }
 
     @Test func `pages of lists wait in order, and one is dropped if its caller has left`() throws {

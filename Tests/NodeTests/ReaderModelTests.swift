@@ -223,7 +223,9 @@ final class ReaderModel {
         switch reader.state.next(at: now) {
         case .readControl: reader.state.noteControl(control, at: now)
         case .readRecord: try reader.state.noteRecord(record, revision: revision, at: now)
-        case .send(let request): return send(request, of: reader) { _ in self.proceed(reader, after: 0) }
+        case .send(let request):
+            if request.position == nil, !request.isOptional { try checkRenewal(of: reader) }
+            return send(request, of: reader) { _ in self.proceed(reader, after: 0) }
         case .read(let position, let resting):
             let isEmpty = try await read(after: position, resting: resting, for: reader)
             return proceed(reader, after: isEmpty ? 2_000 : 5)
@@ -352,10 +354,20 @@ final class ReaderModel {
         }
     }
 
+    /// A renewal can move shards, whose next reader would repeat what is processed but not acknowledged.
+    private func checkRenewal(of reader: Reader) throws {
+        guard !hasFaults, let shards = reader.state.share?.shards else { return }
+        let pending = events(before: reader.state.processedPosition).subtracting(try acknowledged())
+        try #require(!pending.contains { shards.contains($0.shard) }, "renewed before acknowledging, seed \(seed)")
+    }
+
     private func acknowledged() throws -> Set<Event> {
-        let cursors = try record.position.map { try FeedPosition($0).cursors } ?? []
-        return Set(
-            cursors.enumerated().flatMap { shard, cursor in
+        events(before: try record.position.map { try FeedPosition($0) })
+    }
+
+    private func events(before position: FeedPosition?) -> Set<Event> {
+        Set(
+            (position?.cursors ?? []).enumerated().flatMap { shard, cursor in
                 let count = logs.sizes[shard].prefix(Int(cursor?.index.rawValue ?? 0)).reduce(
                     Int(cursor?.passed ?? 0), +)
                 return (0..<count).map { Event(shard: shard, revision: $0 + 1) }

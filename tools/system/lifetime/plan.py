@@ -178,6 +178,8 @@ class Plan:
             steps.append(Step("change_a_message", traffic=[], trouble=None, seed=seed))
         if seed % 5 == 1:
             steps.append(Step("lose_and_regain_a_kind", traffic=[], trouble=None, seed=seed))
+        if seed % 5 == 0:
+            steps.append(Step("meet_another_cluster", traffic=[], trouble=None, seed=seed))
         if dice.random() < 0.4:
             steps.append(step("run_on_a_small_disk"))
         settings = replace(settings, begins_with_tags=seed % 5 != 0 and not settings.begins_with_earlier_release)

@@ -20,6 +20,7 @@ from harness.waiting import slowing_attempts
 CLAIMS = {
     "any-node-answers": "In a settled cluster, every node answers for every shard.",
     "settled": "Settled means that all members answer, and that no move is planned or under way.",
+    "two-clusters": "Two clusters that meet both report it, until one of them is stopped.",
     "commands-answered": "A command that is retried with its key is answered in the end, and always in the same way.",
     "replays": "An answer to a repeated key says so, and an undisturbed first answer does not.",
     "batches": "A batch answers each request as if it came alone, and keeps the order of one entity's.",

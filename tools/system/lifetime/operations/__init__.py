@@ -17,6 +17,7 @@ OPERATIONS: dict[Operation, int] = {
     members.replace_a_node: 3,
     members.repair_a_node: 3,
     members.recover: 3,
+    members.meet_another_cluster: 0,
     copies.back_up: 9,
     copies.restore: 7,
     copies.restore_a_journal: 4,
@@ -48,9 +49,14 @@ OPERATIONS: dict[Operation, int] = {
     entities.park_and_drop_effects: 2,
 }
 
-# These may not meet trouble: a copy of a folder is only recognized while the original's peers can see both, and a
-# node must recover from a full disk without the help of a crash.
-UNTROUBLED: set[Operation] = {files.put_back_a_copy, files.start_a_copy, files.run_on_a_small_disk}
+# These may not meet trouble: a copy of a folder is only recognized while the original's peers can see both, a
+# node must recover from a full disk without the help of a crash, and no node starts beside a seed of another cluster.
+UNTROUBLED: set[Operation] = {
+    files.put_back_a_copy,
+    files.start_a_copy,
+    files.run_on_a_small_disk,
+    members.meet_another_cluster,
+}
 
 # These stop no node, and move and pause no shard.
 CALM: set[Operation] = {

@@ -1,6 +1,7 @@
 """Operations that change the members, or what they hold."""
 
 import itertools
+import json
 import random
 import signal
 import time
@@ -85,6 +86,37 @@ def move_a_folder(life: Life) -> None:
         old.port = life.cluster.free_port()
         life.cluster.start(old)
         life.cluster.await_ready(old)
+
+
+def meet_another_cluster(life: Life) -> None:
+    """Somebody starts a new cluster at a member's seed. Both clusters report that, and go on serving."""
+    cluster, member = life.cluster, life.dice.choice(life.cluster.nodes)
+    stranger = cluster.new_node()
+
+    def restart(*more: str) -> None:
+        cluster.stop(member)
+        cluster.start(member, *more)
+        cluster.await_ready(member)
+
+    def await_report(node: Node, is_expected: bool) -> None:
+        def problem() -> str | None:
+            answer = node.gateway.get("/v1/cluster")
+            is_right = answer.status == 200 and ('"two-clusters"' in json.dumps(answer.body)) == is_expected
+            return None if is_right else f"{node.name} {'lacks' if is_expected else 'still has'} the problem"
+
+        life.judge.eventually("two-clusters", problem)
+
+    with member.lock:
+        restart("--seed", stranger.address)
+        words = ["--data", stranger.folder, "--listen", stranger.address, "--shards", "1"]
+        words += ["--http", f"127.0.0.1:{stranger.gateway.port}"]
+        stranger.launch(cluster.line("node", *words), {"HOLDFAST_EXAMPLES_READ_MODELS": ""})
+        await_report(member, True)
+        await_report(stranger, True)
+        audit(life)
+        cluster.stop(stranger)
+        await_report(member, False)
+        restart()
 
 
 def replace_a_node(life: Life) -> None:
