@@ -81,6 +81,8 @@ final class ExpressionBudget {
 /// its own, so the results are SQLite's. The commonest ones have a shortcut for two texts.
 private final class CostlyFunction {
     typealias Arguments = UnsafeBufferPointer<OpaquePointer?>
+    /// A zero byte follows it.
+    private typealias Text = UnsafeBufferPointer<CChar>
 
     private enum Shortcut: String { case glob, like, instr }
 
@@ -99,7 +101,7 @@ private final class CostlyFunction {
     private let cost: Cost
     private let shortcut: Shortcut?
     /// It owns this function. A checked reference would cost two atomic operations for each call.
-    private unowned(unsafe) let budget: ExpressionBudget
+    private let budget: Unmanaged<ExpressionBudget>
     private var connection: MemoryDatabase?
     /// By the number of arguments. The connection finalizes them when it closes.
     private var statements: [Int: OpaquePointer] = [:]
@@ -107,7 +109,7 @@ private final class CostlyFunction {
     private init(_ name: String, _ argumentCounts: [Int32], _ budget: ExpressionBudget, _ cost: Cost) {
         self.name = name
         self.argumentCounts = argumentCounts
-        self.budget = budget
+        self.budget = .passUnretained(budget)
         self.cost = cost
         shortcut = Shortcut(rawValue: name)
     }
@@ -125,8 +127,12 @@ private final class CostlyFunction {
 
     private func worstCase(_ arguments: Arguments) -> Int {
         guard cost != .repetitions else { return Self.repetitions(arguments) }
-        let pairs = Int(sqlite3_value_bytes(arguments[0])) * Int(sqlite3_value_bytes(arguments[1]))
-        return cost == .search ? pairs / 16 : pairs
+        return worstCase(Int(sqlite3_value_bytes(arguments[0])), Int(sqlite3_value_bytes(arguments[1])))
+    }
+
+    /// For two arguments of these lengths.
+    private func worstCase(_ first: Int, _ second: Int) -> Int {
+        cost == .search ? first * second / 16 : first * second
     }
 
     /// `%.9c` repeats a character nine times, and SQLite goes on counting when the result is too long already.
@@ -159,11 +165,22 @@ private final class CostlyFunction {
     }
 
     private func call(with arguments: Arguments, in context: OpaquePointer?) {
-        guard budget.spend(worstCase(arguments)) else { return sqlite3_result_error_code(context, SQLITE_INTERRUPT) }
-        if let result = resultByShortcut(arguments) { return sqlite3_result_int64(context, result) }
+        let texts = shortcut != nil && arguments.count == 2 ? Self.texts(arguments[0], arguments[1]) : nil
+        let work = texts.map { worstCase($0.count, $1.count) } ?? worstCase(arguments)
+        guard budget._withUnsafeGuaranteedRef({ $0.spend(work) }) else {
+            return sqlite3_result_error_code(context, SQLITE_INTERRUPT)
+        }
+        guard let texts, let result = resultByShortcut(texts.0, texts.1) else {
+            return callBuiltIn(with: arguments, in: context)
+        }
+        sqlite3_result_int64(context, result)
+    }
+
+    @inline(never)
+    private func callBuiltIn(with arguments: Arguments, in context: OpaquePointer?) {
         if connection == nil { connection = try? MemoryDatabase() }
         guard let handle = connection?.handle else { return sqlite3_result_error_nomem(context) }
-        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(budget.valueBytesMax))
+        sqlite3_limit(handle, SQLITE_LIMIT_LENGTH, Int32(budget.takeUnretainedValue().valueBytesMax))
         guard let statement = statement(for: arguments.count, in: handle) else {
             return sqlite3_result_error(context, sqlite3_errmsg(handle), -1)
         }
@@ -182,11 +199,9 @@ private final class CostlyFunction {
     /// Longer patterns are left to the built-in function, which has a limit for them.
     private static let patternBytesMax = 1_024
 
-    private func resultByShortcut(_ arguments: Arguments) -> Int64? {
-        guard let shortcut, arguments.count == 2, let first = Self.text(arguments[0]),
-            let second = Self.text(arguments[1])
-        else { return nil }
+    private func resultByShortcut(_ first: Text, _ second: Text) -> Int64? {
         switch shortcut {
+        case nil: return nil
         case .instr: return Self.position(of: second, in: first)
         case _ where first.count > Self.patternBytesMax: return nil
         case .glob: return sqlite3_strglob(first.baseAddress, second.baseAddress) == 0 ? 1 : 0
@@ -194,21 +209,27 @@ private final class CostlyFunction {
         }
     }
 
-    /// A zero byte follows it. Nil for other types.
-    private static func text(_ value: OpaquePointer?) -> UnsafeBufferPointer<CChar>? {
+    /// Nil unless both values are strings.
+    private static func texts(_ first: OpaquePointer?, _ second: OpaquePointer?) -> (Text, Text)? {
+        guard let first = text(first), let second = text(second) else { return nil }
+        return (first, second)
+    }
+
+    private static func text(_ value: OpaquePointer?) -> Text? {
         guard sqlite3_value_type(value) == SQLITE_TEXT, let start = sqlite3_value_text(value) else { return nil }
         return UnsafeBufferPointer(
             start: UnsafeRawPointer(start).assumingMemoryBound(to: CChar.self), count: Int(sqlite3_value_bytes(value)))
     }
 
     /// In characters, from 1; 0 if it is not there.
-    private static func position(of part: UnsafeBufferPointer<CChar>, in text: UnsafeBufferPointer<CChar>) -> Int64? {
+    private static func position(of part: Text, in text: Text) -> Int64? {
         guard let wanted = part.baseAddress, let start = text.baseAddress, !part.isEmpty else { return nil }
         var characters: Int64 = 0
         for offset in 0..<max(0, text.count - part.count + 1)
         where offset == 0 || UInt8(truncatingIfNeeded: text[offset]) & 0xC0 != 0x80 {
             characters += 1
-            if text[offset] == part[0], memcmp(start + offset, wanted, part.count) == 0 { return characters }
+            guard text[offset] == part[0] else { continue }
+            if part.count == 1 || memcmp(start + offset, wanted, part.count) == 0 { return characters }
         }
         return 0
     }
