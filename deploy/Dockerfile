@@ -11,11 +11,9 @@ COPY --from=build /release /
 
 FROM debian:bookworm-slim
 # Like /tmp, /data is open to every user, so that the container runs with any --user.
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates libmimalloc2.0 sqlite3 tzdata && rm -rf /var/lib/apt/lists/* && \
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates sqlite3 tzdata && rm -rf /var/lib/apt/lists/* && \
     install -d -o 7400 -g 0 -m 1777 /data
 COPY --from=release /usr /usr/local
-# A node allocates on one thread and frees on another, which mimalloc does faster than glibc.
-ENV LD_PRELOAD=libmimalloc.so.2
 # With a read-only root, `journal verify` and commands that fetch credentials still need a place for their files.
 ENV HOME=/tmp
 USER 7400:7400
