@@ -10,7 +10,7 @@ from harness.waiting import wait_until
 from processes import output_of
 from report import Run
 from same_job import CONNECTIONS, KeyedPostgres
-from systems import DEPLOYED, HERE, Holdfast, Sample
+from systems import HERE, Holdfast, Sample
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,7 @@ CASES = ((METERED, 1_000), (PAID, 1_000), (PAID, 1))
 
 class TaggedNode(Holdfast):
     def __init__(self, run: Run, job: Job, customers: int, program: str = "holdfast") -> None:
-        super().__init__(run, 1, program=program, has_http=True, environment=DEPLOYED)
+        super().__init__(run, 1, program=program, has_http=True)
         self.job, self.customers = job, customers
         self.calls = self.in_flight = 0
 

@@ -14,7 +14,7 @@ from atomic_calls import METERED, PAID
 from processes import output_of
 from report import Run, number
 from same_job import KeyedPostgres
-from systems import DEPLOYED, HERE, KEYS, Holdfast, Redis
+from systems import HERE, KEYS, Holdfast, Redis
 
 ROOT = HERE.parents[1]
 PEERS = ROOT / ".build/bench/clients"
@@ -118,7 +118,7 @@ def client_calls(run: Run) -> None:
     """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg and pg."""
     _install_peers()
     made: collections.Counter[tuple[str, str]] = collections.Counter()
-    with (TaggedKinds(run, 1, has_http=True, environment=DEPLOYED) as node, Redis(run) as redis,
+    with (TaggedKinds(run, 1, has_http=True) as node, Redis(run) as redis,
           KeyedPostgres(run, KEYS) as postgres):
         for schema in (METERED, PAID):
             postgres.psql("-v", f"keys={KEYS}", "-f", HERE / f"postgres/{schema.name}-call-schema.sql")

@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.nodes import read_only
 from processes import costs_of, output_of
 from report import Run
-from systems import DEPLOYED, Holdfast
+from systems import Holdfast
 
 CONNECTIONS = 64
 BALANCES = "SELECT sum(balance) FROM counters"
@@ -34,7 +34,7 @@ class Secured(Holdfast):
 
 def tls(run: Run) -> None:
     """Three nodes, HTTP with keys: with TLS and tokens against without."""
-    secured, plain = (system(run, 3, has_http=True, environment=DEPLOYED) for system in (Secured, Holdfast))
+    secured, plain = (system(run, 3, has_http=True) for system in (Secured, Holdfast))
     with secured, plain:
         clusters = {"with TLS and tokens": secured, "without": plain}
         for cluster in clusters.values():

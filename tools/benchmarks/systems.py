@@ -26,8 +26,6 @@ if TYPE_CHECKING:
 KEYS = 1000
 HERE = pathlib.Path(__file__).parent
 ETCD_LOAD = HERE.parents[1] / ".build/bench/load"
-# The environment of a node in deploy/.
-DEPLOYED = {"LD_PRELOAD": "libmimalloc.so.2"}
 DEPOSIT = ("account", "deposit", '{"cents":1}')
 
 
@@ -218,12 +216,11 @@ class Holdfast(System):
         shards: int | None = None,
         program: str | pathlib.Path = "holdfast",
         has_http: bool = False,
-        environment: dict[str, str] | None = None,
     ) -> None:
         super().__init__(run, f"Holdfast × {nodes}")
         self.nodes, self.shards, self.has_http = nodes, shards, has_http
         self.program = run.programs / program
-        self.environment = os.environ | (environment or {})
+        self.environment = dict(os.environ)
         # With a token, HTTP has TLS.
         self.token: str | None = None
 

@@ -1,0 +1,1 @@
+SELECT id, balance FROM keyed_counters ORDER BY balance DESC, id LIMIT 10;
