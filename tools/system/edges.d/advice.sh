@@ -54,7 +54,7 @@ follow() {
 
 case_a_node_without_ledgers_names_the_setting() {
     member 1 --http "127.0.0.1:${http:=$(free_port)}"
-    expect 0 "--kinds counter,ledger" curl --silent --data '{"by":1}' "http://127.0.0.1:$http/v1/entities/ledger/mine/add"
+    expect 0 "--kinds counter,ledger" curl --silent --json '{"by":1}' "http://127.0.0.1:$http/v1/entities/ledger/mine/add"
 }
 
 case_a_kind_that_too_few_nodes_run() {

@@ -61,7 +61,6 @@ case_a_second_signal_ends_a_node_at_once() {
 }
 
 case_tls_has_no_outdated_ciphers() {
-    command -v openssl >/dev/null || skip "there is no openssl"
     holdfast certificates ca >/dev/null
     holdfast certificates node node1 --host 127.0.0.1 >/dev/null
     start_node data --http "127.0.0.1:${http:=$(free_port)}" --tls-ca certificates/ca.pem --tls-certificate certificates/node1.pem \

@@ -1,4 +1,4 @@
-# A node behind the proxies that people have. Run by tools/system/edges; skipped where they are not installed.
+# A node behind the proxies that people have. Run by tools/system/edges.
 # shellcheck shell=bash
 
 # Waits until a proxy listens, and holds it against the cases that a proxy passes on, and an event stream.
@@ -35,7 +35,6 @@ END
 }
 
 case_behind_nginx() {
-    command -v nginx >/dev/null || skip "there is no nginx"
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
     local plain kept
     plain=$(free_port)
@@ -54,7 +53,6 @@ END
 }
 
 case_behind_haproxy() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
     start_node data --http "127.0.0.1:${http:=$(free_port)}"
     local port
     port=$(free_port)
@@ -127,7 +125,6 @@ check_rolling_restart() {
 }
 
 case_rolling_restart_behind_haproxy() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
     start_balanced_cluster
     documented haproxy >haproxy.cfg
     haproxy -db -f haproxy.cfg &
@@ -135,7 +132,6 @@ case_rolling_restart_behind_haproxy() {
 }
 
 case_rolling_restart_behind_nginx() {
-    command -v nginx >/dev/null || skip "there is no nginx"
     start_balanced_cluster
     start_nginx <<<"$(documented nginx)"
     check_rolling_restart $!
@@ -168,7 +164,6 @@ check_hung_node() {
 }
 
 case_hung_node_behind_haproxy() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
     start_balanced_cluster
     documented haproxy >haproxy.cfg
     haproxy -db -f haproxy.cfg &
@@ -176,7 +171,6 @@ case_hung_node_behind_haproxy() {
 }
 
 case_hung_node_behind_nginx() {
-    command -v nginx >/dev/null || skip "there is no nginx"
     start_balanced_cluster
     start_nginx <<<"$(documented nginx)"
     check_hung_node $!
@@ -227,7 +221,6 @@ check_lost_majority() {
 documented_for_relay() { http=$relay_port documented "$1" | grep -vF 127.0.0.3; }
 
 case_two_failing_nodes_behind_haproxy() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
     start_failing_cluster
     documented_for_relay haproxy >haproxy.cfg
     haproxy -db -f haproxy.cfg &
@@ -235,7 +228,6 @@ case_two_failing_nodes_behind_haproxy() {
 }
 
 case_two_failing_nodes_behind_nginx() {
-    command -v nginx >/dev/null || skip "there is no nginx"
     start_failing_cluster
     start_nginx <<<"$(documented_for_relay nginx)"
     check_lost_majority $!
@@ -272,7 +264,6 @@ batch_status() {
 }
 
 case_intermediate_ca_behind_haproxy() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
     start_node_below_intermediate holdfast
     documented_for_one_node haproxy >haproxy.cfg
     haproxy -db -f haproxy.cfg &
@@ -281,7 +272,6 @@ case_intermediate_ca_behind_haproxy() {
 
 # Which name haproxy verifies by default depends on its version: none, or the one that the caller has used.
 case_haproxy_verifies_the_name_of_the_nodes() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
     start_node_below_intermediate other
     documented_for_one_node haproxy >haproxy.cfg
     haproxy -db -f haproxy.cfg &
@@ -290,8 +280,6 @@ case_haproxy_verifies_the_name_of_the_nodes() {
 
 # A proxy that is short of CPU fails its own checks. With a TLS handshake for each request, it would never recover.
 case_haproxy_reuses_connections_while_its_checks_fail() {
-    command -v haproxy >/dev/null || skip "there is no haproxy"
-    command -v ss >/dev/null || skip "there is no ss"
     start_node_below_intermediate holdfast
     documented_for_one_node haproxy | sed 's,GET /readyz,GET /missing,' >haproxy.cfg
     haproxy -db -f haproxy.cfg 2>haproxy.log &
@@ -309,8 +297,6 @@ case_haproxy_reuses_connections_while_its_checks_fail() {
 }
 
 case_nginx_keeps_no_connection_after_a_batch() {
-    command -v nginx >/dev/null || skip "there is no nginx"
-    command -v ss >/dev/null || skip "there is no ss"
     start_node_below_intermediate holdfast
     # The defaults of nginx 1.29.7 and later, spelled out for an older one.
     start_nginx <<END

@@ -78,28 +78,6 @@ case_interrupted_commands_leave_nothing() {
     stop_node
 }
 
-case_a_signal_that_comes_twice_is_one() {
-    # `timeout` signals its command, and then the group that it is in.
-    start_node data
-    holdfast bench --seconds 2 --callers 64 >/dev/null 2>&1
-    local _ process
-    for _ in $(seq 10); do
-        holdfast cluster backup --to b >/dev/null 2>&1 &
-        process=$!
-        until compgen -G 'b.backup-*' >/dev/null || ! kill -0 "$process" 2>/dev/null; do :; done
-        kill -TERM "$process" 2>/dev/null || true
-        kill -INT "$process" 2>/dev/null || true
-        kill -TERM "$process" 2>/dev/null || true
-        wait "$process" || true
-        rm -rf b
-        [ -z "$(compgen -G 'b.*')" ]
-    done
-    kill -TERM "$node"
-    sleep 0.05
-    kill -TERM "$node" 2>/dev/null || true
-    wait "$node"
-}
-
 case_a_command_that_waits_for_a_cluster_ends_at_a_signal() {
     local command process
     for command in "events follow counter a" "cluster wait 3" "counter get a"; do

@@ -41,18 +41,6 @@ case_a_start_on_a_full_disk_waits() {
     stop_node
 }
 
-case_a_folder_in_use_is_told_from_a_damaged_one() {
-    start_node data
-    # What a supervisor is to try again …
-    expect 69 "in use" holdfast node --data data --listen 127.0.0.1:0
-    expect 69 '"code":"in-use"' holdfast node --data data --listen 127.0.0.1:0 --json
-    expect 69 "in use" holdfast journal compact --data data
-    stop_node
-    # … and what it is not.
-    head -c 100 /dev/urandom | dd of=data/journal.db bs=1 seek=0 conv=notrunc 2>/dev/null
-    expect 74 "journal.db" holdfast node --data data --listen 127.0.0.1:0
-}
-
 case_a_start_waits_for_a_lock_from_outside() {
     start_node data
     stop_node

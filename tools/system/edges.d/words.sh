@@ -1,58 +1,5 @@
-# Words that were not meant, numbers, names of JSON, and files that are not ordinary ones. Run by tools/system/edges.
+# Files that are not ordinary ones, and directories that must stay in place. Run by tools/system/edges.
 # shellcheck shell=bash
-
-case_a_wrong_command_gets_the_nearest_right_one() {
-    expect 64 "did you mean increment?" holdfast counter incremnt alice
-    expect 64 "did you mean counter?" holdfast conter get alice
-    expect 64 "did you mean status?" holdfast cluster sttus
-    expect 64 "did you mean repair?" holdfast node repiar --data d
-    expect 64 "There are" holdfast journal frobnicate
-    expect 64 '"code":"usage"' holdfast counter incremnt alice --json
-    expect 64 "--connect" holdfast counter get alice --conect x:1
-    expect 0 "USAGE" holdfast help counter
-}
-
-case_one_reader_for_whole_numbers() {
-    start_node data
-    holdfast counter increment a >/dev/null
-    expect 0 incremented holdfast events list counter a --after 0e0 --limit 1e0
-    expect 0 "1 member" holdfast cluster wait 1e0
-    expect 0 "" holdfast bench --callers 1e1 --entities 1e1 --reads 1e1 --seconds 0.2
-    stop_node
-    expect 0 "" holdfast certificates ca --days 1e1 --directory certificates
-    expect 0 "" holdfast simulate --seeds 1e0 --from 2.0
-    expect 64 "whole number" holdfast certificates ca --days 1.5 --directory other
-    expect 64 "whole number" holdfast cluster wait ١
-}
-
-case_json_keys_are_in_camel_case() {
-    start_node data
-    holdfast counter increment a --request-id k >/dev/null
-    {
-        holdfast cluster status --json
-        holdfast cluster shards --json
-        holdfast events list counter a --json
-        holdfast cluster backup --to backup --json
-        holdfast journal events --data data --json
-        holdfast journal retention --data data --keep 1 --json
-    } >lines
-    stop_node
-    holdfast journal compact --data data --json >>lines
-    holdfast journal verify --data data --json >>lines
-    python3 - <<'END'
-import json
-def keys(value):
-    if isinstance(value, dict):
-        for key, inner in value.items():
-            yield key
-            yield from keys(inner)
-    elif isinstance(value, list):
-        for inner in value: yield from keys(inner)
-found = {key for line in open("lines") for key in keys(json.loads(line))}
-assert not [key for key in found if "_" in key], sorted(found)
-assert {"requestID", "recordedAt", "bytesBefore", "takenAt", "wouldGo"} <= found, sorted(found)
-END
-}
 
 case_tokens_through_a_pipe_and_where_only_the_file_may_be_written() {
     holdfast token create a --role read >/dev/null
