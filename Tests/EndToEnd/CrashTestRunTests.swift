@@ -93,7 +93,7 @@ extension EndToEnd {
 }
 
 extension Trait where Self == ConditionTrait {
-    /// For tests that only `tools/test --campaign suites` runs.
+    /// For tests that only the release gate runs.
     static var long: Self {
         .enabled(if: isLongRun, "needs HOLDFAST_LONG=1")
     }

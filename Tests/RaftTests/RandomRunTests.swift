@@ -5,7 +5,7 @@ import Testing
 
 private let environment = ProcessInfo.processInfo.environment
 
-/// Raft alone, with its invariants checked after every step. Part of a campaign, as the simulator covers most of it.
+/// Raft alone, with its invariants checked after every step. CI skips it, as the simulator covers most of it.
 ///
 /// For more seeds: `HOLDFAST_LONG=1 HOLDFAST_TEST_SEEDS=20000 tools/test Raft RandomRunTests`.
 /// `HOLDFAST_VERBOSE` prints how often each fault occurred.

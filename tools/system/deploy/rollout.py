@@ -1,10 +1,8 @@
 #!/usr/bin/env python3
 """Tests deploy/kubernetes/roll-out and the manifest against Kubernetes' own API server and controllers.
 
-    tools/system/deploy/rollout.py
-
-Needs root, and etcd, kube-apiserver, kube-controller-manager and kubectl on the PATH; exits with 69 without them. No
-container runs: this script plays the kubelet, and decides which pods are ready.
+Run it after a change in deploy/kubernetes. No container runs: it plays the kubelet, and decides which pods are ready.
+Needs root, and these packages of conda-forge on the PATH: etcd=3.4.16 kubernetes-client=1.34.3 kubernetes-server=1.34.3
 """
 
 import contextlib
