@@ -51,6 +51,47 @@ extension EndToEnd {
             }
         }
 
+        @Test(.long) func `two seeds that return empty found no cluster, and join after a recovery`() async throws {
+            try await Stage.run { stage in
+                let ports = try FreePorts.pick(3)
+                let nodes = try ports.map { port in
+                    var launch = try stage.launch(
+                        "node\(port)", port: port, seeds: ports.map { "127.0.0.1:\($0)" },
+                        arguments: ["--found", "--heal"])
+                    launch.name = ""
+                    return try stage.begin(launch)
+                }
+                let (lost, survivor) = (nodes.prefix(2), nodes[2])
+                for node in nodes { try await node.waitUntilReady() }
+                try #require(try await stage.run(["cluster", "wait", "3", "--settled"], at: survivor).exit == .code(0))
+                let founded = try await cluster(survivor, stage)
+                let members = try await stage.run(["cluster", "members", "--json"], at: survivor).line
+                let numbers = try members.split(separator: "\n").map { try JSONValue.parse(String($0)) }
+                    .filter { $0["address"]?.string != survivor.address }.compactMap { $0["node"]?.integer }
+
+                for node in lost {
+                    node.kill()
+                    _ = await node.waitForExit()
+                    try FileManager.default.removeItem(atPath: node.launch.data)
+                }
+                // Until the survivor notices, it may still log joins, and a recovery would have to name those too.
+                try #require(await waitUntil(within: hangLimit) { survivor.endOfLog().contains("no-majority") })
+                let empty = try lost.map { try stage.begin($0.launch) }
+                for node in empty {
+                    let waits = await waitUntil(within: hangLimit) { node.endOfLog().contains("no seed has taken") }
+                    #expect(waits && !node.isReady, "\(node.endOfLog())")
+                }
+
+                let recovery = try await stage.run(
+                    ["cluster", "recover", "--yes"] + numbers.map { "\($0)" }, at: survivor)
+                try #require(recovery.exit == .code(0), "\(recovery)")
+                for node in empty {
+                    try await node.waitUntilReady()
+                    #expect(try await cluster(node, stage) == founded)
+                }
+            }
+        }
+
         @Test func `a seed may be a name with several addresses`() async throws {
             try await Stage.run { stage in
                 // `localhost` may also mean ::1, where no node listens.
