@@ -193,7 +193,7 @@ struct CertificateFolder {
     ) throws(CommandFailure) -> Made {
         // The key first: a node that reads the files in between finds a key that does not match, and keeps the old
         // pair.
-        for (kind, text, mode) in [("key", issued.keyPEM, mode_t(0o600)), ("pem", issued.certificatePEM, 0o644)] {
+        for (kind, text, mode) in [("key", issued.keyPEM, UInt16(0o600)), ("pem", issued.certificatePEM, 0o644)] {
             AtomicFile.deleteStaleDrafts(of: file(name, kind))
             try AtomicFile.replace(Array(text.utf8), at: file(name, kind), mode: mode)
         }

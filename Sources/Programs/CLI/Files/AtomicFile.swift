@@ -11,7 +11,7 @@ package enum AtomicFile {
     /// overwritten in place.
     /// - Parameter mode: for a new file.
     /// - Throws: 74, with the reason; then nothing has changed.
-    package static func replace(_ bytes: [UInt8], at path: String, mode: mode_t) throws(CommandFailure) {
+    package static func replace(_ bytes: [UInt8], at path: String, mode: UInt16) throws(CommandFailure) {
         let target = try DurableFile.resolved(path)
         let former = Paths.status(of: target)
         // Devices and pipes are written to, not replaced.
@@ -43,7 +43,7 @@ package enum AtomicFile {
             }
         }
         // After the owner, as changing that clears bits of the mode.
-        let mode = former.map { $0.st_mode & 0o7777 } ?? mode
+        let mode = former.map { $0.st_mode & 0o7777 } ?? mode_t(mode)
         guard fchmod(file, mode) == 0, fsync(file) == 0 else { throw DurableFile.failed(path) }
         if Foundation.rename(draft, target) != 0 {
             guard errno == EBUSY else { throw DurableFile.failed(path) }
