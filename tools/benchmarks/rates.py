@@ -1,50 +1,7 @@
-"""The parts of tools/measure that each hold one rate against another, in turns, and measure nothing else.
-
-wrk and redis-benchmark each run one thread of C with prepared requests, so neither side pays more for its load.
-"""
-
-from collections.abc import Callable
-from functools import partial
+"""The part of tools/measure that compares many counters with few."""
 
 from report import Run
-from systems import Etcd, Holdfast, Redis
-
-Measurement = Callable[[str], object]
-
-
-def _compare(run: Run, work: str, cases: dict[str, Measurement]) -> None:
-    """The first case against the second. Each is called with its name, once in each round."""
-    for name in run.alternating(*cases):
-        cases[name](name)
-    run.ratio(work, *cases)
-
-
-def redis(run: Run) -> None:
-    """One node beside Redis with `appendfsync always`: over 64 connections, and with 256 commands in flight."""
-    with Holdfast(run, 1, has_http=True) as node, Redis(run) as store:
-        node.post(64, 1)
-        _compare(run, f"1 node, HTTP, 64 connections, against {store.name} with 64 connections", {
-            "HTTP, 64 connections": partial(node.measure_http, connections=64),
-            f"{store.name}, 64 connections": partial(store.measure, callers=64)})
-        native = "native, 256 callers"
-        _compare(run, f"1 node, 256 commands in flight, against {store.name} with 4 pipelines of 64", {
-            native: node.measure, f"{store.name}, 4 pipelines of 64": partial(store.measure, pipeline=64)})
-        run.figure("1 node, 256 commands in flight: p99, ms", run.values(native, "p99"))
-        run.figure("1 node, 256 commands in flight: p99.9, ms", run.values(native, "p999"))
-        node.check_counters()
-
-
-def etcd(run: Run) -> None:
-    """Three nodes beside three of etcd: HTTP with keys at one node over 64 connections, and 256 native callers."""
-    with Holdfast(run, 3, has_http=True) as cluster, Etcd(run, 3) as store:
-        cluster.post(64, 1, has_keys=True)
-        store.load(64, 1)
-        _compare(run, f"3 nodes, HTTP with keys, 64 connections, against puts of {store.name}", {
-            "HTTP with keys, 64 connections": partial(cluster.measure_http, connections=64, has_keys=True),
-            f"{store.name}, 64 callers": partial(store.measure, callers=64)})
-        _compare(run, f"3 nodes, native, 256 callers, against puts of {store.name}", {
-            "native, 256 callers": cluster.measure, f"{store.name}, 256 callers": store.measure})
-        cluster.check_counters()
+from systems import Holdfast
 
 
 def counters(run: Run) -> None:
@@ -56,9 +13,10 @@ def counters(run: Run) -> None:
         many.touch(count)
         # Long enough for every shard to write checkpoints.
         seconds = 4 * run.seconds
-        _compare(run, f"{ours} against 100: rate", {
-            ours: partial(many.measure, seconds=seconds, keys=count),
-            theirs: partial(few.measure, seconds=seconds, keys=100)})
+        for name in run.alternating(ours, theirs):
+            node, keys = (many, count) if name == ours else (few, 100)
+            node.measure(name, seconds=seconds, keys=keys)
+        run.ratio(f"{ours} against 100: rate", ours, theirs)
         run.ratio(f"{ours} against 100: processor time", ours, theirs, field="cpu")
         run.ratio(f"{ours} against 100: p99", ours, theirs, field="p99")
         run.ratio(f"{ours} against 100: p99.9", ours, theirs, field="p999")

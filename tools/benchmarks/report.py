@@ -126,9 +126,7 @@ def summary(texts: Iterable[str]) -> str:
     return FIGURES + "".join(rows)
 
 
-def store(name: str, text: str, parts: Iterable[str]) -> None:
+def store(name: str, text: str) -> None:
     folder = pathlib.Path(__file__).parent / "results"
     folder.mkdir(exist_ok=True)
     (folder / f"{name}.txt").write_text(text)
-    files = [folder / f"{part}.txt" for part in parts]
-    (folder / "summary.txt").write_text(summary(file.read_text() for file in files if file.exists()))

@@ -140,21 +140,20 @@ class Redis(System):
 
     def measure(self, name: str, callers: int = 256, seconds: float | None = None, **work: Any) -> Sample:
         # redis-benchmark takes a number of requests, not of seconds.
-        rate = self.load(callers, 1, rate=50_000 if "pipeline" in work else 200 + 30 * callers, **work).rate
+        rate = self.load(callers, 1, rate=200 + 30 * callers, **work).rate
         return super().measure(name, callers, seconds, rate=rate, **work)
 
     def load(
         self,
         callers: int,
         seconds: float,
-        pipeline: int = 1,
         rate: float = 10_000,
         command: Sequence[object] | None = None,
         keys: int = KEYS,
     ) -> Sample:
         requests = int(rate * seconds)
         text = output_of(
-            "redis-benchmark", "-h", "127.0.0.1", "-p", self.port, "-c", callers // pipeline, "-P", pipeline,
+            "redis-benchmark", "-h", "127.0.0.1", "-p", self.port, "-c", callers,
             "-n", requests, "-r", keys, "--precision", 3, "--csv",
             *(command or ["INCR", "bench-__rand_int__"]))
         found = dict(zip(*[line.replace('"', "").split(",") for line in text.strip().splitlines()[-2:]], strict=False))
