@@ -40,7 +40,10 @@ import Testing
         let own = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../../deploy/Dockerfile"
         let files = try Starter(name: "shop", holdfast: .checkout("/src/holdfast")).files
         let written = try #require(files.first { $0.path == "Dockerfile" }).text.replacing("shop", with: "holdfast")
-        #expect(lastStage(written) == lastStage(try String(contentsOfFile: own, encoding: .utf8)))
+        // Only Holdfast's release links the allocator, so an application's image installs and preloads it.
+        #expect(written.contains(" libmimalloc2.0 ") && written.contains("\nENV LD_PRELOAD=libmimalloc.so.2\n"))
+        let rest = lastStage(written.replacing(" libmimalloc2.0", with: ""))?.filter { !$0.contains("mimalloc") }
+        #expect(rest == lastStage(try String(contentsOfFile: own, encoding: .utf8)))
     }
 
     @Test func `a repository gets the package identity that SwiftPM gives it`() throws {
