@@ -24,7 +24,7 @@ struct AnswerHead {
     /// The line with the Connection field; empty if the client's version implies it.
     var connection: StaticString
 
-    /// Writes the head of an answer, and the bytes that follow it.
+    /// Writes the head of a response, and the bytes that follow it.
     func write(_ answer: borrowing Answer, followedBy body: [UInt8], to buffer: inout ByteBuffer) {
         let code = answer.status.code
         let status = code == 200 ? "200 OK" : "\(code) \(answer.status.reasonPhrase)"
