@@ -157,6 +157,39 @@ private final class RandomShard {
         }
     }
 
+    /// Returns the expression in as many parentheses as it is accepted with alone.
+    private func deepest(_ expression: String, _ check: (String) throws -> RowCondition) -> String {
+        var text = expression
+        while (try? check("(\(text))")) != nil { text = "(\(text))" }
+        return text
+    }
+
+    @Test(arguments: seeds)
+    func `expressions that are accepted alone can be evaluated together, however deeply nested`(seed: UInt64) throws {
+        let shard = try RandomShard(seed: seed, isStaged: false)
+        let condition = deepest(shard.pick("m > 0", "M < 50", #"word = "m""#)) { try RowCondition($0) }
+        let sum = deepest(shard.pick("m + 1", "M * 2")) { try RowCondition(value: $0) }
+        let key = deepest(shard.pick("word", "M % 3")) { try RowCondition(value: $0) }
+        let select = deepest("m + 1") { try RowCondition(select: $0) }
+        func pages(_ result: ListResult, select: String = "", isNested: Bool) throws -> [EntityPage] {
+            let text = isNested ? condition : flat(condition)
+            return try shard.pages(EntitySelection([.condition: text, .select: select], as: result, limit: 40))
+        }
+        func flat(_ text: String) -> String { text.filter { !"()".contains($0) } }
+        for isNested in [false, true] {
+            #expect(
+                try pages(.groups(by: key, sum: sum, max: "n"), isNested: isNested)
+                    == pages(.groups(by: flat(key), sum: flat(sum), max: "n"), isNested: false))
+            #expect(
+                try pages(.ranking(order: sum), isNested: isNested)
+                    == pages(.ranking(order: flat(sum)), isNested: false))
+            #expect(
+                try pages(.states, select: select, isNested: isNested)
+                    == pages(.states, select: flat(select), isNested: false))
+        }
+        #expect(try pages(.aggregate(sum: "m"), isNested: true) == pages(.aggregate(sum: "m"), isNested: false))
+    }
+
     @Test(arguments: seeds, [false, true])
     func `a damaged state fails each scan that reads it, and no other`(seed: UInt64, isStaged: Bool) throws {
         let shard = try RandomShard(seed: seed, isStaged: isStaged)

@@ -14,6 +14,9 @@ import HoldfastJSON
 ///
 /// One statement over a `RowTable` does both, with one step for each entity. It passes the values to a function instead
 /// of returning them as columns, because SQLite would compute columns also for the entities that are left out.
+///
+/// SQLite's parser limits nesting, and that statement adds a few levels. If it is rejected, each expression gets a
+/// statement of its own, in the form in which the expression was accepted.
 package final class RowEvaluator {
     /// An expression, and its result for the last entity that satisfied the condition.
     private struct Value {
@@ -31,7 +34,9 @@ package final class RowEvaluator {
 
     private let database: ExpressionDatabase
     private let table: RowTable
+    /// For all expressions together. If SQLite has rejected it, it is nil, and `separate` is used instead.
     private var statement: OpaquePointer?
+    private var separate: (condition: OpaquePointer?, values: [OpaquePointer]) = (nil, [])
     /// The query whose plan shows how IDs must begin; nil without a condition.
     private let filter: String?
     /// Not an array, whose checks would take a noticeable part of each entity's time.
@@ -68,7 +73,12 @@ package final class RowEvaluator {
         if let test = condition.map(row.column) {
             column = expressions.isEmpty ? test : "CASE WHEN \(test) THEN \(column) END"
         }
-        statement = try prepare("SELECT \(column) FROM \(row.source)")
+        statement = try? prepare("SELECT \(column) FROM \(row.source)")
+        guard statement == nil else { return }
+        func prepareAlone(_ expression: RowCondition) throws(ConditionError) -> OpaquePointer {
+            try prepare("SELECT \(expression.column) FROM \(row.source(for: expression.members))")
+        }
+        separate = (try condition.map(prepareAlone), try expressions.map(prepareAlone))
     }
 
     deinit { values.deinitialize().deallocate() }
@@ -127,12 +137,31 @@ package final class RowEvaluator {
 
     private func step(_ row: RowCondition.Row) throws(ConditionError) -> Bool {
         database.budget.begin(stateBytes: row.state?.count ?? 0)
-        let result = table.step(statement, to: row)
-        guard result == SQLITE_ROW else { throw error(result, for: row) }
+        guard let statement else { return try stepSeparately(row) }
+        try step(statement, to: row)
         return sqlite3_column_int(statement, 0) != 0
     }
 
-    private func error(_ result: Int32?, for row: RowCondition.Row) -> ConditionError {
+    @inline(never)
+    private func stepSeparately(_ row: RowCondition.Row) throws(ConditionError) -> Bool {
+        if let condition = separate.condition {
+            try step(condition, to: row)
+            guard sqlite3_column_int(condition, 0) != 0 else { return false }
+        }
+        for (position, statement) in separate.values.enumerated() {
+            try step(statement, to: row)
+            try store(sqlite3_column_value(statement, 0), at: position, of: row)
+        }
+        return true
+    }
+
+    @inline(__always)
+    private func step(_ statement: OpaquePointer, to row: RowCondition.Row) throws(ConditionError) {
+        let result = table.step(statement, to: row)
+        guard result == SQLITE_ROW else { throw error(result, of: statement, for: row) }
+    }
+
+    private func error(_ result: Int32?, of statement: OpaquePointer, for row: RowCondition.Row) -> ConditionError {
         defer { sqlite3_reset(statement) }
         if let failure = failure.take() { return failure }
         return switch result {
@@ -174,9 +203,7 @@ package final class RowEvaluator {
         guard let row = table.row else { return false }
         let isText = sqlite3_value_type(argument) == SQLITE_TEXT
         do throws(ConditionError) {
-            let result = try values[position].expression.result(argument, of: row)
-            values[position].other = result
-            values[position].integer = if case .integer(let integer) = result { integer } else { nil }
+            try store(argument, at: position, of: row)
         } catch {
             failure = error
             return false
@@ -186,6 +213,12 @@ package final class RowEvaluator {
             Array(UnsafeRawBufferPointer(start: $0, count: Int(sqlite3_value_bytes(argument))))
         }
         return true
+    }
+
+    private func store(_ value: OpaquePointer?, at position: Int, of row: RowCondition.Row) throws(ConditionError) {
+        let result = try values[position].expression.result(value, of: row)
+        values[position].other = result
+        values[position].integer = if case .integer(let integer) = result { integer } else { nil }
     }
 
     // MARK: Results, by the positions of their expressions
