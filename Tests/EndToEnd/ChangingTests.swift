@@ -12,7 +12,10 @@ import Testing
 
 extension EndToEnd {
     /// The tests that the guide to changing an entity shows.
-    @Suite(.crashTestMinimum(faults: 6, commands: 50)) struct ChangedAccountTests {
+    ///
+    /// A fault cannot wait for commands here. If all nodes have gone back to version 1 after version 2 was activated,
+    /// they reject every command until the next fault upgrades one of them.
+    @Suite(.crashTestMinimum(faults: 6, commands: 0)) struct ChangedAccountTests {
         @Test func `what is stored keeps its form, or has a new version`() throws {
             try EntityTester<BankAccount>.checkSchema()
         }
