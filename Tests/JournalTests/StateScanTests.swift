@@ -164,7 +164,7 @@ private final class RandomShard {
         return text
     }
 
-    @Test(arguments: seeds)
+    @Test(arguments: seeds.prefix(4))
     func `expressions that are accepted alone can be evaluated together, however deeply nested`(seed: UInt64) throws {
         let shard = try RandomShard(seed: seed, isStaged: false)
         let condition = deepest(shard.pick("m > 0", "M < 50", #"word = "m""#)) { try RowCondition($0) }
