@@ -37,14 +37,16 @@ extension Simulation {
         case .chaos: return endChaos()
         case .catchingUp(let since):
             guard let missing = missingProgress() else { return endLoad() }
-            if now - since >= Self.bound {
+            if now - since >= Self.bound, copiesSingleEntries, areLearnersGaining() {
+                phase = .catchingUp(since: now)
+            } else if now - since >= Self.bound {
                 logReplicas()
-                return fail(
-                    "no progress under load: \(missing), \(Self.bound.milliseconds / 1_000) s after the last fault")
+                let seconds = Self.bound.milliseconds / 1_000
+                return fail("no progress under load: \(missing), at least \(seconds) s after the last fault")
             }
         case .healing(let until):
             if hasRecovered { return scenario.endsWithRestart ? restartAll() : finish() }
-            if now >= until, awaitsThrottledCopies() {
+            if now >= until, isThrottled, areLearnersGaining() {
                 phase = .healing(until: now + Self.bound)
             } else if now >= until {
                 return fail(
@@ -79,6 +81,7 @@ extension Simulation {
 
     private func endLoad() {
         log("the load is over")
+        progress.uncopied = .max
         phase = .healing(until: now + Self.bound)
         for (offset, entity) in scenario.entityIDs.enumerated() {
             callers[offset % callers.count].required.append(

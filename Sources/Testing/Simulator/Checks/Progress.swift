@@ -17,7 +17,7 @@ struct ProgressCheck {
     var caughtUp: Set<Replica> = []
     /// Each group's number of committed entries at the last check.
     var committed: [GroupID: Int] = [:]
-    /// How many entries the shards' learners lacked at the last call of `awaitsThrottledCopies`.
+    /// How many entries the shards' learners lacked at the last call of `areLearnersGaining`.
     var uncopied = Int.max
 }
 
@@ -49,13 +49,15 @@ extension Simulation {
     }
 
     /// A low limit on copies may be below the rate of the writes. It does not apply to voters.
-    private var isThrottled: Bool { scenario.settings.copyBytesPerSecondMax < EngineSettings().copyBytesPerSecondMax }
+    var isThrottled: Bool { scenario.settings.copyBytesPerSecondMax < EngineSettings().copyBytesPerSecondMax }
 
-    /// Whether learners still lack entries under a low limit on copies, but fewer than at the last call.
+    /// With one entry for each round trip, a learner may receive little more than the callers write.
+    var copiesSingleEntries: Bool { scenario.settings.raft.appendEntriesMax == 1 }
+
+    /// Whether learners still lack entries, but fewer than at the last call.
     ///
-    /// The time for such copies grows with the logs, so no fixed bound fits. Copies that make no progress still fail.
-    func awaitsThrottledCopies() -> Bool {
-        guard isThrottled else { return false }
+    /// The time for slow copies grows with the logs, so no fixed bound fits. Copies that make no progress still fail.
+    func areLearnersGaining() -> Bool {
         var uncopied = 0
         for host in hosts {
             for shard in watch.directory.shards {
