@@ -413,7 +413,7 @@ if Context.environment["HOLDFAST_RELEASES"] != nil {
         "HoldfastOperations", "HoldfastPostgreSQL", "HoldfastReadModels", "HoldfastS3", "HoldfastTesting",
         "HoldfastWebhooks", .httpTypes, .logging, .serviceLifecycle, .tracing,
     ]
-    package.targets += ["API010", "API020", "API030", "API040", "API050", "API060", "API070", "API080", "API090"].map {
+    package.targets += (1...10).map { "API0\($0)0" }.map {
         .executableTarget(name: $0, dependencies: products, path: "Tests/Releases/\($0)", packageAccess: false)
     }
     let examples = "EarlierExamples"

@@ -1,0 +1,1 @@
+../API010/Checks.swift
