@@ -30,6 +30,7 @@ class Seen:
     headers: Message
     text: bytes
     client_port: int
+    method: str
 
     @property
     def body(self) -> Any:
@@ -71,7 +72,7 @@ class Exchange(http.server.BaseHTTPRequestHandler):
                 node.checks += 1
                 script.changed.notify_all()
             return node.readiness(self)
-        self.seen = Seen(node.number, self.path, self.headers, text, self.client_address[1])
+        self.seen = Seen(node.number, self.path, self.headers, text, self.client_address[1], self.command)
         return script.answer_for(node, self.seen)(self)
 
     do_POST = do_DELETE = do_GET

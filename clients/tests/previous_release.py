@@ -6,7 +6,9 @@ result was wrong. If the old result was right, restore it instead. Empty the lis
 
 import pytest
 
-EXPECTED_FAILURES: dict[str, str] = {}
+EXPECTED_FAILURES: dict[str, str] = {
+    "test_cases.py::test_case[arguments: an empty text is no choice]": "an empty time gave the current state",
+}
 
 
 # It runs before -k deselects any test.

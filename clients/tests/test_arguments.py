@@ -63,6 +63,39 @@ def test_javascript_counts_with_short_calls(url: str) -> None:
     assert javascript(program, url) == ""
 
 
+def test_a_receipt_is_never_compared_in_silence(url: str) -> None:
+    program = """
+        const counter = client.counter("compared:@javascript");
+        const receipts = [await counter.increment(4), ...(await client.atomic([counter.prepare.increment()]))];
+        assert.deepEqual(receipts.map((each) => [each > 4, each == 4, each - 1]), [[false, true, 3], [true, false, 4]]);
+        assert.deepEqual(receipts[0], JSON.parse(JSON.stringify(receipts[0])));
+        const figures = await client.ledger("compared:@javascript").add({ by: 4 });
+        assert.throws(() => figures > 3, TypeError);
+        assert.equal(`${figures}` + figures, "[object Object][object Object]");"""
+    assert "cannot be compared" in javascript(program, url)
+    with Client(url) as client:
+        counter = client.counter("compared:@python")
+        receipt: Any = counter.increment(key="k")
+        assert len({receipt, counter.increment(key="k")}) == 1
+        with pytest.raises(TypeError):
+            assert receipt > 0
+        with pytest.warns(UserWarning, match="compare its `reply`"):
+            assert receipt != 1
+
+
+def test_javascript_keeps_the_calls_that_drop_nothing() -> None:
+    program = """
+        const [job, page] = [{ key: "k", min: 0, id: 7 }, { prefix: "a", limit: 10 }];
+        await client.ledger("a").add({ by: -1, min: job.min }, job);
+        await client.counter.aggregate(page);
+        await new Client(url, { limit: 100, ttl: 60 }).counter("a").balance(undefined, { key: "k" });
+        await client.batch(["a"].map(client.counter).map((each) => each.prepare.get()));"""
+    script = mocks.Script([mocks.ok])
+    with mocks.running(["mock"], script) as [url]:
+        javascript(program, url)
+    assert (len(script.seen), script.seen[0].key, script.seen[0].body) == (4, "k", {"by": -1, "min": 0})
+
+
 def test_python_says_that_it_sends_no_password(caplog: pytest.LogCaptureFixture) -> None:
     with mocks.running(["mock"], mocks.Script([mocks.ok])) as [url]:
         assert Client(url.replace("//", "//user:secret@") + "/?a=b").counter("a").balance() == 1

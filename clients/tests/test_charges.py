@@ -6,11 +6,13 @@ import time
 import uuid
 from pathlib import Path
 from typing import Any
+from urllib.request import Request, urlopen
 
+import mocks
 import pytest
 from conftest import Clients
 from drivers import Call, Driver, block, client, hold, reserve
-from holdfast import BlockingLedgerReservation, Client, HoldfastError
+from holdfast import BlockingLedgerReservation, Client, HoldfastError, Refused
 from holdfast.testing import LocalCluster
 
 # Each run replaces the @ with a prefix of its own. A and B begin with 1,000 credits, and C with none.
@@ -409,6 +411,56 @@ def test_an_attempt_follows_the_oldest_of_two_that_disagree(clients: Clients, ur
         working.release()
         [name] = [event["data"]["hold"] for event in ledgers.each[0].events() if event["type"] == "settled"]
         assert (f".{position}." in name, ledgers.balances()) == (True, [900, 900, 0])
+
+    clients.each(test)
+
+
+def disagreeing(ledgers: Ledgers) -> BlockingLedgerReservation:
+    """An attempt that is working, and seems younger than a stalled one with the other ledger first."""
+    working = ledgers.open(AB)
+    group, first, shape = working.name.split(".")
+    for ledger in ledgers.each[:2]:
+        ledger.reserve({"hold": f"{group}0.{1 - int(first)}.{shape}", "by": -100, "releaseIn": 200})
+    return working
+
+
+def test_an_attempt_with_another_first_ledger_cannot_settle_once_the_work_begins(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        working = disagreeing(ledgers)
+        assert ledgers.run(driver, opened(AB), also()) == [None, None]
+        assert [working.name in str(ledger.holds()) for ledger in ledgers.each[:2]] == [False, False]
+        working.also = [{"id": C.replace("@", ledgers.prefix), "by": 1}]
+        with pytest.raises(Refused):
+            working.settle()
+        ledgers.run(driver, hold("settle"))
+        assert ledgers.balances() == [900, 900, 1]
+
+    clients.each(test)
+
+
+def test_attempts_that_keep_disagreeing_start_no_work_until_a_retry(clients: Clients, url: str) -> None:
+    def test(driver: Driver) -> None:
+        ledgers = Ledgers(url, is_atomic=False)
+        working = disagreeing(ledgers)
+
+        def forward(exchange: mocks.Exchange) -> None:
+            """The other attempt reserves again whenever its holds are released."""
+            seen = exchange.seen
+            request = Request(url + seen.path, seen.text or None, {"Content-Type": "application/json"})
+            with urlopen(request) as response:
+                document = response.read()
+            if working.name.encode() in seen.text:
+                ledgers.client.batch(
+                    each.prepare.reserve({"hold": working.name, "by": -100}) for each in ledgers.each[:2]
+                )
+            exchange.send(200, document)
+
+        with mocks.running(["mock"], mocks.Script([forward])) as proxy:
+            results = ledgers.run(driver, client(proxy), keyed(AB, also()), client(url), keyed(AB, also()))
+        assert results == [None, "NotCommitted 0 unavailable", None, "settled"]
+        working.release()
+        assert ledgers.balances() == [900, 900, 1]
 
     clients.each(test)
 

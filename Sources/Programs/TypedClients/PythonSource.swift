@@ -52,15 +52,20 @@ struct PythonSource {
                 + (message.isQuery ? "" : ", *, " + options)
         }
         // Programs may pass `body` by name, so that parameter stays, and the amount needs a default.
-        let amount = "\(form.field): int | \(body)" + (form.defaultAmount.map { " = \($0)" } ?? " | None = None")
+        let amount = "\(form.field): int | \(body)" + (form.hasDefault ? " = _OMITTED" : " | None = None")
         let limits =
             form.hasLimits ? "min: int | None = None, max: int | None = None, expires_in: int | None = None, " : ""
-        return "self, \(amount), *, \(limits)body: \(body) | None = None, \(options)"
+        return
+            "self, \(amount), *, \(limits)body: \(body) | None = \(form.hasDefault ? "_OMITTED" : "None"), \(options)"
     }
 
-    /// The expression that makes a command's body from its parameters.
+    /// The expression that makes a message's body from its parameters.
     private func body(of message: TypedClient.Message) -> String {
-        guard let form = message.shortForm else { return "body" }
+        guard let form = message.shortForm else {
+            if message.isBodyNeeded { return #"_required("the body", body)"# }
+            return message.isBodyObject ? "_optional_body(body)" : "body"
+        }
+        if form.hasDefault { return "_increment_body(\(form.field), body)" }
         let limits = form.hasLimits ? ", min=min, max=max, expiresIn=expires_in" : ""
         return "_counter_body(\(Words.quoted(form.field)), \(form.field), body\(limits))"
     }
@@ -74,8 +79,8 @@ struct PythonSource {
         return ["class _\(kind.type)Preparer(_Preparer):", "    \"\"\"For batches of the kind `\(kind.name)`.\"\"\""]
             + methods(of: kind).messages.flatMap { method, message -> [String] in
                 let name = Words.quoted(message.name)
-                let call =
-                    message.isQuery ? "_ask(\(name), body)" : "_send(\(name), \(body(of: message)), key, if_revision)"
+                let arguments = "\(name), \(body(of: message))"
+                let call = message.isQuery ? "_ask(\(arguments))" : "_send(\(arguments), key, if_revision)"
                 return [
                     "", "    def \(method)(\(parameters(of: message))) -> Prepared[\(result(of: message))]:",
                     "        return self.\(call)",
@@ -116,7 +121,8 @@ struct PythonSource {
             }
             let name = Words.quoted(message.name)
             if message.isQuery {
-                lines += ["        reply: \(reply) = self._ask(\(name), body, is_local)", "        return reply"]
+                lines.append("        reply: \(reply) = self._ask(\(name), \(body(of: message)), is_local)")
+                lines.append("        return reply")
             } else {
                 lines.append("        return self._send(\(name), \(body(of: message)), key, if_revision, wait)")
             }

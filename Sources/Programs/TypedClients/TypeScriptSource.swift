@@ -2,6 +2,9 @@ internal import HoldfastJSON
 internal import HoldfastProtocol
 
 /// Writes the client in TypeScript.
+///
+/// Methods end with `...surplus: []`. For the compiler, that adds no parameter. In plain JavaScript, it collects the
+/// arguments that the method would otherwise ignore.
 struct TypeScriptSource {
     let client: TypedClient
 
@@ -39,16 +42,16 @@ struct TypeScriptSource {
 
           /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
           \(names.claim("batch"))<Result>(
-            requests: Iterable<Prepared<Result>>, options: _BatchOptions = {},
+            requests: Iterable<Prepared<Result>>, options: _BatchOptions = {}, ...surplus: []
           ): Promise<Array<Result | HoldfastError>> {
-            return this._batch(requests, options);
+            return this._batch(requests, options, surplus);
           }
 
           /** Applies all commands or none, or runs all queries at one instant. The ids must share a tag. */
           \(names.claim("atomic"))<_Requests extends _AtomicRequests>(
-            requests: _Requests, options: _AtomicOptions = {},
+            requests: _Requests, options: _AtomicOptions = {}, ...surplus: []
           ): Promise<_AtomicResults<_Requests>> {
-            return this._atomic(requests, options);
+            return this._atomic(requests, options, surplus);
           }
 
           /** Waits for the settlements and releases that have begun, and logs the reservations that are still open. */
@@ -69,15 +72,16 @@ struct TypeScriptSource {
             estimates: _Estimates,
             work: (hold: LedgerReservation) => Result | Promise<Result>,
             options: LedgerReservationOptions = {},
+            ...surplus: []
           ): Promise<Result> {
-            return openHolds(this, estimates, options).then((hold) => hold._run(work));
+            return runWithHolds(this, estimates, work, options, surplus);
           }
 
           /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
           \(names.claim("openReservation"))(
-            estimates: _Estimates, options: LedgerReservationOptions = {},
+            estimates: _Estimates, options: LedgerReservationOptions = {}, ...surplus: []
           ): Promise<LedgerReservation> {
-            return openHolds(this, estimates, options);
+            return openHolds(this, estimates, options, surplus);
           }
         """
     }
@@ -114,25 +118,27 @@ struct TypeScriptSource {
             if let refusal = message.refusal { lines.append("  /** The refusal is \(type(refusal)). */") }
             let (options, result, call) =
                 message.isQuery ? ("AskOptions", reply, "_ask") : ("SendOptions", "Receipt<\(reply)>", "_send")
-            lines.append("  \(method)(body: \(body), options: \(options) = {}): Promise<\(result)> {")
-            lines += ["    return this.\(call)(\(name), body, options);", "  }"]
+            // Only the body of a message without required fields may be undefined, as in `balance(undefined, options)`.
+            let optional = message.isBodyObject ? "optionalBody(body)" : "body"
+            let arguments = "\(name), " + (message.isBodyNeeded ? #"required("the body", body)"# : optional)
+            lines.append(
+                "  async \(method)(body: \(body), options: \(options) = {}, ...surplus: []): Promise<\(result)> {")
+            lines += ["    return this.\(call)(\(arguments), options, surplus);", "  }"]
             prepared.append(
                 message.isQuery
-                    ? "      \(method): (body: \(body)) => this._prepareQuery<\(reply)>(\(name), body),"
-                    : "      \(method): (body: \(body), options: _PrepareOptions = {}) => this._prepareCommand<\(reply)>(\(name), body, options),"
+                    ? "      \(method): (body: \(body), ...surplus: []) => this._prepareQuery<\(reply)>(\(arguments), surplus),"
+                    : "      \(method): (body: \(body), options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<\(reply)>(\(arguments), options, surplus),"
             )
         }
         if kind.isCounter {
             lines.append(
                 """
                   /** The balance. */
-                  get(options: AskOptions = {}): Promise<number> {
-                    // Other unknown options only cause a warning, but this one would give a wrong number.
-                    if ("at" in options) return Promise.reject(new TypeError("“get” has no option “at”; use state({ at })"));
-                    return this.balance({}, options);
+                  get(options: AskOptions = {}, ...surplus: []): Promise<number> {
+                    return this.balance({}, options, ...surplus);
                   }
                 """)
-            prepared.append(#"      get: () => this._prepareQuery<number>("balance", {}),"#)
+            prepared.append(#"      get: (...surplus: []) => this._prepareQuery<number>("balance", {}, surplus),"#)
         }
         // These get their names last, so that they give way to those of messages.
         lines += ["  /** Its commands and queries, for a batch. */", "  get \(names.claim("prepare"))() {"]
@@ -140,12 +146,12 @@ struct TypeScriptSource {
         lines.append(
             """
               /** Its events up to now, after a revision or from the first one on. */
-              \(names.claim("events"))(options: _CallOptions & { after?: number } = {}): AsyncIterableIterator<Recorded<\(type(kind.event))>> {
-                return this._events(options);
+              \(names.claim("events"))(options: _CallOptions & { after?: number } = {}, ...surplus: []): AsyncIterableIterator<Recorded<\(type(kind.event))>> {
+                return this._events(options, surplus);
               }
               /** Erases its state and events on all nodes. */
-              \(names.claim("erase"))(options: _CallOptions & { key?: string } = {}): Promise<Erased> {
-                return this._erase(options);
+              \(names.claim("erase"))(options: _CallOptions & { key?: string } = {}, ...surplus: []): Promise<Erased> {
+                return this._erase(options, surplus);
               }
             """)
         return lines + ["}"]
@@ -156,13 +162,9 @@ struct TypeScriptSource {
         -> (sent: String, prepared: String)
     {
         let (name, body, reply) = (Words.quoted(message.name), type(message.body), type(message.reply))
-        let fallback = form.defaultAmount.map { " = \($0)" } ?? ""
-        func parameters(_ options: String) -> String {
-            form.hasLimits
-                ? "...[\(form.field)\(fallback), options = {}]: _AddArguments<\(body), \(options)>"
-                : "\(form.field): number | \(body)\(fallback), options: \(options) = {}"
-        }
-        let arguments = "\(name), ...counterArguments(\(name), \(form.field), options)"
+        let tuple = form.hasDefault ? "_IncrementArguments" : form.hasLimits ? "_AddArguments" : "_SetArguments"
+        func parameters(_ options: String) -> String { "...given: \(tuple)<\(body), \(options)>" }
+        let arguments = "\(name), ...counterArguments(\(name), given)"
         let sent = """
               /** \(form.summary) The refusal is \(type(message.refusal ?? .any)). */
               async \(method)(\(parameters("SendOptions"))): Promise<Receipt<\(reply)>> {

@@ -27,6 +27,8 @@ package struct TypedClient {
         var isQuery: Bool
         var body: ValueType
         var isBodyNeeded: Bool
+        /// False if the message is encoded as a single value, or its schema is unknown.
+        var isBodyObject: Bool
         var reply: ValueType
         var refusal: ValueType?
         /// Only for the commands of the built-in counter.
@@ -37,12 +39,15 @@ package struct TypedClient {
     struct ShortForm {
         /// The field of the body that gets the amount.
         var field: String
-        var defaultAmount: Int?
+        /// Whether a call without an amount adds 1.
+        var hasDefault = false
         var hasLimits = false
         var summary: String
 
         static let ofCounter = [
-            "increment": Self(field: "by", defaultAmount: 1, summary: "Adds `by`, and replies with the new balance."),
+            "increment": Self(
+                field: "by", hasDefault: true,
+                summary: "Adds `by`, or 1 without an amount, and replies with the new balance."),
             "add": Self(
                 field: "by", hasLimits: true,
                 summary: "Adds `by` within the limits, and replies with the new balance."),
@@ -90,6 +95,7 @@ package struct TypedClient {
                 return Message(
                     name: message.name, isQuery: isQuery, body: types.type(of: message.body, named: message.name),
                     isBodyNeeded: message.body["required"] != nil || message.body["oneOf"] != nil,
+                    isBodyObject: message.body["type"] == "object",
                     reply: types.type(of: message.reply, named: message.name + "-reply"),
                     refusal: refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") },
                     shortForm: isCounter ? ShortForm.ofCounter[message.name] : nil)

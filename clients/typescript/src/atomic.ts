@@ -39,6 +39,7 @@ export async function performAtomic<Result>(
     throw new RangeError("one key covers a whole atomic request: pass it to atomic(), and not to a command");
   }
   if (options.ifRevision !== undefined) throw new TypeError("pass ifRevision to a command, and not to atomic()");
+  checkOptions(options, ["key", "waitSeconds", "signal"]);
   const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text, true));
   // The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
@@ -51,7 +52,6 @@ export async function performAtomic<Result>(
     const total = requests.reduce((sum, each) => sum + big(`0x${each.key?.replace(/-/g, "") ?? 0}`), big(0));
     command = { ...command, key: total.toString(16) };
   }
-  checkOptions(options, ["key", "waitSeconds", "signal"]);
   const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
   const request = {
     method: "POST",

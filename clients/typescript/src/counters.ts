@@ -1,6 +1,7 @@
 // The short forms of the built-in counter's commands.
 
-import type { SendOptions } from "./options.js";
+import { checkNothingIsDropped, isRecord, required, warnOfUnknownOptions } from "./arguments.js";
+import type { _PrepareOptions, SendOptions } from "./options.js";
 
 interface _CounterLimits {
   /** A negative amount is refused if the balance would end below this. */
@@ -16,27 +17,40 @@ export type _AddArguments<_Body, _Options> =
   | [by: number, options?: _Options & _CounterLimits]
   | [body: _Body, options?: _Options];
 
+/** Only a call without arguments adds 1. A default value would also replace an amount that is undefined. */
+export type _IncrementArguments<_Body, _Options> = [] | [by: number | _Body, options?: _Options | undefined];
+
+export type _SetArguments<_Body, _Options> = [to: number | _Body, options?: _Options | undefined];
+
 /**
- * The body and the options of a command whose first argument is either the amount or the whole body.
+ * The body, the options and the surplus arguments of a command whose first argument is the amount or the whole body.
  *
  * With an amount, an unknown option is an error, because it may be a limit that the caller relies on.
  */
-export function counterArguments<_Options extends SendOptions>(
+export function counterArguments(
   command: "increment" | "add" | "set",
-  amount: unknown,
-  options: _Options,
-): [body: unknown, options: _Options] {
-  if (typeof amount === "object") return [amount, options];
-  if (typeof options !== "object") throw new TypeError(`the options of “${command}” are an object, not ${options}`);
-  const { key, ifRevision, waitSeconds, signal } = options;
+  given: readonly unknown[],
+): [body: unknown, options: _PrepareOptions, surplus: unknown[]] {
+  const [first, options = {}, ...surplus] = given as [unknown?, SendOptions?];
+  const amount = command === "increment" && given.length === 0 ? 1 : required(`the amount of “${command}”`, first);
+  const field = command === "set" ? "to" : "by";
   const limits = command === "add" ? ["min", "max", "expiresIn"] : [];
+  if (typeof amount === "object") {
+    // A node ignores the fields that `increment` does not know.
+    if (command === "increment" && isRecord(amount)) checkNothingIsDropped(amount, [field]);
+    return [amount, options as _PrepareOptions, surplus];
+  }
   const known = [...limits, "key", "ifRevision", "waitSeconds", "signal"];
+  if (!isRecord(options)) warnOfUnknownOptions(options, known);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || known.includes(name)) continue;
     const advice = command === "increment" ? ". For a limit, use “add”" : "";
     throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent${advice}`);
   }
-  const { min, max, expiresIn } = options as _CounterLimits;
-  const body = command === "set" ? { to: amount } : { by: amount, min, max, expiresIn };
-  return [body, { key, ifRevision, waitSeconds, signal } as _Options];
+  const { key, ifRevision, waitSeconds, signal, min, max, expiresIn } = options as SendOptions & _CounterLimits;
+  return [
+    { [field]: amount, min, max, expiresIn },
+    { key, ifRevision, waitSeconds, signal } as _PrepareOptions,
+    surplus,
+  ];
 }

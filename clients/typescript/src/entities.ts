@@ -1,6 +1,16 @@
 // A cluster, and the calls that every entity has.
 
-import { checkOptions, keyField, requireText, search, within } from "./arguments.js";
+import {
+  checkOptions,
+  checkSurplus,
+  keyField,
+  requireText,
+  search,
+  warnOfUnknownOptions,
+  warnOnce,
+  within,
+  withoutIndex,
+} from "./arguments.js";
 import { type _AtomicOptions, type _AtomicRequests, type _AtomicResults, performAtomic } from "./atomic.js";
 import { performBatch } from "./batches.js";
 import { newCommand } from "./commands.js";
@@ -24,7 +34,8 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
-    checkOptions(options, [
+    // They may be an application's whole configuration, with limits of its own.
+    warnOfUnknownOptions(options, [
       "token",
       "timeoutMilliseconds",
       "batchCountMax",
@@ -38,8 +49,10 @@ export class Cluster {
 
   protected _batch<Result>(
     requests: Iterable<Prepared<Result>>,
-    options: _BatchOptions = {},
+    options: _BatchOptions,
+    surplus: unknown[],
   ): Promise<Array<Result | HoldfastError>> {
+    checkSurplus(surplus);
     checkOptions(options, ["waitSeconds", "signal"]);
     return performBatch(this._caller, requests, options.signal, false, options.waitSeconds);
   }
@@ -47,7 +60,9 @@ export class Cluster {
   protected _atomic<_Requests extends _AtomicRequests>(
     requests: _Requests,
     options: _AtomicOptions,
+    surplus: unknown[],
   ): Promise<_AtomicResults<_Requests>> {
+    checkSurplus(surplus);
     return performAtomic(this._caller, requests, options) as Promise<_AtomicResults<_Requests>>;
   }
 
@@ -61,7 +76,20 @@ export class Cluster {
 }
 
 function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false): Receipt<Reply> {
-  return { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) } as Receipt<Reply>;
+  const fields = { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) };
+  // It is not enumerable, so a receipt still equals a plain object with the same fields.
+  return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
+}
+
+/** Without it, `await counter.increment() > 3` would always be false. */
+function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
+  const advice = "cannot be compared: use the fields of its `reply`";
+  if (hint === "string") return "[object Object]";
+  if (typeof this.reply !== "object") return this.reply;
+  if (hint === "number") throw new TypeError(`this receipt ${advice}`);
+  // `==` gives the same hint as `+`, which callers use for log lines.
+  warnOnce("a receipt whose reply is an object", advice);
+  return "[object Object]";
 }
 
 /** An entity, for commands and queries. */
@@ -83,10 +111,17 @@ export class Entity<State> {
   }
 
   /** Its current state, or that at an earlier revision or time. */
-  state(options: AskOptions & { revision?: number; at?: Date | string } = {}): Promise<Snapshot<State>> {
+  state(
+    options: AskOptions & { revision?: number; at?: Date | string } = {},
+    ...surplus: []
+  ): Promise<Snapshot<State>> {
+    checkSurplus(surplus);
     checkOptions(options, ["revision", "at", "isLocal", "signal"]);
     const { revision, isLocal, signal } = options;
     const at = options.at instanceof Date ? options.at.toISOString() : options.at;
+    if (`${at}` === "" || `${revision}` === "") {
+      throw new RangeError("the time or revision is empty; leave it out to read the current state");
+    }
     const path = this._path + search({ revision, at, consistency: isLocal ? "local" : undefined });
     return this._caller.perform({
       method: "GET",
@@ -106,10 +141,12 @@ export class Entity<State> {
     name: string,
     body: unknown,
     options: SendOptions,
+    surplus: unknown[],
     isUrgent = false,
   ): Promise<Receipt<Reply>> {
+    checkSurplus(surplus);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"], [body]);
     const command = this._command(name, options);
-    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
     if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
@@ -129,18 +166,25 @@ export class Entity<State> {
     return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
-  protected async _ask<Reply>(name: string, body: unknown, options: AskOptions): Promise<Reply> {
-    checkOptions(options, ["isLocal", "signal"]);
+  protected async _ask<Reply>(name: string, body: unknown, options: AskOptions, surplus: unknown[]): Promise<Reply> {
+    checkSurplus(surplus);
+    checkOptions(options, ["isLocal", "signal"], [body]);
     const { isLocal, signal } = options;
     const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
     const request = { method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal, signal };
     return (await this._caller.perform<{ reply: Reply }>(request)).reply;
   }
 
-  protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
-    const command = this._command(name, options);
+  protected _prepareCommand<Reply>(
+    name: string,
+    payload: unknown,
+    options: _PrepareOptions,
+    surplus: unknown[],
+  ): Prepared<Receipt<Reply>> {
+    checkSurplus(surplus);
     if (options.waitSeconds) throw new TypeError("a batch waits as a whole: pass waitSeconds to `batch`");
-    checkOptions(options, ["key", "ifRevision"]);
+    checkOptions(options, ["key", "ifRevision"], [payload]);
+    const command = this._command(name, options);
     const _text = encoded({
       kind: this._kind,
       id: textOf(this._id),
@@ -152,7 +196,8 @@ export class Entity<State> {
     return { key: command.key, _text, _result: receiptOf, _command: command };
   }
 
-  protected _prepareQuery<Reply>(query: string, payload: unknown): Prepared<Reply> {
+  protected _prepareQuery<Reply>(query: string, payload: unknown, surplus: unknown[]): Prepared<Reply> {
+    checkSurplus(withoutIndex(surplus));
     return {
       _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }),
       _result: (answer) => answer.reply as Reply,
@@ -161,7 +206,9 @@ export class Entity<State> {
 
   protected async *_events<Event extends { revision: number }>(
     options: _CallOptions & { after?: number },
+    surplus: unknown[],
   ): AsyncIterableIterator<Event> {
+    checkSurplus(surplus);
     checkOptions(options, ["after", "signal"]);
     for (let { after = 0 } = options; ; ) {
       const page = await this._caller.perform<{ events: Event[]; more: boolean }>({
@@ -177,11 +224,8 @@ export class Entity<State> {
     }
   }
 
-  protected async _erase(options: SendOptions): Promise<Erased> {
-    // Dropping it would erase what the caller has not seen.
-    if (options.ifRevision !== undefined && options.ifRevision !== null) {
-      throw new TypeError("an erasure takes no ifRevision; nothing was sent");
-    }
+  protected async _erase(options: SendOptions, surplus: unknown[]): Promise<Erased> {
+    checkSurplus(surplus);
     checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
     return this._caller.perform(

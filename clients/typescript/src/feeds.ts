@@ -1,6 +1,6 @@
 // Reads a kind's events, in pages or as a stream.
 
-import { checkOptions } from "./arguments.js";
+import { checkOptions, checkSurplus } from "./arguments.js";
 import { NotCommitted } from "./errors.js";
 import { decoded, encoded } from "./json.js";
 import type { FeedOptions } from "./options.js";
@@ -28,8 +28,10 @@ function feedRequest(name: string, after: string | undefined, options: FeedOptio
 export async function* feedEvents<Event>(
   caller: _Caller,
   name: string,
-  options: FeedOptions = {},
+  options: FeedOptions,
+  surplus: unknown[],
 ): AsyncIterableIterator<Event> {
+  checkSurplus(surplus);
   for (let after = options.after; ; ) {
     const page: _FeedPage<Event> = await caller.perform({ ...feedRequest(name, after, options), member: "position" });
     after = page.position;
@@ -41,8 +43,10 @@ export async function* feedEvents<Event>(
 export async function* followFeed<Event>(
   caller: _Caller,
   name: string,
-  options: FeedOptions = {},
+  options: FeedOptions,
+  surplus: unknown[],
 ): AsyncIterableIterator<Event> {
+  checkSurplus(surplus);
   let after = options.after;
   for (let hasBegun = false; ; await pause(1_000, options.signal)) {
     let lines: AsyncIterableIterator<string>;

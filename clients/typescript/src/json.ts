@@ -1,6 +1,6 @@
 // Writes and reads JSON, which lacks some values of JavaScript and has larger integers.
 
-import { newKey, warnOnce } from "./arguments.js";
+import { isLimitOrTime, newKey, warnOnce } from "./arguments.js";
 
 /** For JSON, in which an object has the form that its `toJSON` gives it. */
 export const textOf = (value: unknown) => (value === undefined || typeof value === "object" ? value : `${value}`);
@@ -22,15 +22,18 @@ export function encoded(document: unknown): string {
     }
     if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
     const type = Object.prototype.toString.call(value).slice(8, -1);
+    const isLeftOut = ["function", "symbol"].includes(typeof value);
     const isLost =
+      (isLeftOut && isLimitOrTime(name)) ||
       (type === "Number" && !Number.isFinite(Number(value)) && (Array.isArray(this) || !isNoLimit(name, value))) ||
       (value === null && this[name] instanceof Date) ||
       (type === "Map" && (value as { size: number }).size > 0) ||
       ["BigInt", "Set", "Promise"].includes(type);
-    if (isLost) throw new RangeError(`JSON has no form for the value of “${name}”, ${this[name]}; nothing was sent`);
-    if (["function", "symbol"].includes(typeof value)) {
-      warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
-    }
+    if (isLost)
+      throw new RangeError(
+        `JSON has no form for the value of “${name}”, ${globalThis.String(this[name])}; nothing was sent`,
+      );
+    if (isLeftOut) warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
     return value;
   });
   return mark ? text.replace(new globalThis.RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;

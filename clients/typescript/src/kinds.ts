@@ -1,6 +1,6 @@
 // The calls for all entities of a kind.
 
-import { checkOptions, requireText, search, within } from "./arguments.js";
+import { checkOptions, checkSurplus, isRecord, requireText, search, within, withoutIndex } from "./arguments.js";
 import type { Cluster } from "./entities.js";
 import { feedEvents, followFeed } from "./feeds.js";
 import { type _Filters, _filters } from "./filters.js";
@@ -60,7 +60,9 @@ export function kindOf<Item, State, Event>(
   async function* select<Result>(
     value: string | undefined,
     options: _ListOptions = {},
+    ...surplus: []
   ): AsyncIterableIterator<Listed<Result>> {
+    checkSurplus(surplus);
     checkOptions(options, [..._filters, "params", "orderBy", "limit", "signal"]);
     if (options.orderBy && options.limit === undefined) throw new RangeError("orderBy needs a limit, of at most 1,024");
     let left = within("limit", options.limit ?? Infinity, 0, Infinity);
@@ -81,8 +83,11 @@ export function kindOf<Item, State, Event>(
     }
   }
 
-  async function aggregate(options: _AggregateOptions = {}): Promise<Aggregated> {
-    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal"]);
+  async function aggregate(options: _AggregateOptions = {}, ...surplus: []): Promise<Aggregated> {
+    checkSurplus(surplus);
+    // A list and its total often share their options. A single result is within any limit.
+    const harmless = isRecord(options) && !options.groupBy ? ["limit"] : [];
+    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal", ...harmless]);
     const choices = {
       ...filters(options),
       params: encodedParams(options.params),
@@ -105,11 +110,16 @@ export function kindOf<Item, State, Event>(
     return aggregated;
   }
 
-  return Object.assign((id: string) => new entity(cluster, name, id), {
-    entities: (options?: _ListOptions) => select<State>(undefined, options),
+  function item(id: string, ...surplus: []): Item {
+    checkSurplus(withoutIndex(surplus));
+    return new entity(cluster, name, id);
+  }
+
+  return Object.assign(item, {
+    entities: (options?: _ListOptions, ...surplus: []) => select<State>(undefined, options, ...surplus),
     select,
     aggregate,
-    events: (options?: FeedOptions) => feedEvents<Event>(caller, name, options),
-    follow: (options?: FeedOptions) => followFeed<Event>(caller, name, options),
+    events: (options: FeedOptions = {}, ...surplus: []) => feedEvents<Event>(caller, name, options, surplus),
+    follow: (options: FeedOptions = {}, ...surplus: []) => followFeed<Event>(caller, name, options, surplus),
   });
 }

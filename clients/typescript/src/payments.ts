@@ -151,6 +151,11 @@ export class _Payment {
     return [...this.openAttempts.values()];
   }
 
+  /** The open attempts that were last seen with another first ledger. */
+  attemptsElsewhere(first: string): Array<[hold: string, first: string]> {
+    return [...this.openAttempts].filter(([, ledger]) => ledger !== first);
+  }
+
   /** Includes expired holds, because their attempts can still settle. */
   private async attemptsOn(id: string): Promise<LedgerAttemptsReply["holds"]> {
     const read = (path: string) => readLedger<LedgerAttemptsReply>(this.caller, id, path, "reply");

@@ -1,11 +1,12 @@
 // Written by clients/print from the output of `holdfast client`: do not edit it.
 
+import { optionalBody, required } from "./arguments.js";
 import type { _AtomicOptions, _AtomicRequests, _AtomicResults } from "./atomic.js";
-import { type _AddArguments, counterArguments } from "./counters.js";
+import { type _AddArguments, type _IncrementArguments, type _SetArguments, counterArguments } from "./counters.js";
 import { Cluster, Entity } from "./entities.js";
 import type { HoldfastError } from "./errors.js";
 import { kindOf } from "./kinds.js";
-import { openHolds } from "./opening.js";
+import { openHolds, runWithHolds } from "./opening.js";
 import type { _BatchOptions, _CallOptions, _PrepareOptions, AskOptions, SendOptions } from "./options.js";
 import type { _Estimates, LedgerReservation, LedgerReservationOptions } from "./reservations.js";
 import type { Erased, Prepared, Receipt, Recorded } from "./results.js";
@@ -35,96 +36,94 @@ import type {
 } from "./schemas.js";
 
 export class Counter extends Entity<CounterState> {
-  /** Adds `by`, and replies with the new balance. The refusal is CounterRefusal. */
-  async increment(by: number | CounterIncrement = 1, options: SendOptions = {}): Promise<Receipt<number>> {
-    return this._send("increment", ...counterArguments("increment", by, options));
+  /** Adds `by`, or 1 without an amount, and replies with the new balance. The refusal is CounterRefusal. */
+  async increment(...given: _IncrementArguments<CounterIncrement, SendOptions>): Promise<Receipt<number>> {
+    return this._send("increment", ...counterArguments("increment", given));
   }
   /** Adds `by` within the limits, and replies with the new balance. The refusal is CounterAddRefusal. */
-  async add(...[by, options = {}]: _AddArguments<CounterAdd, SendOptions>): Promise<Receipt<number>> {
-    return this._send("add", ...counterArguments("add", by, options));
+  async add(...given: _AddArguments<CounterAdd, SendOptions>): Promise<Receipt<number>> {
+    return this._send("add", ...counterArguments("add", given));
   }
   /** Sets the balance, and replies with the previous one. The refusal is any. */
-  async set(to: number | CounterSet, options: SendOptions = {}): Promise<Receipt<number>> {
-    return this._send("set", ...counterArguments("set", to, options));
+  async set(...given: _SetArguments<CounterSet, SendOptions>): Promise<Receipt<number>> {
+    return this._send("set", ...counterArguments("set", given));
   }
-  balance(body: Record<string, never> = {}, options: AskOptions = {}): Promise<number> {
-    return this._ask("balance", body, options);
+  async balance(body: Record<string, never> = {}, options: AskOptions = {}, ...surplus: []): Promise<number> {
+    return this._ask("balance", optionalBody(body), options, surplus);
   }
   /** The balance. */
-  get(options: AskOptions = {}): Promise<number> {
-    // Other unknown options only cause a warning, but this one would give a wrong number.
-    if ("at" in options) return Promise.reject(new TypeError("“get” has no option “at”; use state({ at })"));
-    return this.balance({}, options);
+  get(options: AskOptions = {}, ...surplus: []): Promise<number> {
+    return this.balance({}, options, ...surplus);
   }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      increment: (by: number | CounterIncrement = 1, options: _PrepareOptions = {}) => this._prepareCommand<number>("increment", ...counterArguments("increment", by, options)),
-      add: (...[by, options = {}]: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>("add", ...counterArguments("add", by, options)),
-      set: (to: number | CounterSet, options: _PrepareOptions = {}) => this._prepareCommand<number>("set", ...counterArguments("set", to, options)),
-      balance: (body: Record<string, never> = {}) => this._prepareQuery<number>("balance", body),
-      get: () => this._prepareQuery<number>("balance", {}),
+      increment: (...given: _IncrementArguments<CounterIncrement, _PrepareOptions>) => this._prepareCommand<number>("increment", ...counterArguments("increment", given)),
+      add: (...given: _AddArguments<CounterAdd, _PrepareOptions>) => this._prepareCommand<number>("add", ...counterArguments("add", given)),
+      set: (...given: _SetArguments<CounterSet, _PrepareOptions>) => this._prepareCommand<number>("set", ...counterArguments("set", given)),
+      balance: (body: Record<string, never> = {}, ...surplus: []) => this._prepareQuery<number>("balance", optionalBody(body), surplus),
+      get: (...surplus: []) => this._prepareQuery<number>("balance", {}, surplus),
     };
   }
   /** Its events up to now, after a revision or from the first one on. */
-  events(options: _CallOptions & { after?: number } = {}): AsyncIterableIterator<Recorded<CounterEvent>> {
-    return this._events(options);
+  events(options: _CallOptions & { after?: number } = {}, ...surplus: []): AsyncIterableIterator<Recorded<CounterEvent>> {
+    return this._events(options, surplus);
   }
   /** Erases its state and events on all nodes. */
-  erase(options: _CallOptions & { key?: string } = {}): Promise<Erased> {
-    return this._erase(options);
+  erase(options: _CallOptions & { key?: string } = {}, ...surplus: []): Promise<Erased> {
+    return this._erase(options, surplus);
   }
 }
 
 export class Ledger extends Entity<LedgerState> {
   /** The refusal is LedgerRefusal. */
-  add(body: LedgerAdd, options: SendOptions = {}): Promise<Receipt<LedgerAddReply>> {
-    return this._send("add", body, options);
+  async add(body: LedgerAdd, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerAddReply>> {
+    return this._send("add", required("the body", body), options, surplus);
   }
   /** The refusal is LedgerRefusal. */
-  reserve(body: LedgerReserve, options: SendOptions = {}): Promise<Receipt<LedgerReserveReply>> {
-    return this._send("reserve", body, options);
+  async reserve(body: LedgerReserve, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerReserveReply>> {
+    return this._send("reserve", required("the body", body), options, surplus);
   }
   /** The refusal is LedgerRefusal. */
-  settle(body: LedgerSettle, options: SendOptions = {}): Promise<Receipt<LedgerSettleReply>> {
-    return this._send("settle", body, options);
+  async settle(body: LedgerSettle, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerSettleReply>> {
+    return this._send("settle", required("the body", body), options, surplus);
   }
   /** The refusal is LedgerRefusal. */
-  release(body: LedgerRelease, options: SendOptions = {}): Promise<Receipt<LedgerReleaseReply>> {
-    return this._send("release", body, options);
+  async release(body: LedgerRelease, options: SendOptions = {}, ...surplus: []): Promise<Receipt<LedgerReleaseReply>> {
+    return this._send("release", required("the body", body), options, surplus);
   }
-  balance(body: Record<string, never> = {}, options: AskOptions = {}): Promise<LedgerBalanceReply> {
-    return this._ask("balance", body, options);
+  async balance(body: Record<string, never> = {}, options: AskOptions = {}, ...surplus: []): Promise<LedgerBalanceReply> {
+    return this._ask("balance", optionalBody(body), options, surplus);
   }
-  holds(body: LedgerHolds = {}, options: AskOptions = {}): Promise<LedgerHoldsReply> {
-    return this._ask("holds", body, options);
+  async holds(body: LedgerHolds = {}, options: AskOptions = {}, ...surplus: []): Promise<LedgerHoldsReply> {
+    return this._ask("holds", optionalBody(body), options, surplus);
   }
-  undelivered(body: LedgerUndelivered = {}, options: AskOptions = {}): Promise<LedgerUndeliveredReply> {
-    return this._ask("undelivered", body, options);
+  async undelivered(body: LedgerUndelivered = {}, options: AskOptions = {}, ...surplus: []): Promise<LedgerUndeliveredReply> {
+    return this._ask("undelivered", optionalBody(body), options, surplus);
   }
-  attempts(body: LedgerAttempts = {}, options: AskOptions = {}): Promise<LedgerAttemptsReply> {
-    return this._ask("attempts", body, options);
+  async attempts(body: LedgerAttempts = {}, options: AskOptions = {}, ...surplus: []): Promise<LedgerAttemptsReply> {
+    return this._ask("attempts", optionalBody(body), options, surplus);
   }
   /** Its commands and queries, for a batch. */
   get prepare() {
     return {
-      add: (body: LedgerAdd, options: _PrepareOptions = {}) => this._prepareCommand<LedgerAddReply>("add", body, options),
-      reserve: (body: LedgerReserve, options: _PrepareOptions = {}) => this._prepareCommand<LedgerReserveReply>("reserve", body, options),
-      settle: (body: LedgerSettle, options: _PrepareOptions = {}) => this._prepareCommand<LedgerSettleReply>("settle", body, options),
-      release: (body: LedgerRelease, options: _PrepareOptions = {}) => this._prepareCommand<LedgerReleaseReply>("release", body, options),
-      balance: (body: Record<string, never> = {}) => this._prepareQuery<LedgerBalanceReply>("balance", body),
-      holds: (body: LedgerHolds = {}) => this._prepareQuery<LedgerHoldsReply>("holds", body),
-      undelivered: (body: LedgerUndelivered = {}) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", body),
-      attempts: (body: LedgerAttempts = {}) => this._prepareQuery<LedgerAttemptsReply>("attempts", body),
+      add: (body: LedgerAdd, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerAddReply>("add", required("the body", body), options, surplus),
+      reserve: (body: LedgerReserve, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReserveReply>("reserve", required("the body", body), options, surplus),
+      settle: (body: LedgerSettle, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerSettleReply>("settle", required("the body", body), options, surplus),
+      release: (body: LedgerRelease, options: _PrepareOptions = {}, ...surplus: []) => this._prepareCommand<LedgerReleaseReply>("release", required("the body", body), options, surplus),
+      balance: (body: Record<string, never> = {}, ...surplus: []) => this._prepareQuery<LedgerBalanceReply>("balance", optionalBody(body), surplus),
+      holds: (body: LedgerHolds = {}, ...surplus: []) => this._prepareQuery<LedgerHoldsReply>("holds", optionalBody(body), surplus),
+      undelivered: (body: LedgerUndelivered = {}, ...surplus: []) => this._prepareQuery<LedgerUndeliveredReply>("undelivered", optionalBody(body), surplus),
+      attempts: (body: LedgerAttempts = {}, ...surplus: []) => this._prepareQuery<LedgerAttemptsReply>("attempts", optionalBody(body), surplus),
     };
   }
   /** Its events up to now, after a revision or from the first one on. */
-  events(options: _CallOptions & { after?: number } = {}): AsyncIterableIterator<Recorded<LedgerEvent>> {
-    return this._events(options);
+  events(options: _CallOptions & { after?: number } = {}, ...surplus: []): AsyncIterableIterator<Recorded<LedgerEvent>> {
+    return this._events(options, surplus);
   }
   /** Erases its state and events on all nodes. */
-  erase(options: _CallOptions & { key?: string } = {}): Promise<Erased> {
-    return this._erase(options);
+  erase(options: _CallOptions & { key?: string } = {}, ...surplus: []): Promise<Erased> {
+    return this._erase(options, surplus);
   }
 }
 
@@ -135,16 +134,16 @@ export class Client extends Cluster {
 
   /** Sends any number of requests in parts, not atomically. Returns each one's result or error, in order. */
   batch<Result>(
-    requests: Iterable<Prepared<Result>>, options: _BatchOptions = {},
+    requests: Iterable<Prepared<Result>>, options: _BatchOptions = {}, ...surplus: []
   ): Promise<Array<Result | HoldfastError>> {
-    return this._batch(requests, options);
+    return this._batch(requests, options, surplus);
   }
 
   /** Applies all commands or none, or runs all queries at one instant. The ids must share a tag. */
   atomic<_Requests extends _AtomicRequests>(
-    requests: _Requests, options: _AtomicOptions = {},
+    requests: _Requests, options: _AtomicOptions = {}, ...surplus: []
   ): Promise<_AtomicResults<_Requests>> {
-    return this._atomic(requests, options);
+    return this._atomic(requests, options, surplus);
   }
 
   /** Waits for the settlements and releases that have begun, and logs the reservations that are still open. */
@@ -160,14 +159,15 @@ export class Client extends Cluster {
     estimates: _Estimates,
     work: (hold: LedgerReservation) => Result | Promise<Result>,
     options: LedgerReservationOptions = {},
+    ...surplus: []
   ): Promise<Result> {
-    return openHolds(this, estimates, options).then((hold) => hold._run(work));
+    return runWithHolds(this, estimates, work, options, surplus);
   }
 
   /** As `reserve`, for work that outlives a function. End the reservation with `settle` or `release`. */
   openReservation(
-    estimates: _Estimates, options: LedgerReservationOptions = {},
+    estimates: _Estimates, options: LedgerReservationOptions = {}, ...surplus: []
   ): Promise<LedgerReservation> {
-    return openHolds(this, estimates, options);
+    return openHolds(this, estimates, options, surplus);
   }
 }

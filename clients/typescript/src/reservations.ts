@@ -1,6 +1,6 @@
 // Reserves on several ledgers, and settles or releases.
 
-import { checkOptions, newKey, warnOnce, within } from "./arguments.js";
+import { checkOptions, newKey, required, requireText, warnOnce, within } from "./arguments.js";
 import { performBatch } from "./batches.js";
 import { type Cluster, Entity } from "./entities.js";
 import { HoldfastError, NotCommitted, OutcomeUnknown, Refused } from "./errors.js";
@@ -66,8 +66,7 @@ export const renewalsMax = 3;
 const reorderingsMax = 8;
 export const ranOut =
   "reserving repeatedly took longer than releaseIn, so the work was not started: retry, or raise releaseIn";
-const differentOrders =
-  "other attempts under its key have different first ledgers, so the changes in `also` may count twice";
+const differentOrders = "concurrent attempts have not agreed on the first ledger, so the work was not started: retry";
 const unreadStream =
   "the work returned a generator, which is an unread stream, without setting a cost, so nothing was charged. To " +
   "charge as it is read, use openReservation() and settle(). To charge in advance, set hold.cost";
@@ -93,14 +92,23 @@ function checkedEstimates(estimates: _Estimates): globalThis.Map<string, LedgerE
   if (!isMap && entries.length > 1 && entries.some(([id]) => /^(0|[1-9]\d*)$/.test(id))) {
     throw new RangeError("an object does not keep the order of ids that are whole numbers: pass a Map of estimates");
   }
+  for (const [id, estimate] of entries) {
+    // An object converts a missing ID, as in `{ [customer.id]: … }`, to this name.
+    requireText("an id", !isMap && id === "undefined" ? undefined : id);
+    required(`the estimate for “${id}”`, estimate.by);
+  }
   return new globalThis.Map(entries.map(([id, estimate]) => [`${id}`, { ...estimate }]));
 }
 
 /** The node would refuse these only after the work is done. */
-function checkedReservationOptions(options: LedgerReservationOptions): LedgerReservationOptions {
-  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"]);
+function checkedReservationOptions(
+  options: LedgerReservationOptions,
+  estimates: LedgerEstimate[],
+): LedgerReservationOptions {
+  checkOptions(options, ["key", "releaseIn", "note", "waitSeconds", "strict", "atomic", "signal"], estimates);
   const { key, waitSeconds } = options;
-  if (!Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
+  // False comes from `isWanted && 5`, and means no wait.
+  if ((waitSeconds as unknown) !== false && !Number.isInteger(within("waitSeconds", waitSeconds ?? 0, 0, 60))) {
     throw new RangeError("waitSeconds is a whole number");
   }
   if (key !== undefined && !(typeof key === "string" && /^[!-~]{1,248}$/.test(key))) {
@@ -137,11 +145,11 @@ function unchangeable(value: unknown): unknown {
 /** The commands that a reservation sends. The printed `Ledger` is in a module that needs this one. */
 class _HeldLedger extends Entity<unknown> {
   prepare(command: "reserve" | "settle" | "release", body: object, key?: string): Prepared<Receipt<unknown>> {
-    return this._prepareCommand(command, body, { key });
+    return this._prepareCommand(command, body, { key }, []);
   }
 
   settle(body: unknown, options: SendOptions): Promise<Receipt<LedgerSettleReply>> {
-    return this._send("settle", body, options, true);
+    return this._send("settle", body, options, [], true);
   }
 }
 
@@ -185,7 +193,8 @@ export class LedgerReservation {
     options: LedgerReservationOptions,
     type: typeof LedgerReservation,
   ): Promise<LedgerReservation> {
-    const hold = new type(cluster, checkedEstimates(estimates), checkedReservationOptions(options));
+    const checked = checkedEstimates(estimates);
+    const hold = new type(cluster, checked, checkedReservationOptions(options, [...checked.values()]));
     const guarded = new globalThis.Proxy(hold, {
       get: (_, name) => hold._read(name),
       set: (_, name, value) => hold._assign(name, value),
@@ -415,10 +424,20 @@ export class LedgerReservation {
           continue;
         }
         if (await this._changeGroup(payment)) continue;
-        if (ordersDiffer) this._warn(differentOrders);
+        // Two attempts that settle on different ledgers would both apply the changes in `also`.
+        if (ordersDiffer && reorderings > reorderingsMax) {
+          throw new NotCommitted(0, { code: "unavailable", message: differentOrders, id: first });
+        }
+        if (ordersDiffer) {
+          await this._endAttempts(payment.attemptsElsewhere(first));
+          // Another attempt may have ended this one in the same way, so it renews its holds and looks again.
+          reorderings += 1;
+          renewals += 1;
+          continue;
+        }
       }
       if (now() < liveUntil) return true;
-      if (renewals === renewalsMax) throw new NotCommitted(0, { code: "timed-out", message: ranOut, id: first });
+      if (renewals >= renewalsMax) throw new NotCommitted(0, { code: "timed-out", message: ranOut, id: first });
       // Reserving again extends a live hold, and checks the limits for one that has expired.
       renewals += 1;
     }
@@ -438,6 +457,22 @@ export class LedgerReservation {
     // The others may have withdrawn too. Then all of them choose the same ledger.
     const [first] = await payment.firstLedgersInUse(replies);
     this._beginAttempt(first ?? payment.defaultFirstLedger(), payment);
+  }
+
+  /**
+   * Releases the holds of attempts that do not follow, as they may have died. They then cannot settle.
+   *
+   * Each one's first ledger comes first, because the attempt must stay visible for as long as it can settle.
+   */
+  private async _endAttempts(attempts: Array<[hold: string, first: string]>): Promise<void> {
+    for (const [hold, first] of attempts) {
+      for (const ids of [[first], [...this._estimates.keys()].filter((id) => id !== first)]) {
+        const requests = ids.map((id) => this._ledger(id).prepare("release", { hold }));
+        const results = await performBatch(this._cluster._caller, requests, undefined, true);
+        const error = results.find((each) => each instanceof HoldfastError && !(each instanceof Refused));
+        if (error) throw error;
+      }
+    }
   }
 
   protected async _isPaid(ifUnknown = false): Promise<boolean> {

@@ -218,7 +218,8 @@ export class _Caller {
     this.fields = { "Content-Type": "application/json", ...tokenField(options.token) };
     // Loggers and JSON would show the token with each object that leads here.
     Object.defineProperty(this, "fields", { enumerable: false });
-    this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
+    const timeout = options.timeoutMilliseconds ?? 30_000;
+    this.timeout = within("timeoutMilliseconds", timeout < 0 ? 0 : timeout, 0, Infinity);
     this.hasDefaultTimeout = options.timeoutMilliseconds === undefined;
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);

@@ -31,6 +31,7 @@ import time
 import types
 import typing
 import uuid
+import warnings
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime
@@ -93,8 +94,15 @@ class OutcomeUnknown(HoldfastError):
 
 
 # Checks and encodes the caller's arguments.
+#
+# A default applies only where the caller has left something out on purpose. A value that has gone missing is an error.
 
 _log = logging.getLogger("holdfast")
+
+# The default of a parameter for which None does not mean that it was left out.
+_OMITTED: Any = ...
+
+_LIMIT_OR_TIME = re.compile("min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|(if)?revision")
 
 
 def _is_node_url(text: str) -> bool:
@@ -111,8 +119,30 @@ def _plain_url(text: str) -> str:
 
 
 def _require(name: str, value: float, least: float, most: float) -> None:
+    if isinstance(value, (bool, str)):
+        raise TypeError(f"{name} is a number, not {value!r}")
     if not least <= value <= most:
         raise ValueError(f"{name} must be from {least} to {most}, not {value}")
+
+
+def _require_optional(name: str, value: int | None) -> None:
+    """Checks a limit or a time. Only None leaves it out, unlike an empty string or False."""
+    if value is not None:
+        _require(name, value, 0, math.inf)
+
+
+def _required(name: str, value: object) -> object:
+    """Raises the error that a node gives for a missing field, so that a caller handles both in one way."""
+    if value is None:
+        raise HoldfastError(400, {"code": "malformed", "message": f"{name} is None; nothing was sent"})
+    return value
+
+
+def _optional_body(body: object) -> object:
+    """The body of a message without required fields. A node would ignore any other value, such as a time or a key."""
+    if body is None or isinstance(body, dict):
+        return body
+    raise HoldfastError(400, {"code": "malformed", "message": f"the body is a dict, not {body!r}; nothing was sent"})
 
 
 def _token_field(token: str | None) -> dict[str, str]:
@@ -139,11 +169,27 @@ def _whole_number(value: Any) -> int | None:
     return int(value) if is_number and math.isfinite(value) and value == int(value) else None
 
 
-def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> object:
+def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> dict[str, object]:
     """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name."""
-    document = amount if body is None else body
-    fields = document if isinstance(document, dict) else {field: document}
+    given = [each for each in (amount, body) if each is not None and each is not _OMITTED]
+    if len(given) > 1:
+        raise TypeError(f"pass either {field} or body; nothing was sent")
+    default = 1 if amount is _OMITTED and body is _OMITTED else None
+    document = _required("the amount", given[0] if given else default)
+    fields = dict(document) if isinstance(document, dict) else {field: document}
+    for name, value in limits.items():
+        if value is not None and fields.get(name) not in (None, value):
+            raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
     return fields | {name: value for name, value in limits.items() if value is not None}
+
+
+def _increment_body(amount: object, body: object) -> object:
+    """A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped."""
+    fields = _counter_body("by", amount, body)
+    for name, value in fields.items():
+        if value is not None and _LIMIT_OR_TIME.fullmatch(re.sub("[-_]", "", str(name)).lower()):
+            raise TypeError(f"{name} would have no effect in the body of increment(); nothing was sent")
+    return fields
 
 
 def _for_json(value: object) -> int:
@@ -189,6 +235,11 @@ def _params_json(params: dict[str, Any] | None) -> str | None:
 def _search(choices: dict[str, Any]) -> str:
     # An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
     given = {name: value for name, value in choices.items() if value is not None and (value != "" or name == "tag")}
+    for name, value in given.items():
+        # Their strings would be valid prefixes, which select nothing.
+        is_nan = isinstance(value, float) and math.isnan(value)
+        if is_nan or callable(value) or isinstance(value, (list, tuple, set, dict)):
+            raise TypeError(f"{name} is a string or a number, not {value!r}; nothing was sent")
     return f"?{urlencode(given)}" if given else ""
 
 
@@ -561,6 +612,15 @@ class Receipt(Generic[_Reply]):
     replayed: bool = field(default=False, compare=False)
     # After `wait`: why the command's messages and effects have not ended yet.
     unfinished: str | None = field(default=None, compare=False)
+
+    def __eq__(self, other: object) -> bool:
+        """Only warns of a comparison with a number, because a search in a batch's results may make one."""
+        if isinstance(other, (int, float)):
+            warnings.warn("a receipt never equals a number: compare its `reply`", stacklevel=2)
+        if not isinstance(other, Receipt):
+            return builtins.NotImplemented  # type: ignore[no-any-return] # mypy knows only the bare name.
+        mine, theirs = ((each.reply, each.shard, each.index, each.term, each.revision) for each in (self, other))
+        return mine == theirs
 
 
 @dataclass(frozen=True)
@@ -1017,7 +1077,7 @@ async def _perform_batch(
     is_urgent: bool = False,
     wait: int | None = None,
 ) -> list[_Result | HoldfastError]:
-    _require("wait", wait or 0, 0, math.inf)
+    _require_optional("wait", wait)
     head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
     items = [_Item(request) for request in requests]
     waiting = collections.deque(items)
@@ -1110,6 +1170,8 @@ def _receipt(answer: Any) -> Receipt[Any]:
 def _new_command(kind: str, id: str, key: str | None) -> _Command:
     if key is None:
         return _Command(kind, id, str(uuid.uuid4()))
+    if isinstance(key, bool):
+        raise TypeError(f"a key is a string, not {key}")
     if isinstance(key, (bytes, bytearray)):
         key = key.decode("latin-1")
     return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True)
@@ -1141,6 +1203,8 @@ class _EntityRequests:
         return _new_command(self.kind, self.id, key)
 
     async def state(self, revision: int | None, at: datetime | str | None, is_local: bool) -> Snapshot[Any]:
+        if "" in (at, revision):
+            raise ValueError("the time or revision is empty; leave it out to read the current state")
         if isinstance(at, datetime):
             if at.utcoffset() is None:
                 raise ValueError(f"{at} has no time zone: give it one, as with tzinfo=datetime.UTC")
@@ -1159,7 +1223,7 @@ class _EntityRequests:
         wait: int | None,
         is_urgent: bool = False,
     ) -> Receipt[Any]:
-        _require("wait", wait or 0, 0, math.inf)
+        _require_optional("wait", wait)
         fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
@@ -1182,7 +1246,7 @@ class _EntityRequests:
     def events(self, after: int) -> _Page:
         def turn(page: Any) -> tuple[list[Any], _Page | None]:
             # A page is empty if the program's upcasts drop all of its events.
-            last = page["events"][-1]["revision"] if page["events"] else after + 1
+            last = page["events"][-1]["revision"] if page["events"] else (after or 0) + 1
             return page["events"], self.events(last) if page["more"] else None
 
         return _Page("GET", f"{self._path}/events{_search({'after': after, 'limit': 1024})}", "events", None, turn)
@@ -1223,7 +1287,7 @@ class _Preparer:
 def _list_page(kind: str, choices: dict[str, Any], limit: int | None) -> _Page | None:
     if choices["order-by"] and limit is None:
         raise ValueError("order_by needs a limit, of at most 1,024")
-    _require("limit", limit or 0, 0, math.inf)
+    _require_optional("limit", limit)
     if limit == 0:
         return None
 
@@ -1264,7 +1328,7 @@ class _AtomicRequest(Generic[_Result]):
         self.command = _new_command(kind, id, key) if any("command" in part for part in parts) else None
 
     async def send(self, wait: int | None = None, is_urgent: bool = False, deadline: float = math.inf) -> list[_Result]:
-        _require("wait", wait or 0, 0, math.inf)
+        _require_optional("wait", wait)
         fields = _key_field(self.command) if self.command else {}
         if self._settlement_key:
             fields = {**fields, "Settlement-Key": self._settlement_key}

@@ -288,12 +288,28 @@ export interface FeedOptions extends _CallOptions {
 }
 
 // Checks the caller's arguments.
+//
+// A default applies only where the caller has left something out on purpose. A value that has gone missing is an error.
 
 function within(name: string, value: number, least: number, most: number): number {
-  if (!(value >= least && value <= most)) {
-    throw new RangeError(`${name} must be from ${least} to ${most}, not ${value}`);
+  // A comparison would convert these to numbers, such as 0 for an empty string.
+  const isNoNumber = typeof value === "boolean" || (value as unknown) instanceof Date || `${value}`.trim() === "";
+  if (isNoNumber || !(value >= least && value <= most)) {
+    throw new RangeError(`${name} must be from ${least} to ${most}, not ${value || JSON.stringify(`${value}`)}`);
   }
   return Number(value);
+}
+
+/** Throws the error that a node gives for a missing field, so that a caller handles both in one way. */
+function required<_Value>(name: string, value: _Value): _Value {
+  if (value !== undefined && value !== null) return value;
+  throw new HoldfastError(400, { code: "malformed", message: `${name} is ${value}; nothing was sent` });
+}
+
+/** The body of a message without required fields. A node would ignore any other value, such as a time or a key. */
+function optionalBody(body: unknown): unknown {
+  if (body === null || isRecord(body)) return body ?? {};
+  throw new HoldfastError(400, { code: "malformed", message: `the body is an object, not ${body}; nothing was sent` });
 }
 
 const warnedSubjects = new globalThis.Set<string>();
@@ -303,14 +319,66 @@ function warnOnce(subject: string, rest: string): void {
   warnedSubjects.add(subject);
 }
 
+/** Without such an option, a call would count beyond a limit, or read the state of another time. */
+function isLimitOrTime(name: string): boolean {
+  const names = /^(min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|revision|ifrevision)$/;
+  return names.test(name.replace(/[-_]/g, "").toLowerCase());
+}
+
+/** Whether it has only fields, unlike a Date, a Map or a promise. */
+function isRecord(value: unknown): value is Record<string, unknown> {
+  return /^\[object (Object|Module)\]$/.test(Object.prototype.toString.call(value));
+}
+
 /**
- * Without a type checker, a misspelt option is dropped. It is no error, as callers may pass objects with other members.
+ * Throws if the call would drop a limit or a time, because it neither knows that field nor sends it in one of `bodies`.
  */
-function checkOptions(options: object, known: readonly string[]): void {
+function checkNothingIsDropped(fields: object, known: readonly string[], bodies: unknown[] = []): void {
+  for (const [name, value] of Object.entries(fields)) {
+    if (value === undefined || value === null || known.includes(name) || !isLimitOrTime(name)) continue;
+    if (bodies.some((body) => isRecord(body) && body[name] === value)) continue;
+    const advice = name === "at" ? ". To read an earlier state, use state({ at })" : "";
+    throw new TypeError(`“${name}” would have no effect ${whatIsTaken(known)}; nothing was sent${advice}`);
+  }
+}
+
+function whatIsTaken(known: readonly string[]): string {
+  return known.length > 0 ? `here, where the call takes ${known.join(", ")}` : "in an argument too many";
+}
+
+/** Other unknown options only cause a warning, as callers may pass objects with fields of their own. */
+function warnOfUnknownOptions(options: unknown, known: readonly string[]): void {
+  // False comes from `isWanted && { … }`.
+  if (options === false) return;
+  if (!isRecord(options)) {
+    const type = Object.prototype.toString.call(options).slice(8, -1);
+    throw new TypeError(`a ${type} would have no effect ${whatIsTaken(known)}; nothing was sent. Pass one object`);
+  }
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || known.includes(name)) continue;
-    warnOnce(`the option “${name}”`, `has no effect; this call takes ${known.join(", ")}`);
+    warnOnce(`the option “${name}”`, `has no effect ${whatIsTaken(known)}`);
   }
+}
+
+function checkOptions(options: object, known: readonly string[], bodies: unknown[] = []): void {
+  if (isRecord(options)) checkNothingIsDropped(options, known, bodies);
+  warnOfUnknownOptions(options, known);
+}
+
+/** JavaScript ignores the arguments after a function's last parameter. */
+function checkSurplus(surplus: unknown[]): void {
+  for (const each of surplus) {
+    if (isRecord(each) && each.key !== undefined) {
+      throw new TypeError("the key is in an argument too many; nothing was sent. Pass all options in one object");
+    }
+    if (each !== undefined) checkOptions(each as object, []);
+  }
+}
+
+/** A function with one parameter can be the callback of `map`, which also passes an index and the collection. */
+function withoutIndex(surplus: unknown[]): unknown[] {
+  const isCollection = surplus.length === 2 && globalThis.Symbol.iterator in Object(surplus[1]);
+  return isCollection || typeof surplus[0] === "number" ? [] : surplus;
 }
 
 /** A value without a text of its own must not become an id or key like "undefined", which such calls would share. */
@@ -347,7 +415,7 @@ const newKey = () =>
 function search(choices: Record<string, string | number | undefined>): string {
   // An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
   const given = Object.entries(choices).flatMap(([name, value]) =>
-    value === undefined || (value === "" && name !== "tag") ? [] : [`${name}=${encodeURIComponent(value)}`],
+    value === undefined || (`${value}` === "" && name !== "tag") ? [] : [`${name}=${encodeURIComponent(value)}`],
   );
   return given.length > 0 ? `?${given.join("&")}` : "";
 }
@@ -374,15 +442,18 @@ function encoded(document: unknown): string {
     }
     if (mayBeRounded(value)) warnOnce(`the member “${name}”`, "is beyond 2^53, and may be rounded: pass a bigint");
     const type = Object.prototype.toString.call(value).slice(8, -1);
+    const isLeftOut = ["function", "symbol"].includes(typeof value);
     const isLost =
+      (isLeftOut && isLimitOrTime(name)) ||
       (type === "Number" && !Number.isFinite(Number(value)) && (Array.isArray(this) || !isNoLimit(name, value))) ||
       (value === null && this[name] instanceof Date) ||
       (type === "Map" && (value as { size: number }).size > 0) ||
       ["BigInt", "Set", "Promise"].includes(type);
-    if (isLost) throw new RangeError(`JSON has no form for the value of “${name}”, ${this[name]}; nothing was sent`);
-    if (["function", "symbol"].includes(typeof value)) {
-      warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
-    }
+    if (isLost)
+      throw new RangeError(
+        `JSON has no form for the value of “${name}”, ${globalThis.String(this[name])}; nothing was sent`,
+      );
+    if (isLeftOut) warnOnce(`the member “${name}”`, `is a ${typeof value}, and is not sent`);
     return value;
   });
   return mark ? text.replace(new globalThis.RegExp(`"${mark}(-?\\d+)"`, "g"), "$1") : text;
@@ -1217,7 +1288,8 @@ class _Caller {
     this.fields = { "Content-Type": "application/json", ...tokenField(options.token) };
     // Loggers and JSON would show the token with each object that leads here.
     Object.defineProperty(this, "fields", { enumerable: false });
-    this.timeout = within("timeoutMilliseconds", Math.max(options.timeoutMilliseconds ?? 30_000, 0), 0, Infinity);
+    const timeout = options.timeoutMilliseconds ?? 30_000;
+    this.timeout = within("timeoutMilliseconds", timeout < 0 ? 0 : timeout, 0, Infinity);
     this.hasDefaultTimeout = options.timeoutMilliseconds === undefined;
     this.patience = Math.min(patienceMilliseconds, this.timeout / 8);
     this.countMax = within("batchCountMax", options.batchCountMax ?? batchCountMax, 1, batchCountMax);
@@ -1458,13 +1530,11 @@ function takePart(waiting: _Item[], countMax: number, bytesMax: number): _Item[]
 // Gives a command its idempotency key.
 
 function newCommand(kind: string, id: string, name: string, options: SendOptions): _Command {
-  if (options && typeof options !== "object") {
-    throw new TypeError(`the options of “${name}” are an object, as { key }, not ${options}`);
-  }
   if (typeof options.ifRevision === "number" && !Number.isFinite(options.ifRevision))
     throw new RangeError(`ifRevision is a revision, not ${options.ifRevision}`);
   const key = options.key ?? newKey();
   requireText("a key", key);
+  if (typeof key === "boolean") throw new TypeError(`a key is a string, not ${key}`);
   if (key === NO_KEY && isBrowser) {
     throw new RangeError("a browser may send a request twice, so its commands need keys: leave out NO_KEY");
   }
@@ -1511,6 +1581,7 @@ async function performAtomic<Result>(
     throw new RangeError("one key covers a whole atomic request: pass it to atomic(), and not to a command");
   }
   if (options.ifRevision !== undefined) throw new TypeError("pass ifRevision to a command, and not to atomic()");
+  checkOptions(options, ["key", "waitSeconds", "signal"]);
   const parts = requests.map((each) => decoded<{ kind: string; id: string; command?: string }>(each._text, true));
   // The client remembers an unknown outcome under this id, which does not depend on the order of the commands.
   const { kind, id } = parts.reduce((lowest, part) => (part.id < lowest.id ? part : lowest));
@@ -1523,7 +1594,6 @@ async function performAtomic<Result>(
     const total = requests.reduce((sum, each) => sum + big(`0x${each.key?.replace(/-/g, "") ?? 0}`), big(0));
     command = { ...command, key: total.toString(16) };
   }
-  checkOptions(options, ["key", "waitSeconds", "signal"]);
   const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
   const request = {
     method: "POST",
@@ -1571,8 +1641,10 @@ function feedRequest(name: string, after: string | undefined, options: FeedOptio
 async function* feedEvents<Event>(
   caller: _Caller,
   name: string,
-  options: FeedOptions = {},
+  options: FeedOptions,
+  surplus: unknown[],
 ): AsyncIterableIterator<Event> {
+  checkSurplus(surplus);
   for (let after = options.after; ; ) {
     const page: _FeedPage<Event> = await caller.perform({ ...feedRequest(name, after, options), member: "position" });
     after = page.position;
@@ -1584,8 +1656,10 @@ async function* feedEvents<Event>(
 async function* followFeed<Event>(
   caller: _Caller,
   name: string,
-  options: FeedOptions = {},
+  options: FeedOptions,
+  surplus: unknown[],
 ): AsyncIterableIterator<Event> {
+  checkSurplus(surplus);
   let after = options.after;
   for (let hasBegun = false; ; await pause(1_000, options.signal)) {
     let lines: AsyncIterableIterator<string>;
@@ -1626,7 +1700,8 @@ export class Cluster {
 
   /** `urls`: a list, or one text with commas between them. */
   constructor(urls: string | string[], options: ClusterOptions = {}) {
-    checkOptions(options, [
+    // They may be an application's whole configuration, with limits of its own.
+    warnOfUnknownOptions(options, [
       "token",
       "timeoutMilliseconds",
       "batchCountMax",
@@ -1640,8 +1715,10 @@ export class Cluster {
 
   protected _batch<Result>(
     requests: Iterable<Prepared<Result>>,
-    options: _BatchOptions = {},
+    options: _BatchOptions,
+    surplus: unknown[],
   ): Promise<Array<Result | HoldfastError>> {
+    checkSurplus(surplus);
     checkOptions(options, ["waitSeconds", "signal"]);
     return performBatch(this._caller, requests, options.signal, false, options.waitSeconds);
   }
@@ -1649,7 +1726,9 @@ export class Cluster {
   protected _atomic<_Requests extends _AtomicRequests>(
     requests: _Requests,
     options: _AtomicOptions,
+    surplus: unknown[],
   ): Promise<_AtomicResults<_Requests>> {
+    checkSurplus(surplus);
     return performAtomic(this._caller, requests, options) as Promise<_AtomicResults<_Requests>>;
   }
 
@@ -1663,7 +1742,20 @@ export class Cluster {
 }
 
 function receiptOf<Reply>({ receipt, ...rest }: _Replied, isReplayed = false): Receipt<Reply> {
-  return { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) } as Receipt<Reply>;
+  const fields = { ...rest, ...receipt, ...(isReplayed ? { replayed: true } : {}) };
+  // It is not enumerable, so a receipt still equals a plain object with the same fields.
+  return Object.defineProperty(fields, globalThis.Symbol.toPrimitive, { value: primitiveOf }) as Receipt<Reply>;
+}
+
+/** Without it, `await counter.increment() > 3` would always be false. */
+function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
+  const advice = "cannot be compared: use the fields of its `reply`";
+  if (hint === "string") return "[object Object]";
+  if (typeof this.reply !== "object") return this.reply;
+  if (hint === "number") throw new TypeError(`this receipt ${advice}`);
+  // `==` gives the same hint as `+`, which callers use for log lines.
+  warnOnce("a receipt whose reply is an object", advice);
+  return "[object Object]";
 }
 
 /** An entity, for commands and queries. */
@@ -1685,10 +1777,17 @@ export class Entity<State> {
   }
 
   /** Its current state, or that at an earlier revision or time. */
-  state(options: AskOptions & { revision?: number; at?: Date | string } = {}): Promise<Snapshot<State>> {
+  state(
+    options: AskOptions & { revision?: number; at?: Date | string } = {},
+    ...surplus: []
+  ): Promise<Snapshot<State>> {
+    checkSurplus(surplus);
     checkOptions(options, ["revision", "at", "isLocal", "signal"]);
     const { revision, isLocal, signal } = options;
     const at = options.at instanceof Date ? options.at.toISOString() : options.at;
+    if (`${at}` === "" || `${revision}` === "") {
+      throw new RangeError("the time or revision is empty; leave it out to read the current state");
+    }
     const path = this._path + search({ revision, at, consistency: isLocal ? "local" : undefined });
     return this._caller.perform({
       method: "GET",
@@ -1708,10 +1807,12 @@ export class Entity<State> {
     name: string,
     body: unknown,
     options: SendOptions,
+    surplus: unknown[],
     isUrgent = false,
   ): Promise<Receipt<Reply>> {
+    checkSurplus(surplus);
+    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"], [body]);
     const command = this._command(name, options);
-    checkOptions(options, ["key", "ifRevision", "waitSeconds", "signal"]);
     if (options.ifRevision === null) throw new RangeError("ifRevision is a revision, not null");
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
@@ -1731,18 +1832,25 @@ export class Entity<State> {
     return receiptOf(await this._caller.perform<_Replied>(request, command));
   }
 
-  protected async _ask<Reply>(name: string, body: unknown, options: AskOptions): Promise<Reply> {
-    checkOptions(options, ["isLocal", "signal"]);
+  protected async _ask<Reply>(name: string, body: unknown, options: AskOptions, surplus: unknown[]): Promise<Reply> {
+    checkSurplus(surplus);
+    checkOptions(options, ["isLocal", "signal"], [body]);
     const { isLocal, signal } = options;
     const path = `${this._path}/${name}${isLocal ? "?consistency=local" : ""}`;
     const request = { method: "POST", path, member: "reply", body: encoded(body), isQuick: true, isLocal, signal };
     return (await this._caller.perform<{ reply: Reply }>(request)).reply;
   }
 
-  protected _prepareCommand<Reply>(name: string, payload: unknown, options: _PrepareOptions): Prepared<Receipt<Reply>> {
-    const command = this._command(name, options);
+  protected _prepareCommand<Reply>(
+    name: string,
+    payload: unknown,
+    options: _PrepareOptions,
+    surplus: unknown[],
+  ): Prepared<Receipt<Reply>> {
+    checkSurplus(surplus);
     if (options.waitSeconds) throw new TypeError("a batch waits as a whole: pass waitSeconds to `batch`");
-    checkOptions(options, ["key", "ifRevision"]);
+    checkOptions(options, ["key", "ifRevision"], [payload]);
+    const command = this._command(name, options);
     const _text = encoded({
       kind: this._kind,
       id: textOf(this._id),
@@ -1754,7 +1862,8 @@ export class Entity<State> {
     return { key: command.key, _text, _result: receiptOf, _command: command };
   }
 
-  protected _prepareQuery<Reply>(query: string, payload: unknown): Prepared<Reply> {
+  protected _prepareQuery<Reply>(query: string, payload: unknown, surplus: unknown[]): Prepared<Reply> {
+    checkSurplus(withoutIndex(surplus));
     return {
       _text: encoded({ kind: this._kind, id: textOf(this._id), query, payload }),
       _result: (answer) => answer.reply as Reply,
@@ -1763,7 +1872,9 @@ export class Entity<State> {
 
   protected async *_events<Event extends { revision: number }>(
     options: _CallOptions & { after?: number },
+    surplus: unknown[],
   ): AsyncIterableIterator<Event> {
+    checkSurplus(surplus);
     checkOptions(options, ["after", "signal"]);
     for (let { after = 0 } = options; ; ) {
       const page = await this._caller.perform<{ events: Event[]; more: boolean }>({
@@ -1779,11 +1890,8 @@ export class Entity<State> {
     }
   }
 
-  protected async _erase(options: SendOptions): Promise<Erased> {
-    // Dropping it would erase what the caller has not seen.
-    if (options.ifRevision !== undefined && options.ifRevision !== null) {
-      throw new TypeError("an erasure takes no ifRevision; nothing was sent");
-    }
+  protected async _erase(options: SendOptions, surplus: unknown[]): Promise<Erased> {
+    checkSurplus(surplus);
     checkOptions(options, ["key", "signal"]);
     const command = this._command("erase", { key: options.key });
     return this._caller.perform(
@@ -1847,7 +1955,9 @@ function kindOf<Item, State, Event>(
   async function* select<Result>(
     value: string | undefined,
     options: _ListOptions = {},
+    ...surplus: []
   ): AsyncIterableIterator<Listed<Result>> {
+    checkSurplus(surplus);
     checkOptions(options, [..._filters, "params", "orderBy", "limit", "signal"]);
     if (options.orderBy && options.limit === undefined) throw new RangeError("orderBy needs a limit, of at most 1,024");
     let left = within("limit", options.limit ?? Infinity, 0, Infinity);
@@ -1868,8 +1978,11 @@ function kindOf<Item, State, Event>(
     }
   }
 
-  async function aggregate(options: _AggregateOptions = {}): Promise<Aggregated> {
-    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal"]);
+  async function aggregate(options: _AggregateOptions = {}, ...surplus: []): Promise<Aggregated> {
+    checkSurplus(surplus);
+    // A list and its total often share their options. A single result is within any limit.
+    const harmless = isRecord(options) && !options.groupBy ? ["limit"] : [];
+    checkOptions(options, [..._filters, "params", "sum", "min", "max", "groupBy", "signal", ...harmless]);
     const choices = {
       ...filters(options),
       params: encodedParams(options.params),
@@ -1892,12 +2005,17 @@ function kindOf<Item, State, Event>(
     return aggregated;
   }
 
-  return Object.assign((id: string) => new entity(cluster, name, id), {
-    entities: (options?: _ListOptions) => select<State>(undefined, options),
+  function item(id: string, ...surplus: []): Item {
+    checkSurplus(withoutIndex(surplus));
+    return new entity(cluster, name, id);
+  }
+
+  return Object.assign(item, {
+    entities: (options?: _ListOptions, ...surplus: []) => select<State>(undefined, options, ...surplus),
     select,
     aggregate,
-    events: (options?: FeedOptions) => feedEvents<Event>(caller, name, options),
-    follow: (options?: FeedOptions) => followFeed<Event>(caller, name, options),
+    events: (options: FeedOptions = {}, ...surplus: []) => feedEvents<Event>(caller, name, options, surplus),
+    follow: (options: FeedOptions = {}, ...surplus: []) => followFeed<Event>(caller, name, options, surplus),
   });
 }
 
@@ -1917,29 +2035,42 @@ type _AddArguments<_Body, _Options> =
   | [by: number, options?: _Options & _CounterLimits]
   | [body: _Body, options?: _Options];
 
+/** Only a call without arguments adds 1. A default value would also replace an amount that is undefined. */
+type _IncrementArguments<_Body, _Options> = [] | [by: number | _Body, options?: _Options | undefined];
+
+type _SetArguments<_Body, _Options> = [to: number | _Body, options?: _Options | undefined];
+
 /**
- * The body and the options of a command whose first argument is either the amount or the whole body.
+ * The body, the options and the surplus arguments of a command whose first argument is the amount or the whole body.
  *
  * With an amount, an unknown option is an error, because it may be a limit that the caller relies on.
  */
-function counterArguments<_Options extends SendOptions>(
+function counterArguments(
   command: "increment" | "add" | "set",
-  amount: unknown,
-  options: _Options,
-): [body: unknown, options: _Options] {
-  if (typeof amount === "object") return [amount, options];
-  if (typeof options !== "object") throw new TypeError(`the options of “${command}” are an object, not ${options}`);
-  const { key, ifRevision, waitSeconds, signal } = options;
+  given: readonly unknown[],
+): [body: unknown, options: _PrepareOptions, surplus: unknown[]] {
+  const [first, options = {}, ...surplus] = given as [unknown?, SendOptions?];
+  const amount = command === "increment" && given.length === 0 ? 1 : required(`the amount of “${command}”`, first);
+  const field = command === "set" ? "to" : "by";
   const limits = command === "add" ? ["min", "max", "expiresIn"] : [];
+  if (typeof amount === "object") {
+    // A node ignores the fields that `increment` does not know.
+    if (command === "increment" && isRecord(amount)) checkNothingIsDropped(amount, [field]);
+    return [amount, options as _PrepareOptions, surplus];
+  }
   const known = [...limits, "key", "ifRevision", "waitSeconds", "signal"];
+  if (!isRecord(options)) warnOfUnknownOptions(options, known);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || known.includes(name)) continue;
     const advice = command === "increment" ? ". For a limit, use “add”" : "";
     throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent${advice}`);
   }
-  const { min, max, expiresIn } = options as _CounterLimits;
-  const body = command === "set" ? { to: amount } : { by: amount, min, max, expiresIn };
-  return [body, { key, ifRevision, waitSeconds, signal } as _Options];
+  const { key, ifRevision, waitSeconds, signal, min, max, expiresIn } = options as SendOptions & _CounterLimits;
+  return [
+    { [field]: amount, min, max, expiresIn },
+    { key, ifRevision, waitSeconds, signal } as _PrepareOptions,
+    surplus,
+  ];
 }
 
 """###

@@ -1,4 +1,7 @@
-"""Checks and encodes the caller's arguments."""
+"""Checks and encodes the caller's arguments.
+
+A default applies only where the caller has left something out on purpose. A value that has gone missing is an error.
+"""
 
 from __future__ import annotations
 
@@ -8,14 +11,21 @@ import json
 import logging
 import math
 import numbers
+import re
 import uuid
 from datetime import date, datetime
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
+from ._errors import HoldfastError
 from ._filters import _Filters
 
 _log = logging.getLogger("holdfast")
+
+# The default of a parameter for which None does not mean that it was left out.
+_OMITTED: Any = ...
+
+_LIMIT_OR_TIME = re.compile("min|max|minimum|maximum|limit|ttl|expiresin|releasein|at|since|until|after|(if)?revision")
 
 
 def _is_node_url(text: str) -> bool:
@@ -32,8 +42,30 @@ def _plain_url(text: str) -> str:
 
 
 def _require(name: str, value: float, least: float, most: float) -> None:
+    if isinstance(value, (bool, str)):
+        raise TypeError(f"{name} is a number, not {value!r}")
     if not least <= value <= most:
         raise ValueError(f"{name} must be from {least} to {most}, not {value}")
+
+
+def _require_optional(name: str, value: int | None) -> None:
+    """Checks a limit or a time. Only None leaves it out, unlike an empty string or False."""
+    if value is not None:
+        _require(name, value, 0, math.inf)
+
+
+def _required(name: str, value: object) -> object:
+    """Raises the error that a node gives for a missing field, so that a caller handles both in one way."""
+    if value is None:
+        raise HoldfastError(400, {"code": "malformed", "message": f"{name} is None; nothing was sent"})
+    return value
+
+
+def _optional_body(body: object) -> object:
+    """The body of a message without required fields. A node would ignore any other value, such as a time or a key."""
+    if body is None or isinstance(body, dict):
+        return body
+    raise HoldfastError(400, {"code": "malformed", "message": f"the body is a dict, not {body!r}; nothing was sent"})
 
 
 def _token_field(token: str | None) -> dict[str, str]:
@@ -60,11 +92,27 @@ def _whole_number(value: Any) -> int | None:
     return int(value) if is_number and math.isfinite(value) and value == int(value) else None
 
 
-def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> object:
+def _counter_body(field: str, amount: object, body: object, **limits: int | None) -> dict[str, object]:
     """The body of a counter's command. The caller passes either the amount or the whole body, which may be by name."""
-    document = amount if body is None else body
-    fields = document if isinstance(document, dict) else {field: document}
+    given = [each for each in (amount, body) if each is not None and each is not _OMITTED]
+    if len(given) > 1:
+        raise TypeError(f"pass either {field} or body; nothing was sent")
+    default = 1 if amount is _OMITTED and body is _OMITTED else None
+    document = _required("the amount", given[0] if given else default)
+    fields = dict(document) if isinstance(document, dict) else {field: document}
+    for name, value in limits.items():
+        if value is not None and fields.get(name) not in (None, value):
+            raise TypeError(f"{name} has one value in the body, and another as an argument; nothing was sent")
     return fields | {name: value for name, value in limits.items() if value is not None}
+
+
+def _increment_body(amount: object, body: object) -> object:
+    """A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped."""
+    fields = _counter_body("by", amount, body)
+    for name, value in fields.items():
+        if value is not None and _LIMIT_OR_TIME.fullmatch(re.sub("[-_]", "", str(name)).lower()):
+            raise TypeError(f"{name} would have no effect in the body of increment(); nothing was sent")
+    return fields
 
 
 def _for_json(value: object) -> int:
@@ -110,6 +158,11 @@ def _params_json(params: dict[str, Any] | None) -> str | None:
 def _search(choices: dict[str, Any]) -> str:
     # An empty text stands for an absent option. A tag is always sent, because without it all customers are selected.
     given = {name: value for name, value in choices.items() if value is not None and (value != "" or name == "tag")}
+    for name, value in given.items():
+        # Their strings would be valid prefixes, which select nothing.
+        is_nan = isinstance(value, float) and math.isnan(value)
+        if is_nan or callable(value) or isinstance(value, (list, tuple, set, dict)):
+            raise TypeError(f"{name} is a string or a number, not {value!r}; nothing was sent")
     return f"?{urlencode(given)}" if given else ""
 
 

@@ -10,7 +10,17 @@ from datetime import datetime
 from typing import Any, Generic, Literal, Unpack, overload
 
 from ._aiohttp import AsyncCluster
-from ._arguments import _counter_body, _id_text, _known, _params_json, _search
+from ._arguments import (
+    _OMITTED,
+    _counter_body,
+    _id_text,
+    _increment_body,
+    _known,
+    _optional_body,
+    _params_json,
+    _required,
+    _search,
+)
 from ._async_reservations import AsyncLedgerReservation, _AsyncAtomicReservation
 from ._atomic import _atomic_request
 from ._attempts import _Command
@@ -237,15 +247,15 @@ class AsyncCounter(AsyncEntity[CounterState]):
 
     async def increment(
         self,
-        by: int | CounterIncrement = 1,
+        by: int | CounterIncrement = _OMITTED,
         *,
-        body: CounterIncrement | None = None,
+        body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """Adds `by`, and replies with the new balance. The refusal is CounterRefusal."""
-        return await self._send("increment", _counter_body("by", by, body), key, if_revision, wait)
+        """Adds `by`, or 1 without an amount, and replies with the new balance. The refusal is CounterRefusal."""
+        return await self._send("increment", _increment_body(by, body), key, if_revision, wait)
 
     async def add(
         self,
@@ -280,7 +290,7 @@ class AsyncCounter(AsyncEntity[CounterState]):
         return await self.balance(is_local=is_local)
 
     async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
-        reply: int = await self._requests.ask("balance", body, is_local)
+        reply: int = await self._requests.ask("balance", _optional_body(body), is_local)
         return reply
 
 
@@ -299,39 +309,39 @@ class AsyncLedger(AsyncEntity[LedgerState]):
     async def add(
         self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerAddReply]:
-        return await self._send("add", body, key, if_revision, wait)
+        return await self._send("add", _required("the body", body), key, if_revision, wait)
 
     async def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReserveReply]:
-        return await self._send("reserve", body, key, if_revision, wait)
+        return await self._send("reserve", _required("the body", body), key, if_revision, wait)
 
     async def settle(
         self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerSettleReply]:
-        return await self._send("settle", body, key, if_revision, wait)
+        return await self._send("settle", _required("the body", body), key, if_revision, wait)
 
     async def release(
         self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReleaseReply]:
-        return await self._send("release", body, key, if_revision, wait)
+        return await self._send("release", _required("the body", body), key, if_revision, wait)
 
     async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> LedgerBalanceReply:
-        reply: LedgerBalanceReply = await self._requests.ask("balance", body, is_local)
+        reply: LedgerBalanceReply = await self._requests.ask("balance", _optional_body(body), is_local)
         return reply
 
     async def holds(self, body: LedgerHolds | None = None, *, is_local: bool = False) -> LedgerHoldsReply:
-        reply: LedgerHoldsReply = await self._requests.ask("holds", body, is_local)
+        reply: LedgerHoldsReply = await self._requests.ask("holds", _optional_body(body), is_local)
         return reply
 
     async def undelivered(
         self, body: LedgerUndelivered | None = None, *, is_local: bool = False
     ) -> LedgerUndeliveredReply:
-        reply: LedgerUndeliveredReply = await self._requests.ask("undelivered", body, is_local)
+        reply: LedgerUndeliveredReply = await self._requests.ask("undelivered", _optional_body(body), is_local)
         return reply
 
     async def attempts(self, body: LedgerAttempts | None = None, *, is_local: bool = False) -> LedgerAttemptsReply:
-        reply: LedgerAttemptsReply = await self._requests.ask("attempts", body, is_local)
+        reply: LedgerAttemptsReply = await self._requests.ask("attempts", _optional_body(body), is_local)
         return reply
 
 

@@ -7,7 +7,7 @@ import math
 from collections.abc import Callable, Iterable
 from typing import Any, Generic
 
-from ._arguments import _encoded, _require, _search
+from ._arguments import _encoded, _require, _require_optional, _search
 from ._attempts import _Request
 from ._requests import _key_field, _new_command
 from ._results import Prepared, _Result
@@ -39,7 +39,7 @@ class _AtomicRequest(Generic[_Result]):
         self.command = _new_command(kind, id, key) if any("command" in part for part in parts) else None
 
     async def send(self, wait: int | None = None, is_urgent: bool = False, deadline: float = math.inf) -> list[_Result]:
-        _require("wait", wait or 0, 0, math.inf)
+        _require_optional("wait", wait)
         fields = _key_field(self.command) if self.command else {}
         if self._settlement_key:
             fields = {**fields, "Settlement-Key": self._settlement_key}

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
-from ._arguments import _require, _search
+from ._arguments import _require_optional, _search
 from ._attempts import _Failure, _Request
 from ._errors import HoldfastError
 from ._results import Prepared, _Result
@@ -34,7 +34,7 @@ async def _perform_batch(
     is_urgent: bool = False,
     wait: int | None = None,
 ) -> list[_Result | HoldfastError]:
-    _require("wait", wait or 0, 0, math.inf)
+    _require_optional("wait", wait)
     head = _Request("POST", f"/v1/batch{_search({'wait': wait})}", "results", wait=wait or 0, is_urgent=is_urgent)
     items = [_Item(request) for request in requests]
     waiting = collections.deque(items)

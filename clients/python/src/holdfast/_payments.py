@@ -154,6 +154,10 @@ class _Payment:
                 self._chosen_by_other_calls.add(first)
         return list(self._open_attempts.values())
 
+    def attempts_elsewhere(self, first: str) -> dict[str, str]:
+        """The open attempts that were last seen with another first ledger: that ledger, by their holds."""
+        return {hold: ledger for hold, ledger in self._open_attempts.items() if ledger != first}
+
     async def _attempts_on(self, id: str) -> list[Any]:
         """Includes expired holds, because their attempts can still settle."""
         try:

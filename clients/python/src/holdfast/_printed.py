@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Literal
 
-from ._arguments import _counter_body
+from ._arguments import _OMITTED, _counter_body, _increment_body, _optional_body, _required
 
 # Pickles of release 0.5.0 look here for the names that are imported with `as`.
 from ._attempts import _Command as _Command
@@ -64,13 +64,13 @@ class _CounterPreparer(_Preparer):
 
     def increment(
         self,
-        by: int | CounterIncrement = 1,
+        by: int | CounterIncrement = _OMITTED,
         *,
-        body: CounterIncrement | None = None,
+        body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
     ) -> Prepared[Receipt[int]]:
-        return self._send("increment", _counter_body("by", by, body), key, if_revision)
+        return self._send("increment", _increment_body(by, body), key, if_revision)
 
     def add(
         self,
@@ -98,7 +98,7 @@ class _CounterPreparer(_Preparer):
         return self._send("set", _counter_body("to", to, body), key, if_revision)
 
     def balance(self, body: dict[str, Any] | None = None) -> Prepared[int]:
-        return self._ask("balance", body)
+        return self._ask("balance", _optional_body(body))
 
     def get(self) -> Prepared[int]:
         return self.balance()
@@ -122,15 +122,15 @@ class Counter(Entity[CounterState]):
 
     def increment(
         self,
-        by: int | CounterIncrement = 1,
+        by: int | CounterIncrement = _OMITTED,
         *,
-        body: CounterIncrement | None = None,
+        body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """Adds `by`, and replies with the new balance. The refusal is CounterRefusal."""
-        return self._send("increment", _counter_body("by", by, body), key, if_revision, wait)
+        """Adds `by`, or 1 without an amount, and replies with the new balance. The refusal is CounterRefusal."""
+        return self._send("increment", _increment_body(by, body), key, if_revision, wait)
 
     def add(
         self,
@@ -162,7 +162,7 @@ class Counter(Entity[CounterState]):
         return self._send("set", _counter_body("to", to, body), key, if_revision, wait)
 
     def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
-        reply: int = self._ask("balance", body, is_local)
+        reply: int = self._ask("balance", _optional_body(body), is_local)
         return reply
 
     def get(self, *, is_local: bool = False) -> int:
@@ -176,34 +176,34 @@ class _LedgerPreparer(_Preparer):
     def add(
         self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerAddReply]]:
-        return self._send("add", body, key, if_revision)
+        return self._send("add", _required("the body", body), key, if_revision)
 
     def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerReserveReply]]:
-        return self._send("reserve", body, key, if_revision)
+        return self._send("reserve", _required("the body", body), key, if_revision)
 
     def settle(
         self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerSettleReply]]:
-        return self._send("settle", body, key, if_revision)
+        return self._send("settle", _required("the body", body), key, if_revision)
 
     def release(
         self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None
     ) -> Prepared[Receipt[LedgerReleaseReply]]:
-        return self._send("release", body, key, if_revision)
+        return self._send("release", _required("the body", body), key, if_revision)
 
     def balance(self, body: dict[str, Any] | None = None) -> Prepared[LedgerBalanceReply]:
-        return self._ask("balance", body)
+        return self._ask("balance", _optional_body(body))
 
     def holds(self, body: LedgerHolds | None = None) -> Prepared[LedgerHoldsReply]:
-        return self._ask("holds", body)
+        return self._ask("holds", _optional_body(body))
 
     def undelivered(self, body: LedgerUndelivered | None = None) -> Prepared[LedgerUndeliveredReply]:
-        return self._ask("undelivered", body)
+        return self._ask("undelivered", _optional_body(body))
 
     def attempts(self, body: LedgerAttempts | None = None) -> Prepared[LedgerAttemptsReply]:
-        return self._ask("attempts", body)
+        return self._ask("attempts", _optional_body(body))
 
 
 class Ledger(Entity[LedgerState]):
@@ -237,40 +237,40 @@ class Ledger(Entity[LedgerState]):
         self, body: LedgerAdd, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerAddReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("add", body, key, if_revision, wait)
+        return self._send("add", _required("the body", body), key, if_revision, wait)
 
     def reserve(
         self, body: LedgerReserve, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReserveReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("reserve", body, key, if_revision, wait)
+        return self._send("reserve", _required("the body", body), key, if_revision, wait)
 
     def settle(
         self, body: LedgerSettle, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerSettleReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("settle", body, key, if_revision, wait)
+        return self._send("settle", _required("the body", body), key, if_revision, wait)
 
     def release(
         self, body: LedgerRelease, *, key: str | None = None, if_revision: int | None = None, wait: int | None = None
     ) -> Receipt[LedgerReleaseReply]:
         """The refusal is LedgerRefusal."""
-        return self._send("release", body, key, if_revision, wait)
+        return self._send("release", _required("the body", body), key, if_revision, wait)
 
     def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> LedgerBalanceReply:
-        reply: LedgerBalanceReply = self._ask("balance", body, is_local)
+        reply: LedgerBalanceReply = self._ask("balance", _optional_body(body), is_local)
         return reply
 
     def holds(self, body: LedgerHolds | None = None, *, is_local: bool = False) -> LedgerHoldsReply:
-        reply: LedgerHoldsReply = self._ask("holds", body, is_local)
+        reply: LedgerHoldsReply = self._ask("holds", _optional_body(body), is_local)
         return reply
 
     def undelivered(self, body: LedgerUndelivered | None = None, *, is_local: bool = False) -> LedgerUndeliveredReply:
-        reply: LedgerUndeliveredReply = self._ask("undelivered", body, is_local)
+        reply: LedgerUndeliveredReply = self._ask("undelivered", _optional_body(body), is_local)
         return reply
 
     def attempts(self, body: LedgerAttempts | None = None, *, is_local: bool = False) -> LedgerAttemptsReply:
-        reply: LedgerAttemptsReply = self._ask("attempts", body, is_local)
+        reply: LedgerAttemptsReply = self._ask("attempts", _optional_body(body), is_local)
         return reply
 
 

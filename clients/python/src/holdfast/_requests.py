@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -10,7 +9,7 @@ from datetime import datetime
 from typing import Any
 from urllib.parse import quote
 
-from ._arguments import _encoded, _require, _search
+from ._arguments import _encoded, _require_optional, _search
 from ._attempts import _Command, _Request
 from ._results import Erased, Prepared, Receipt, Snapshot
 from ._retries import _Caller
@@ -28,6 +27,8 @@ def _receipt(answer: Any) -> Receipt[Any]:
 def _new_command(kind: str, id: str, key: str | None) -> _Command:
     if key is None:
         return _Command(kind, id, str(uuid.uuid4()))
+    if isinstance(key, bool):
+        raise TypeError(f"a key is a string, not {key}")
     if isinstance(key, (bytes, bytearray)):
         key = key.decode("latin-1")
     return _Command(kind, id, None if key == NO_KEY else key, has_own_key=True)
@@ -59,6 +60,8 @@ class _EntityRequests:
         return _new_command(self.kind, self.id, key)
 
     async def state(self, revision: int | None, at: datetime | str | None, is_local: bool) -> Snapshot[Any]:
+        if "" in (at, revision):
+            raise ValueError("the time or revision is empty; leave it out to read the current state")
         if isinstance(at, datetime):
             if at.utcoffset() is None:
                 raise ValueError(f"{at} has no time zone: give it one, as with tzinfo=datetime.UTC")
@@ -77,7 +80,7 @@ class _EntityRequests:
         wait: int | None,
         is_urgent: bool = False,
     ) -> Receipt[Any]:
-        _require("wait", wait or 0, 0, math.inf)
+        _require_optional("wait", wait)
         fields = _key_field(command) | ({} if if_revision is None else {"If-Match": f'"{if_revision}"'})
         path = f"{self._path}/{name}{_search({'wait': wait})}"
         content = _encoded({} if body is None else body)
@@ -100,7 +103,7 @@ class _EntityRequests:
     def events(self, after: int) -> _Page:
         def turn(page: Any) -> tuple[list[Any], _Page | None]:
             # A page is empty if the program's upcasts drop all of its events.
-            last = page["events"][-1]["revision"] if page["events"] else after + 1
+            last = page["events"][-1]["revision"] if page["events"] else (after or 0) + 1
             return page["events"], self.events(last) if page["more"] else None
 
         return _Page("GET", f"{self._path}/events{_search({'after': after, 'limit': 1024})}", "events", None, turn)
@@ -141,7 +144,7 @@ class _Preparer:
 def _list_page(kind: str, choices: dict[str, Any], limit: int | None) -> _Page | None:
     if choices["order-by"] and limit is None:
         raise ValueError("order_by needs a limit, of at most 1,024")
-    _require("limit", limit or 0, 0, math.inf)
+    _require_optional("limit", limit)
     if limit == 0:
         return None
 

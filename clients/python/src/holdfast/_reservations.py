@@ -12,7 +12,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Literal, NotRequired, TypedDict
 
-from ._arguments import _encoded, _id_text, _log, _require, _whole_number
+from ._arguments import _encoded, _id_text, _log, _require, _required, _whole_number
 from ._batches import _perform_batch
 from ._errors import HoldfastError, NotCommitted, OutcomeUnknown, Refused
 from ._fences import _fence, _ledgers_to_fence
@@ -37,7 +37,7 @@ _REFUSING_MAX = 10_000
 _RENEWALS_MAX = 3
 _REORDERINGS_MAX = 8
 _RAN_OUT = "reserving repeatedly took longer than release_in, so the work was not started: retry, or raise release_in"
-_ORDERS_DIFFER = "other attempts under its key have different first ledgers, so the changes in `also` may count twice"
+_ORDERS_DIFFER = "concurrent attempts have not agreed on the first ledger, so the work was not started: retry"
 _OTHER_ATTEMPT_FAILED = "another attempt was settling under this key, but has not paid: call settle() again"
 
 _ReservationState = Literal["open", "settling", "settled", "duplicate", "failed", "releasing", "released"]
@@ -90,6 +90,8 @@ class LedgerReservation:
         _require("the number of ledgers", len(estimates), 1, _LEDGERS_MAX)
         if unknown := {name for estimate in estimates.values() for name in estimate} - {"by", "min", "max"}:
             raise ValueError(f"an estimate has only by, min and max, not {', '.join(sorted(unknown))}")
+        for id, estimate in estimates.items():
+            _required(f"the estimate for {id!r}", estimate.get("by"))
         wait = 10 if wait is None else wait
         key = None if key is None else _id_text(key)
         # The node would refuse these only after the work is done.
@@ -307,11 +309,18 @@ class LedgerReservation:
                     continue
                 if await self._change_group(payment):
                     continue
+                # Two attempts that settle on different ledgers would both apply the changes in `also`.
+                if orders_differ and reorderings > _REORDERINGS_MAX:
+                    raise NotCommitted(0, {"code": "unavailable", "message": _ORDERS_DIFFER, "id": first})
                 if orders_differ:
-                    self._warn(_ORDERS_DIFFER)
+                    await self._end_attempts(payment.attempts_elsewhere(first))
+                    # Another attempt may have ended this one in the same way, so it renews its holds and looks again.
+                    reorderings += 1
+                    renewals += 1
+                    continue
             if time.monotonic() < live_until:
                 return True
-            if renewals == _RENEWALS_MAX:
+            if renewals >= _RENEWALS_MAX:
                 raise NotCommitted(0, {"code": "timed-out", "message": _RAN_OUT, "id": first})
             # Reserving again extends a live hold, and checks the limits for one that has expired.
             renewals += 1
@@ -332,6 +341,18 @@ class LedgerReservation:
         # The others may have withdrawn too. Then all of them choose the same ledger.
         candidates = await payment.first_ledgers_in_use(replies) or [payment.default_first_ledger()]
         self._begin_attempt(candidates[0], payment)
+
+    async def _end_attempts(self, attempts: dict[str, str]) -> None:
+        """Releases the holds of attempts that do not follow, as they may have died. They then cannot settle.
+
+        Each one's first ledger comes first, because the attempt must stay visible for as long as it can settle.
+        """
+        for hold, first in attempts.items():
+            for ids in ([first], [id for id in self._estimates if id != first]):
+                requests = [self._prepared(id, "release", {"hold": hold}, os.urandom(10).hex()) for id in ids]
+                for result in await _perform_batch(self._caller, requests, is_urgent=True):
+                    if isinstance(result, HoldfastError) and not isinstance(result, Refused):
+                        raise result
 
     async def _is_paid(self, if_unknown: bool = False) -> bool:
         payment = self._payment()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import builtins
+import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Generic, NotRequired, TypedDict, TypeVar
@@ -30,6 +32,15 @@ class Receipt(Generic[_Reply]):
     replayed: bool = field(default=False, compare=False)
     # After `wait`: why the command's messages and effects have not ended yet.
     unfinished: str | None = field(default=None, compare=False)
+
+    def __eq__(self, other: object) -> bool:
+        """Only warns of a comparison with a number, because a search in a batch's results may make one."""
+        if isinstance(other, (int, float)):
+            warnings.warn("a receipt never equals a number: compare its `reply`", stacklevel=2)
+        if not isinstance(other, Receipt):
+            return builtins.NotImplemented  # type: ignore[no-any-return] # mypy knows only the bare name.
+        mine, theirs = ((each.reply, each.shard, each.index, each.term, each.revision) for each in (self, other))
+        return mine == theirs
 
 
 @dataclass(frozen=True)
