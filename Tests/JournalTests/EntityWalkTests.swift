@@ -199,6 +199,15 @@ import Testing
         #expect(error?.message.contains("has no member") == true)
     }
 
+    @Test(arguments: ["integer 0", "INTEGER 0", "integer  0", "integer0"])
+    func `a string in double quotes cannot name a column of the scan`(id: String) throws {
+        let rows = [row(id, "7"), row("other", "5")]
+        let sums = try ["=", "!="].map {
+            try page(.aggregate(sum: "n"), where: "id \($0) \"\(id)\"", rows).aggregate?.sum
+        }
+        #expect(sums == [7, 5])
+    }
+
     @Test func `a word in double quotes is also a member that only the state has`() throws {
         #expect(try ids(where: #"id > '' AND "n" = 'y'"#, members: [], [#""x""#, #""y""#]) == "b")
     }

@@ -8,6 +8,8 @@ struct SharedRow {
     /// The members that are columns of the row. If that could change an expression's meaning, there are none, and each
     /// expression gets its own in a subquery, which is slower.
     private let columns: [String]
+    /// Begins the names of the columns with the integers. No expression contains it, not even as a string.
+    private let integerPrefix: String
 
     init(of expressions: [RowCondition]) {
         func distinct(_ names: [String]) -> [String] { Set(names).sorted() }
@@ -20,15 +22,20 @@ struct SharedRow {
             return words.contains { foreign.contains(String($0)) }
         }
         columns = isAmbiguous ? [] : named
+        let sources = expressions.map { $0.column.lowercased().utf8 }
+        var prefix = "integer "
+        while sources.contains(where: { $0.firstRange(of: prefix.utf8) != nil }) { prefix += " " }
+        integerPrefix = prefix
     }
+
+    private func integerColumn(_ position: Int) -> String { "[\(integerPrefix)\(position)]" }
 
     /// What the statement selects from.
     var source: String { source(for: columns) }
 
     /// The row with these members as columns. With `+`, SQLite compares the values as it compares parameters.
     func source(for named: [String]) -> String {
-        // An expression cannot read these columns, as their names are not those of members.
-        let integers = members.indices.map { "integer\($0) AS [integer \($0)]" }
+        let integers = members.indices.map { "integer\($0) AS \(integerColumn($0))" }
         let all =
             ["id", "+revision AS revision", "+state AS state"] + integers + definitions(of: named) { "integer\($0)" }
         return "(SELECT \(all.joined(separator: ", ")) FROM \(RowTable.name))"
@@ -37,10 +44,10 @@ struct SharedRow {
     /// The expression as a column of a statement over `source`.
     func column(_ expression: RowCondition) -> String {
         if let position = expression.plainMember.flatMap(members.firstIndex) {
-            return "coalesce([integer \(position)], \(expression.column))"
+            return "coalesce(\(integerColumn(position)), \(expression.column))"
         }
         guard !expression.members.allSatisfy(columns.contains) else { return expression.column }
-        let own = definitions(of: expression.members) { "[integer \($0)]" }
+        let own = definitions(of: expression.members, integer: integerColumn)
         return "(SELECT \(expression.column) FROM (SELECT \(own.joined(separator: ", "))))"
     }
 
