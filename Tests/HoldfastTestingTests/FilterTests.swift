@@ -90,8 +90,22 @@ private struct HarmlessShip: Entity {
             let ids = try await risky.reduce(into: Set<String>()) { $0.insert($1.id) }
             #expect(ids == ["extreme:@a", "high:@a"])
             let erasure = try await ships.prepareErasure(tag: "@a") { $0.hazard < .high }
-            let report = await erasure.erase()
+            let report = try await erasure.eraseAll()
             #expect(report.erased == 2)
+        }
+    }
+
+    @Test func `an erasure that is cancelled or leaves a changed entity throws`() async throws {
+        try await run { (ships) async throws in
+            let erasure = try await ships.prepareErasure(tag: "@a") { $0.hazard < .high }
+            let cancelled = await Task {
+                withUnsafeCurrentTask { $0?.cancel() }
+                return await #expect(throws: BulkErasure.Unfinished.self) { try await erasure.eraseAll() }
+            }.value
+            #expect(cancelled?.report.remaining == 2)
+            try await ships["low:@a"].send(Ship.Declare(hazard: .extreme))
+            let changed = await #expect(throws: BulkErasure.Unfinished.self) { try await erasure.eraseAll() }
+            #expect(changed?.report.erased == 1 && changed?.report.changed == 1)
         }
     }
 

@@ -94,6 +94,8 @@ extension Failure.Code {
     public static let timedOut = Self("timed-out")
     /// The reply or refusal cannot be read as the type that the caller expects.
     public static let unreadableReply = Self("unreadable-reply")
+    /// An erasure selects by state, and a shard serves another version of the kind than the caller has.
+    public static let versionsDiffer = Self("versions-differ")
 }
 
 extension Failure {

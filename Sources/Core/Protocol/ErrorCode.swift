@@ -316,6 +316,9 @@ package struct ErrorCode: Sendable {
         ErrorCode(
             "version-unreadable", 503, [70],
             "The shard uses a version of the kind's code that this node does not have. Upgrade this node."),
+        ErrorCode(
+            "versions-differ", 409, [65],
+            "A Swift erasure selects by state, but a shard serves another version of the kind. Finish the rollout."),
     ]
 }
 

@@ -3,7 +3,7 @@ internal import HoldfastExpressions
 internal import HoldfastPrimitives
 package import HoldfastProtocol
 
-/// Entities that were counted in order to be erased. Nothing is erased until ``erase()``.
+/// Entities that were counted in order to be erased. Nothing is erased until ``eraseAll()`` or ``erase()``.
 public struct BulkErasure: Sendable {
     fileprivate typealias Target = (id: String, revision: UInt64, shard: Int)
 
@@ -13,6 +13,8 @@ public struct BulkErasure: Sendable {
     /// Ids that match and are stored, but are in no list. They are not in `count`, which callers take from an aggregate.
     fileprivate var withoutEvents: [Target] = []
     fileprivate var note: String?
+    /// Set if a Swift caller has selected the entities by their states.
+    fileprivate var judge: ErasureJudge?
     /// Each shard's position after the count. A later erasure of an entity answers every attempt to erase it.
     fileprivate var traces: [Int: [UInt8]] = [:]
     /// Set if the selection is a whole tag of a kind that has tags. The tag itself is then recorded as erased, so that
@@ -63,11 +65,33 @@ public struct BulkErasure: Sendable {
     /// It also erases the matching ids that have no events, unless a closure or the condition reads more than the id.
     ///
     /// It is not atomic, and ends early if the task is cancelled or the cluster does not answer. Calling it again is
-    /// safe: it completes what is missing, and reports on all counted entities.
+    /// safe: it completes what is missing, and reports on all counted entities. **Check the report's `unfinished`,** or
+    /// call ``eraseAll()``.
     public func erase() async -> Report {
         var report = await erase(progress: { _ in }, until: { nil })
         await addOtherKinds(to: &report) { _ in true }
         return report
+    }
+
+    /// Like ``erase()``, but returns only if all counted entities are erased.
+    ///
+    /// A job or a consumer's handler that calls it therefore cannot take a part for the whole.
+    /// - Throws: ``Unfinished`` if the task was cancelled, an entity has changed, or an erasure has failed.
+    @discardableResult
+    public func eraseAll() async throws(Unfinished) -> Report {
+        let report = await erase()
+        guard report.unfinished == nil else { throw Unfinished(report: report) }
+        return report
+    }
+
+    /// An erasure has left some of the counted entities. Prepare it again to erase what matches by then.
+    public struct Unfinished: Error, CustomStringConvertible {
+        /// What became of the entities, and why not all are erased.
+        public let report: Report
+
+        public var description: String {
+            "the erasure is unfinished after \(report.erased) of \(report.counted) entities: \(report.unfinished ?? "")"
+        }
     }
 
     /// After an erasure by tag, reports the other kinds that have the tag.
@@ -131,6 +155,13 @@ public struct BulkErasure: Sendable {
             report.unfinished = Task.isCancelled ? "the task was cancelled" : reasonToStop()
             guard report.unfinished == nil else { return report }
             let group = Array(entities[start...].prefix(Self.erasuresAtOnce))
+            do throws(Failure) {
+                // The first group waits for all shards, so that a rollout since the count leaves every entity.
+                try await judge?.requireServing((start == 0 ? entities : group).map(\.shard), questions)
+            } catch {
+                report.unfinished = error.message
+                return report
+            }
             let results = await questions.concurrently(group) { (entity) async throws(Failure) -> ErasureReceipt in
                 if let refusal = incoming.refusal(toErase: entity.id) { throw refusal }
                 return try await questions.erase(
@@ -170,34 +201,39 @@ extension EntityCollection {
     /// ```swift
     /// let erasure = try await counters.prepareErasure(prefix: "usage:@acme:")
     /// print("erasing \(erasure.count) counters")
-    /// let report = await erasure.erase()
+    /// try await erasure.eraseAll()
     /// ```
     /// - Parameters:
     ///   - prefix: only ids that begin with it.
     ///   - condition: an SQLite expression over `id`, `revision` and `state`; `true` matches all.
-    /// - Throws: `.malformed` if both are empty; otherwise as ``count(prefix:where:)``.
+    /// - Throws: `.malformed` if both are empty; `.versionsDiffer` if the condition uses more than `id`, and a shard
+    ///   serves another version of the kind than this program has; otherwise as ``count(prefix:where:)``.
     /// - Complexity: keeps the ids in memory.
     public func prepareErasure(prefix: String = "", where condition: String = "") async throws(Failure) -> BulkErasure {
-        try await questions().prepareErasure([.prefix: prefix, .condition: condition])
+        try await questions().prepareErasure(
+            [.prefix: prefix, .condition: condition], judge: ErasureJudge(E.self, filter: nil))
     }
 
     /// Like ``prepareErasure(prefix:where:)``, for the entities whose ids have exactly this tag, such as `@acme`.
     public func prepareErasure(tag: String, prefix: String = "", where condition: String = "") async throws(Failure)
         -> BulkErasure
     {
-        try await questions().prepareErasure([.tag: tag, .prefix: prefix, .condition: condition])
+        try await questions().prepareErasure(
+            [.tag: tag, .prefix: prefix, .condition: condition], judge: ErasureJudge(E.self, filter: nil))
     }
 }
 
 extension KindQuestions {
-    /// - Parameters:
-    ///   - expected: the number of entities that the caller has confirmed. It also vouches for empty parameters.
-    ///   - isSelected: decides on each entity that matches the query, and gets it with its state.
+    /// - Parameter expected: the number of entities that the caller has confirmed. It also vouches for empty parameters.
     /// - Throws: `.countMismatch` if another number of them match.
-    package func prepareErasure(
-        _ query: ListQuery, expecting expected: Int? = nil,
-        filter isSelected: (@Sendable (ListedEntity) async throws(Failure) -> Bool)? = nil
-    ) async throws(Failure) -> BulkErasure {
+    package func prepareErasure(_ query: ListQuery, expecting expected: Int? = nil) async throws(Failure) -> BulkErasure
+    {
+        try await prepareErasure(query, expecting: expected, judge: nil)
+    }
+
+    func prepareErasure(_ query: ListQuery, expecting expected: Int? = nil, judge: ErasureJudge?) async throws(Failure)
+        -> BulkErasure
+    {
         try ListParameter.check(tag: query[.tag])
         let query = try query.bound(trustsEmptyValues: expected != nil)
         guard query.values.contains(where: { !$0.isEmpty }) else {
@@ -215,13 +251,17 @@ extension KindQuestions {
         }
         // An owner of release 0.3 cannot check an entity's revision before it erases it.
         try await requireFinalized(for: "erasing many entities")
-        var erasure = BulkErasure(questions: self, tag: query[.tag])
+        let readsStates = judge?.readsStates(condition: text.sql, readsOnlyID: text.readsOnlyID) == true
+        let (judge, isSelected) = (readsStates ? judge : nil, judge?.isSelected)
+        var erasure = BulkErasure(questions: self, tag: query[.tag], judge: judge)
         var count = 0
         var selection = EntitySelection(query, as: .revisions, limit: EntitySelection.limitMax)
         if isSelected != nil { selection.select = EntitySelection.wholeState }
+        let forms = try await judge?.requireServing(shards(with: selection.tag), self)
         try await scan(selection) { (shard, page) async throws(Failure) in
+            try judge?.require(version: page.stateVersion)
             for entity in page.entities {
-                if let isSelected, try await !isSelected(entity) { continue }
+                if let isSelected, try !isSelected(entity, forms?[shard]) { continue }
                 count += 1
                 if count <= (expected ?? .max) { erasure.entities.append((entity.id, entity.revision, shard)) }
             }

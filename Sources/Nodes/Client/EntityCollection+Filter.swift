@@ -1,5 +1,4 @@
 public import HoldfastEntities
-internal import HoldfastJSON
 internal import HoldfastProtocol
 
 /// Erasures that select with a Swift closure, so that the compiler checks the selection.
@@ -9,7 +8,7 @@ extension EntityCollection {
     /// ```swift
     /// let erasure = try await visits.prepareErasure(prefix: "2026:") { $0.hazard < .high }
     /// print("erasing \(erasure.count) visits")
-    /// let report = await erasure.erase()
+    /// try await erasure.eraseAll()
     /// ```
     /// An entity that has had events since the closure saw it is not erased. Nor is an ID without events.
     /// - Parameters:
@@ -17,8 +16,9 @@ extension EntityCollection {
     ///   - prefix: only IDs that begin with it.
     ///   - condition: only entities that match it. The shards' leaders evaluate it before the closure runs.
     ///   - isSelected: runs in this process, once for each remaining state.
-    /// - Throws: `.quarantined` or `.unreadableReply` if one of those states cannot be read, and `.badExpression` if a
-    ///   shard's leader runs release 0.9 or older; otherwise as ``count(prefix:where:)``.
+    /// - Throws: `.versionsDiffer` if a shard serves another version of the kind than this program has; `.quarantined`
+    ///   or `.unreadableReply` if one of those states cannot be read; `.badExpression` if a shard's leader runs release
+    ///   0.9 or older; otherwise as ``count(prefix:where:)``.
     /// - Complexity: transfers and decodes every state that the tag, the prefix and the condition leave, a few pages at a
     ///   time. It keeps only the selected IDs in memory.
     public func prepareErasure(
@@ -26,19 +26,7 @@ extension EntityCollection {
         filter isSelected: @escaping @Sendable (E) -> Bool
     ) async throws(Failure) -> BulkErasure {
         let query = try Self.query([.condition: condition], tag, prefix)
-        let questions = try await questions()
-        return try await questions.prepareErasure(query) { (entity) async throws(Failure) -> Bool in
-            // A newer leader sends every state, or fails.
-            guard let json = entity.state else {
-                throw Failure(
-                    .badExpression,
-                    "a shard of \(E.kind) is on a node of release 0.9 or older, which cannot send states for an "
-                        + "erasure: upgrade it first. Nothing was erased")
-            }
-            let state = try await self[entity.id].state(
-                from: json.bytes, at: entity.revision, of: entity.stateVersion, forms: questions.forms)
-            return isSelected(state)
-        }
+        return try await questions().prepareErasure(query, judge: ErasureJudge(E.self, filter: isSelected))
     }
 
     /// Like ``prepareErasure(tag:prefix:matching:filter:)``, but Swift pastes interpolated values into the condition.

@@ -123,7 +123,7 @@ extension EntityCollection {
         async throws(Failure) -> BulkErasure
     {
         let query = try Self.query([.condition: condition], tag, prefix)
-        return try await questions().prepareErasure(query)
+        return try await questions().prepareErasure(query, judge: ErasureJudge(E.self, filter: nil))
     }
 
     typealias Expressions = KeyValuePairs<ListParameter, EntityExpression?>

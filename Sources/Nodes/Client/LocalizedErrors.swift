@@ -23,6 +23,11 @@ extension AtomicRefusal: LocalizedError {
     public var errorDescription: String? { description }
 }
 
+extension BulkErasure.Unfinished: LocalizedError {
+    /// The same as `description`.
+    public var errorDescription: String? { description }
+}
+
 extension FeedError: LocalizedError {
     /// The same as `description`.
     public var errorDescription: String? { description }

@@ -11,9 +11,15 @@ extension JSONCoder {
     /// Nil if the type reads every field of `bytes`, or finds every field that it looks for.
     package func fieldMismatch(in bytes: [UInt8]) throws(JSONError) -> FieldMismatch? {
         guard let unread = try unreadFields(in: bytes).first else { return nil }
+        let missing = try missingFields(in: bytes)
+        return missing.isEmpty ? nil : FieldMismatch(unread: unread, missing: missing)
+    }
+
+    /// The sorted paths of the fields that the type looks for, and that `bytes` does not have.
+    package func missingFields(in bytes: [UInt8]) throws(JSONError) -> [String] {
         var missing: Set<String> = []
         try tracedDocument(of: bytes).collectMissing(at: 0, path: [], into: &missing)
-        return missing.isEmpty ? nil : FieldMismatch(unread: unread, missing: missing.sorted())
+        return missing.sorted()
     }
 }
 
