@@ -455,6 +455,22 @@ for target in package.targets {
     }
 }
 
+// For the same reason, a library lists all of this package's modules that it is made of. Otherwise an application would
+// not be recompiled after an update, because a module that only re-exports others never changes.
+package.products = package.products.map { product in
+    guard let library = product as? Product.Library else { return product }
+    var modules = library.targets
+    var pending = modules
+    while let name = pending.popLast() {
+        let used = package.targets.first { $0.name == name }?.dependencies.compactMap(\.targetName) ?? []
+        let added = package.targets.filter { $0.type == .regular }.map(\.name).filter(
+            Set(used).subtracting(modules).contains)
+        modules += added
+        pending += added
+    }
+    return .library(name: library.name, targets: modules)
+}
+
 /// What several targets use of other packages.
 extension Target.Dependency {
     static let argumentParser: Self = .product(name: "ArgumentParser", package: "swift-argument-parser")
