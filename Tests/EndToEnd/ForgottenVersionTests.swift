@@ -29,7 +29,9 @@ extension EndToEnd {
                     #expect(same.exit == .code(0), "\(same)")
                     let property = try await run(["check"] + source, change: "property")
                     #expect(property.exit == .code(1), "\(property)")
-                    #expect(property.line == "basket: state.additions is new, but the version is still 1: raise it")
+                    let advice =
+                        "raise it, as in `static let version: UInt32 = 2` (without that type, Swift ignores it)"
+                    #expect(property.line == "basket: state.additions is new, but the version is still 1: \(advice)")
                     let apply = try await run(["check"] + source, change: "apply")
                     #expect(apply.exit == .code(1) && apply.output.contains("2 states would change"), "\(apply)")
                 }

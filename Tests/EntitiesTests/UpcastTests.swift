@@ -94,7 +94,7 @@ import Testing
         #expect(flaw(2, [.rename("a", to: "b", in: 2)]) == nil)
         #expect(flaw(3, [.rename("a", to: "b", in: 2), .rename("b", to: "a", in: 3)]) == nil)
         #expect(flaw(0, [])?.contains("begin at 1") ?? false)
-        #expect(flaw(1, [.drop("a", in: 1)])?.contains("must be 2 to 1") ?? false)
+        #expect(flaw(1, [.drop("a", in: 1)])?.contains("static let version: UInt32 = 2") ?? false)
         #expect(flaw(2, [.drop("a", in: 3)])?.contains("must be 2 to 2") ?? false)
         #expect(
             flaw(2, [.rename("a", to: "b", in: 2), .rename("b", to: "a", in: 2)])?.contains("in a circle") ?? false)

@@ -43,7 +43,7 @@ import Testing
             let property = words(Grown.self, at: path)
             #expect(
                 property.hasPrefix(
-                    "the state has a new “points”, and the kind “basket” is still of version 1. Raise `version`, say in `upcasts`"
+                    "the state has a new “points”, and the kind “basket” is still of version 1. Raise it, as in `static let version: UInt32 = 2`"
                 ), "\(property)")
             #expect(words(Counting.self, at: path).hasPrefix("“added” of an event has a new “quantity”"))
             #expect(words(Renamed<UnlistedRename>.self, at: path).contains("does not have version 2"))

@@ -94,7 +94,9 @@ extension Command {
     ///   for example), `.tooLarge`.
     public func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
         guard let name = Target.commands.names[ObjectIdentifier(Self.self)] else {
-            throw Failure(.unknownCommand, "\(Target.self) does not list \(Self.self) among its commands")
+            throw Failure(
+                .unknownCommand,
+                "\(Target.self) does not list \(Self.self) among its commands, in \(EntityDeclaration.commands)")
         }
         return EncodedMessage(name: name, payload: try encodedPayload(self, named: name, as: form))
     }
@@ -137,7 +139,9 @@ extension Query {
     /// - Throws: `.unknownQuery` if the entity does not list this type, `.malformed` if it has no JSON, `.tooLarge`.
     public func encodedMessage(as form: JSON.Form = .text) throws(Failure) -> EncodedMessage {
         guard let name = Target.queries.names[ObjectIdentifier(Self.self)] else {
-            throw Failure(.unknownQuery, "\(Target.self) does not list \(Self.self) among its queries")
+            throw Failure(
+                .unknownQuery,
+                "\(Target.self) does not list \(Self.self) among its queries, in \(EntityDeclaration.queries)")
         }
         return EncodedMessage(name: name, payload: try encodedPayload(self, named: name, as: form))
     }

@@ -18,8 +18,8 @@ package struct UnreadField: Hashable, Sendable {
     package func advice(for version: UInt32) -> String {
         switch source {
         case .event:
-            "If it was renamed, add `.renameField(\"\(path)\", to: \"NEW\", in: \(version))` to `upcasts`. "
-                + "If it is no longer needed, add `.dropField(\"\(path)\", in: \(version))`"
+            "If it was renamed, add `.renameField(\"\(path)\", to: \"NEW\", in: \(version))` to "
+                + "\(EntityDeclaration.upcasts). If it is no longer needed, add `.dropField(\"\(path)\", in: \(version))`"
         case .state: "Move its value to the new field in `upgrade`, or remove it there if it is no longer needed"
         }
     }

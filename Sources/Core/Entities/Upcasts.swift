@@ -98,8 +98,12 @@ public struct Upcasts: Sendable, ExpressibleByArrayLiteral {
     /// What is wrong with the list, as a message for its author; nil if nothing is.
     func flaw(of kind: String, _ version: UInt32) -> String? {
         for step in steps where step.version < 2 || step.version > version {
-            return
-                "the kind “\(kind)” is of version \(version) and changes the event “\(step.name)” in version \(step.version): that must be 2 to \(version)"
+            let flaw =
+                "the kind “\(kind)” is of version \(version) and changes the event “\(step.name)” in version \(step.version)"
+            guard version > 1 else {
+                return "\(flaw): that needs a version such as \(EntityDeclaration.version(after: 1))"
+            }
+            return "\(flaw): that must be 2 to \(version)"
         }
         for (index, step) in steps.enumerated() {
             guard case .rename(var name) = step.body else { continue }

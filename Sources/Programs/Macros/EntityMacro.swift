@@ -37,6 +37,7 @@ extension EntityMacro: MemberMacro {
         }
         if let name = kind.literalText, let flaw = StableName.flaw(name) { throw CodeError(flaw) }
         checkFirstValues(of: type, context)
+        checkDeclaredTypes(of: type, context)
         DeterminismCheck(context).walk(type.memberBlock)
 
         let own = type.declaredNames

@@ -25,15 +25,18 @@ enum MessageMacro: PeerMacro {
 /// An error in an author's code: what is wrong, and what to do.
 struct CodeError: DiagnosticMessage, Error {
     let message: String
-    var severity: DiagnosticSeverity { .error }
+    let severity: DiagnosticSeverity
     var diagnosticID: MessageID { MessageID(domain: "HoldfastMacros", id: "code") }
 
-    init(_ message: String) { self.message = message }
+    init(_ message: String, severity: DiagnosticSeverity = .error) {
+        self.message = message
+        self.severity = severity
+    }
 }
 
 extension MacroExpansionContext {
-    /// Shows an error at a node of the author's code.
-    func report(_ message: String, at node: some SyntaxProtocol) {
-        diagnose(Diagnostic(node: Syntax(node), message: CodeError(message)))
+    /// Shows an error or a warning at a node of the author's code.
+    func report(_ message: String, at node: some SyntaxProtocol, severity: DiagnosticSeverity = .error) {
+        diagnose(Diagnostic(node: Syntax(node), message: CodeError(message, severity: severity)))
     }
 }

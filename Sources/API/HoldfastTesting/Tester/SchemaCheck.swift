@@ -75,7 +75,9 @@ extension EntityTester {
             throw EntityFlaw(
                 .schema,
                 """
-                \(difference), and the kind “\(E.kind)” is still of version \(E.version). Raise `version`, say in `upcasts` how older events read now, and \(record). \
+                \(difference), and the kind “\(E.kind)” is still of version \(E.version). \
+                Raise it, as in \(EntityDeclaration.version(after: E.version)), \
+                say in `upcasts` how older events read now, and \(record). \
                 If nothing has been stored by version \(E.version) yet, that last step is all.
                 """)
         }
@@ -125,7 +127,8 @@ extension EntityTester {
                 throw EntityFlaw(
                     .schema,
                     "version \(version) can store events such as \(event), and version \(E.version) cannot read that: "
-                        + "\(error). Convert it in `upcasts`, or add a real example with these fields to \(path). "
+                        + "\(error). Convert it in \(EntityDeclaration.upcasts), or add a real example with these "
+                        + "fields to \(path). "
                         + "If such a value was never stored, throw an error for it in an upcast")
             }
         }
@@ -189,7 +192,8 @@ extension EntityTester {
             do throws(JSONError) { _ = try E.read(event.serialized(), of: version, by: coder) } catch {
                 throw EntityFlaw(
                     .schema,
-                    "version \(version) stores events such as \(event), and version \(E.version) cannot read that: \(error). Say in `upcasts` how it reads now. "
+                    "version \(version) stores events such as \(event), and version \(E.version) cannot read that: \(error). "
+                        + "Say in \(EntityDeclaration.upcasts) how it reads now. "
                         + "If such a value was never stored, replace the example in \(path) by a real one"
                 )
             }

@@ -60,6 +60,11 @@ struct CheckCommand: AsyncParsableCommand {
             unhandledEffects: work.unhandledEffects.sorted(), placeholders: found.placeholderCount, problems: damage)
         let notes = absent.map { "\($0): nothing to compare: the data does not have this kind" }
         let findings = found.reviews.flatMap(\.lines) + work.unreadable.map(\.line) + current.map(\.line)
+        let withoutCommands = Program.current.kinds.filter { $0.hasNoCommands }.map { $0.kind }
+        for kind in withoutCommands where !output.json {
+            StandardError.line(
+                "warning: the kind “\(kind)” has no commands. List them in \(EntityDeclaration.commands).")
+        }
         output.show(report, lines: findings + notes + found.placeholderLines + damage)
         for finding in sent where !finding.byCurrentLeader && !output.json { StandardError.line(finding.warning) }
         for kind in unchecked where !output.json {
@@ -100,6 +105,10 @@ struct CheckCommand: AsyncParsableCommand {
         }
         return review
     }
+}
+
+extension Entity {
+    fileprivate static var hasNoCommands: Bool { commands.listed.isEmpty }
 }
 
 extension WorkReview.Finding {
@@ -220,17 +229,18 @@ extension KindReview {
     fileprivate var lines: [String] {
         var lines: [String] = []
         func report(_ text: String) { lines.append("\(kind): \(Printable.text(text))") }
+        let raise = "the version is still \(version): raise it, as in \(EntityDeclaration.version(after: version))"
         if newest > version {
             report(
                 "version \(newest) has written events here, but this program has version \(version): it would "
                     + "serve nothing. Roll out version \(newest) or a newer one")
         }
-        if let formChange { report("\(formChange), but the version is still \(version): raise it") }
+        if let formChange { report("\(formChange), but \(raise)") }
         for event in unreadable {
             report(
                 "\(counted(event.count, "event")) “\(event.name)” cannot be read, the first at revision "
                     + "\(event.revision) of \(event.entity): \(event.reason). Their entities would be in quarantine. "
-                    + "Convert them in `upcasts`")
+                    + "Convert them in \(EntityDeclaration.upcasts)")
         }
         for found in unread {
             report(
@@ -239,9 +249,7 @@ extension KindReview {
                     + found.field.advice(for: max(version, 2)))
         }
         if undeclared > 0 {
-            report(
-                "\(counted(undeclared, "state")) would change, but the version is still \(version): raise it. "
-                    + "\(undeclaredExample ?? "")")
+            report("\(counted(undeclared, "state")) would change, but \(raise). \(undeclaredExample ?? "")")
         }
         // The rest describes the rollout of a new version.
         guard formChange == nil else { return lines }
