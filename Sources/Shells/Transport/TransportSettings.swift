@@ -27,6 +27,8 @@ public struct TransportSettings: Sendable {
     public var security: TransportSecurity?
     /// A client tries the addresses of a host in a random order, so that one which cannot serve it is not always first.
     package var shufflesAddresses = false
+    /// Tests replace the system's resolver.
+    package var lookups = HostLookups.system
     /// Added to the fixed times after which TCP gives up a connection, or a silent process counts as ended.
     package private(set) var extraPatience = Span.zero
     /// Seeds the jitter.

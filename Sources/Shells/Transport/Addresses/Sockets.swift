@@ -33,9 +33,10 @@ package enum Sockets {
     /// Dials `address`, and adds `connection` to the pipeline once the channel is open: a host with several addresses
     /// opens several channels, and all but one are dropped.
     static func dial(
-        _ address: NetworkAddress, on loop: any EventLoop, timeout: Span, _ security: TransportSecurity?,
-        _ connection: Connection, isShuffled: Bool = false, extraPatience: Span = .zero
+        _ address: NetworkAddress, on loop: any EventLoop, _ settings: TransportSettings, _ connection: Connection,
+        isShuffled: Bool = false, extraPatience: Span = .zero
     ) -> EventLoopFuture<Void> {
+        let timeout = settings.connectTimeout
         var bootstrap = ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.nanoseconds))
             .channelInitializer { channel in channel.eventLoop.makeCompletedFuture { try closeOnExec(channel) } }
         for (option, value) in options(extraPatience) { bootstrap = bootstrap.channelOption(option, value: value) }
@@ -46,14 +47,16 @@ package enum Sockets {
                 value: SocketOptionValue(min(unacknowledgedMilliseconds + extraPatience.milliseconds, Int64(Int32.max)))
             )
         }
-        // A numeric address skips the resolver and its thread.
-        let numeric = try? SocketAddress(ipAddress: address.host, port: address.port)
-        // A resolver that is never asked would leak its promises.
-        if isShuffled, numeric == nil { bootstrap = bootstrap.resolver(NIORandomizedDNSResolver(loop: loop)) }
-        let channel =
-            numeric.map { bootstrap.connect(to: $0) } ?? bootstrap.connect(host: address.host, port: address.port)
+        let channel: EventLoopFuture<any Channel>
+        if let numeric = try? SocketAddress(ipAddress: address.host, port: address.port) {
+            channel = bootstrap.connect(to: numeric)
+        } else {
+            let found = settings.lookups.addresses(of: address, within: timeout, on: loop)
+            channel = bootstrap.resolver(LookupResult(addresses: isShuffled ? found.map { $0.shuffled() } : found))
+                .connect(host: address.host, port: address.port)
+        }
         return channel.assumeIsolated()
-            .flatMapThrowing { try install($0, connection, try security?.dialing(address.host)) }.nonisolated()
+            .flatMapThrowing { try install($0, connection, try settings.security?.dialing(address.host)) }.nonisolated()
     }
 
     /// Adds `connection` to the channel's pipeline, behind TLS if there is any. Closes the channel if that fails.
@@ -170,8 +173,10 @@ package enum Sockets {
     static func dialError(_ address: NetworkAddress, _ error: any Error) -> TransportError {
         if let error = error as? TransportError { return error }
         if let error = error as? NIOConnectionError {
-            if let attempt = error.connectionErrors.first { return dialError(address, attempt.error) }
-            return .unknownHost(address)
+            guard let cause = error.connectionErrors.first?.error ?? error.dnsAError else {
+                return .unknownHost(address)
+            }
+            return dialError(address, cause)
         }
         if let error = error as? IOError {
             return .cannotConnect(
@@ -181,7 +186,7 @@ package enum Sockets {
         if let error = error as? ChannelError, case .connectTimeout(let limit) = error {
             return .timedOut("connecting to \(address)", after: Span(nanoseconds: limit.nanoseconds))
         }
-        return isUnknownHost(error) ? .unknownHost(address) : .cannotConnect(address, "\(error)")
+        return .cannotConnect(address, "\(error)")
     }
 }
 

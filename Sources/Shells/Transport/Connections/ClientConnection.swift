@@ -56,11 +56,8 @@ public final class ClientConnection {
             id: ConnectionID(rawValue: 0), machine: .dialing(hello), queueBytesMax: settings.clientQueueBytesMax,
             owner: self, handshakeTimeout: settings.handshakeTimeout, counters: Counters())
         self.connection = connection
-        Sockets.dial(
-            address, on: loop, timeout: settings.connectTimeout, settings.security, connection,
-            isShuffled: settings.shufflesAddresses
-        )
-        .assumeIsolated().whenFailure { [self] error in endLater(Sockets.dialError(address, error)) }
+        Sockets.dial(address, on: loop, settings, connection, isShuffled: settings.shufflesAddresses)
+            .assumeIsolated().whenFailure { [self] error in endLater(Sockets.dialError(address, error)) }
     }
 
     /// Queues one frame; it leaves with the next `flush()`.

@@ -108,11 +108,8 @@ final class Dialer: DialingOwner {
             handshakeTimeout: settings.handshakeTimeout, counters: transport.counters)
         state = .dialing(connection)
         let address = address
-        Sockets.dial(
-            address, on: transport.loop, timeout: settings.connectTimeout, settings.security, connection,
-            extraPatience: settings.extraPatience
-        )
-        .assumeIsolated().whenFailure { [self] error in failed(connection, Sockets.dialError(address, error)) }
+        Sockets.dial(address, on: transport.loop, settings, connection, extraPatience: settings.extraPatience)
+            .assumeIsolated().whenFailure { [self] error in failed(connection, Sockets.dialError(address, error)) }
     }
 
     // MARK: Events of the connection
