@@ -12,6 +12,8 @@ package final class CertificateWatch: Sendable {
     private let security: TransportSecurity
     private let logger: Logger
     private let task = Mutex<RepeatedTask?>(nil)
+    /// Whether a periodic check is unfinished, as on a mount that hangs.
+    private let isChecking = Atomic(false)
 
     private static let interval = TimeAmount.seconds(5)
 
@@ -20,15 +22,20 @@ package final class CertificateWatch: Sendable {
         self.security = security
         self.logger = logger
         let repeated = loop.scheduleRepeatedTask(initialDelay: Self.interval, delay: Self.interval) { [self] _ in
-            reloadSoon(isForced: false)
+            guard !isChecking.exchange(true, ordering: .relaxed) else { return }
+            BlockingThread.run("holdfast-certificates") { [self] in
+                reload(isForced: false)
+                isChecking.store(false, ordering: .relaxed)
+            }
         }
         task.withLock { $0 = repeated }
     }
 
     package func stop() { task.withLock { $0.take() }?.cancel() }
 
-    package func reloadSoon(isForced: Bool) {
-        BlockingThread.run("holdfast-certificates") { self.reload(isForced: isForced) }
+    /// Reads the files even if they seem unchanged.
+    package func reloadSoon() {
+        BlockingThread.run("holdfast-certificates") { self.reload(isForced: true) }
     }
 
     private func reload(isForced: Bool) {

@@ -72,6 +72,8 @@ final class ClusterLoop: CallCarrier {
     private var lineage: [NodeID] = []
     private var isFlushScheduled = false
     private var lastRefresh: Instant?
+    /// Requests for the map that have not ended.
+    private var openRefreshes = 0
     private var isClosed = false
     private var refresher: RepeatedTask?
     let calls: Calls
@@ -106,7 +108,7 @@ final class ClusterLoop: CallCarrier {
         for seed in seeds { dial(seed.description) }
         let bound = NIOLoopBound(self, eventLoop: loop)
         refresher = loop.scheduleRepeatedTask(initialDelay: Self.refreshInterval, delay: Self.refreshInterval) { _ in
-            if bound.value.map != nil { bound.value.refresh() }
+            if bound.value.map != nil, bound.value.openRefreshes == 0 { bound.value.refresh() }
         }
     }
 
@@ -376,7 +378,9 @@ final class ClusterLoop: CallCarrier {
     /// Requests the map; a late answer is used as well.
     private func refresh() {
         lastRefresh = clock.now
+        openRefreshes += 1
         calls.begin(.cluster(.shardMap), timeout: .seconds(5)) { [self] response in
+            openRefreshes -= 1
             guard case .document(let body) = response, let new = try? JSON.decode(ClusterMap.self, from: body) else {
                 return
             }

@@ -187,7 +187,7 @@ public final class Node: ClusterAccess, Service {
 
     /// Reads the certificates again now, instead of within seconds of a change. If they are unusable, that is logged,
     /// and the old ones stay in use.
-    public func reloadCertificates() { certificates?.reloadSoon(isForced: true) }
+    public func reloadCertificates() { certificates?.reloadSoon() }
 
     // MARK: Stopping
 
