@@ -145,6 +145,16 @@ import Testing
         #expect(node.data == "d")
     }
 
+    @Test func `a seed that does not resolve gets a note`() async {
+        // A label has at most 63 bytes, so no name server is asked.
+        let retired = String(repeating: "x", count: 64) + ":7400"
+        let found = await ConfigurationChecks.read(
+            file: nil, data: nil,
+            environment: ["HOLDFAST_DATA": "d", "HOLDFAST_SEEDS": "127.0.0.1:7400,localhost:7400,\(retired)"])
+        #expect(problems(found.findings).isEmpty)
+        #expect(found.findings.filter { $0.advice != nil }.map { $0.message.contains(retired) } == [true])
+    }
+
     @Test func `every configuration that would stop a node from starting is a problem`() async {
         for variables in [
             ["HOLDFAST_LISTEN": "0.0.0.0:7400"], ["HOLDFAST_LISTEN": "nonsense"], ["HOLDFAST_SHARDS": "0"],

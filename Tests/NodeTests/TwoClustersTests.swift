@@ -72,10 +72,29 @@ final class TwoClustersTests: Sendable {
         for node in serving { await node.stop() }
         for case .failure(let error) in results {
             #expect((error as? NodeError)?.code == .refused)
-            #expect("\(error)".contains("empty data directory") && !"\(error)".contains("without that seed"))
+            let advice = ["cluster log --connect", "If the seed is outdated", "If this node is", "without that seed"]
+            #expect(advice.allSatisfy { "\(error)".contains($0) }, "\(error)")
         }
         // A refused start leaves the port and the data usable.
         for position in 0..<3 { try await start(configuration("\(position)", at: position)).stop() }
+    }
+
+    @Test func `the survivor reports a node that has yielded, until a member takes its address`() async throws {
+        try await start(configuration("yielding", at: 1)).stop()
+        let survivor = try await start(configuration("survivor", at: 0))
+        await #expect(throws: NodeError.self) { try await Node.start(configuration("yielding", at: 1, seeds: [0, 1])) }
+        func reportsNextYear() async throws -> [String] {
+            try await survivor.onLoop { $0.otherClusters.problems(now: $0.clock.now + .seconds(365 * 86_400)) }
+                .map(\.message)
+        }
+        #expect(try await reportsNextYear().map { $0.contains("whose start at \(address(1))") } == [true])
+        try await wait("the report") {
+            try await survivor.clusterMap().problems?.contains { $0.type == .twoClusters } == true
+        }
+        let emptied = try await start(configuration("emptied", at: 1, seeds: [0, 1]))
+        #expect(try await reportsNextYear().isEmpty)
+        await emptied.stop()
+        await survivor.stop()
     }
 
     @Test func `a copy of the only member's directory is refused while the original runs at a seed`() async throws {
@@ -178,6 +197,17 @@ final class TwoClustersTests: Sendable {
         #expect(clusters.problems(now: later).isEmpty)
         clusters.met(identity(other, node: 1, port: 2_000), now: later)
         #expect(clusters.problems(now: later).map { $0.message.hasSuffix("h:2000") } == [true])
+    }
+
+    @Test func `a yield is not ended by late responses of that node, or by other members`() {
+        var clusters = OtherClusters(cluster: own, node: NodeID(1))
+        for port in 1...1_000 { clusters.yielded(identity(other, node: 1, port: port)) }
+        clusters.met(identity(other, node: 1, port: 1), now: .zero)
+        for port in 2...OtherClusters.countMax { clusters.admitted(identity(own, node: 2, port: port)) }
+        let later = Instant.zero + OtherClusters.lifetime + .seconds(1)
+        #expect(clusters.problems(now: later).map { $0.message.contains("at h:1 has failed") } == [true])
+        clusters.admitted(identity(own, node: 3, port: 1))
+        #expect(clusters.problems(now: later).isEmpty)
     }
 
     @Test func `a seed is asked only while no connected member is known to be there`() {

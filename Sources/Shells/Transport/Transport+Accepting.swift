@@ -25,7 +25,7 @@ extension Transport: ConnectionOwner {
         guard let delegate else { return .reject(Rejection(.notReady, "this node is stopping")) }
         if let rejection = identity.refusal(of: hello) {
             if rejection.code == .otherCluster, hello.identity.node != nil {
-                delegate.dialedFromOtherCluster(by: hello.identity)
+                delegate.dialedFromOtherCluster(with: hello)
             }
             return .reject(rejection)
         }

@@ -41,7 +41,7 @@ public protocol TransportDelegate: AnyObject {
     func rejected(by peer: PeerEndpoint, _ rejection: Rejection)
 
     /// A node of another cluster has dialed this one, and was rejected. Called for every attempt.
-    func dialedFromOtherCluster(by identity: HandshakeIdentity)
+    func dialedFromOtherCluster(with hello: Hello)
 
     /// Everything readable in this turn has been delivered: step the engine and flush.
     func readCycleEnded()
@@ -49,7 +49,7 @@ public protocol TransportDelegate: AnyObject {
 
 extension TransportDelegate {
     public func peerWritable(_ node: NodeID, isBulk: Bool) {}
-    public func dialedFromOtherCluster(by identity: HandshakeIdentity) {}
+    public func dialedFromOtherCluster(with hello: Hello) {}
 }
 
 /// Which side dialed a stream between two nodes. A node sends only on the streams it dialed.

@@ -38,6 +38,7 @@ extension NodeLoop {
         switch engine.refusal(of: node, file: identity.file, starts: identity.starts, lineage: identity.lineage) {
         case nil:
             engine.meet(identity)
+            otherClusters.admitted(identity)
             return nil
         case .removed:
             return Rejection(

@@ -38,8 +38,10 @@ final class NodeLoop {
     /// Asked for their identity until this node is ready, as all members may have new addresses. Afterwards they are
     /// asked only to find other clusters.
     var seeds: [NetworkAddress] = []
-    private var otherClusters: OtherClusters
+    var otherClusters: OtherClusters
     private var seedsAsked: Instant?
+    /// The addresses for which `identify` has not finished.
+    private var identifying: Set<NetworkAddress> = []
     private static let seedInterval = Span.seconds(1)
     /// How many former addresses are asked at a time.
     private static let formerAddressesMax = 32
@@ -142,34 +144,52 @@ final class NodeLoop {
         let now = clock.now
         guard seedsAsked.map({ now - $0 >= Self.seedInterval }) ?? true else { return }
         seedsAsked = now
-        for seed in otherClusters.unexplained(among: seeds) { identify(seed) }
-        guard !isReady else { return }
+        guard !isReady else {
+            for seed in otherClusters.unexplained(among: seeds) { identify(seed) }
+            return
+        }
         // If nodes have swapped addresses, they find each other at their own former ones.
         let former = engine.formerAddresses.shuffled().prefix(Self.formerAddressesMax).compactMap {
             try? NetworkAddress(parsing: $0)
         }
-        for seed in Set(seeds + former) {
-            SeedProbe.ask(seed, transport.settings, on: loop, logger).assumeIsolated().whenSuccess { [self] identity in
-                guard let identity, !hasStopped, identity.cluster == engine.cluster else { return }
+        for address in seeds + former { identify(address) }
+    }
+
+    /// Asks which node listens at an address, unless that question is still open.
+    func identify(_ address: NetworkAddress) {
+        guard identifying.insert(address).inserted else { return }
+        let seeksMembers = !isReady
+        SeedProbe.ask(address, transport.settings, on: loop, logger).assumeIsolated().flatMap { [self] identity in
+            guard let identity, !hasStopped else { return loop.makeSucceededVoidFuture() }
+            if seeksMembers, identity.cluster == engine.cluster {
                 beginTurn()
                 engine.meet(identity)
                 flushSoon()
             }
-        }
+            return noteClusters(of: identity, at: address)
+        }.whenComplete { [self] _ in identifying.remove(address) }
     }
 
-    /// Finds out whether a seed or a member's address belongs to another cluster.
-    func identify(_ address: NetworkAddress) {
-        SeedProbe.ask(address, transport.settings, on: loop, logger).assumeIsolated().whenSuccess { [self] identity in
-            guard let identity, !hasStopped else { return }
-            otherClusters.found(identity, at: address, now: clock.now)
-            // The other cluster must learn of this one too. A member's address is dialed anyway, but a seed is not.
-            guard identity.cluster(otherThan: engine.cluster) != nil, !otherClusters.isMember(address) else { return }
-            _ = SeedProbe.ask(address, transport.settings, as: transport.identity, on: loop, logger)
+    /// Notices another cluster at a seed or a member's address. Any cluster may use a former address.
+    private func noteClusters(of identity: HandshakeIdentity, at address: NetworkAddress) -> EventLoopFuture<Void> {
+        let isMember = otherClusters.isMember(address)
+        guard isMember || seeds.contains(address) else { return loop.makeSucceededVoidFuture() }
+        otherClusters.found(identity, at: address, now: clock.now)
+        // The other cluster must learn of this one too. A member's address is dialed anyway, but a seed is not.
+        guard identity.cluster(otherThan: engine.cluster) != nil, !isMember else {
+            return loop.makeSucceededVoidFuture()
         }
+        let hello = Hello(role: .client, identity: transport.identity)
+        return SeedProbe.ask(address, transport.settings, with: hello, on: loop, logger).map { _ in }
     }
 
-    func dialedFromOtherCluster(by identity: HandshakeIdentity) { otherClusters.met(identity, now: clock.now) }
+    func dialedFromOtherCluster(with hello: Hello) {
+        if hello.role == .joiner {
+            otherClusters.yielded(hello.identity)
+        } else {
+            otherClusters.met(hello.identity, now: clock.now)
+        }
+    }
 
     func otherClusterProblems() -> [Problem] { otherClusters.problems(now: clock.now) }
 

@@ -10,6 +10,9 @@ struct OtherClusters {
     private let node: NodeID
     /// By the address that the other node advertises.
     private var meetings: [String: (cluster: UniqueID, at: Instant)] = [:]
+    /// The clusters of the nodes that have given up their start because of this one, by their addresses. Such a node
+    /// has exited, so the meeting does not repeat, and must not expire: this node may be the one with outdated data.
+    private var yields: [String: UniqueID] = [:]
     private var memberAddresses: Set<NetworkAddress> = []
     /// This node, and the peers that it is connected to.
     private var present: Set<NodeID>
@@ -64,15 +67,32 @@ struct OtherClusters {
         meetings[identity.address] = (other, now)
     }
 
+    /// A node of another cluster has found this one among its seeds, and exits.
+    mutating func yielded(_ identity: HandshakeIdentity) {
+        guard let other = identity.cluster(otherThan: cluster) else { return }
+        guard yields.count < Self.countMax || yields[identity.address] != nil else { return }
+        yields[identity.address] = other
+    }
+
+    /// A member has connected. If a node had yielded at its address, the operator has decided for this cluster.
+    mutating func admitted(_ member: HandshakeIdentity) { yields[member.address] = nil }
+
     /// One for each other cluster.
     func problems(now: Instant) -> [Problem] {
-        let current = meetings.filter { now - $0.value.at <= Self.lifetime }
-        return Dictionary(grouping: current, by: \.value.cluster).map { other, meetings in
-            let addresses = Problem.list(meetings.map(\.key).sorted())
+        let running = meetings.filter { now - $0.value.at <= Self.lifetime }.mapValues(\.cluster)
+        return Set(running.values).union(yields.values).map { other in
+            func addresses(in nodes: [String: UniqueID]) -> String {
+                Problem.list(nodes.filter { $0.value == other }.keys.sorted())
+            }
+            let detail =
+                yields.values.contains(other)
+                ? "whose start at \(addresses(in: yields)) has failed because of this one. This cluster may have "
+                    + "outdated data; see the error there. This report ends when a node joins from that address, or "
+                    + "when node \(node) restarts"
+                : "which runs at \(addresses(in: running))"
             return Problem(
                 .twoClusters, nodes: [node], subject: "\(other)",
-                "node \(node) of this cluster, \(cluster), has met another cluster, \(other), which runs at \(addresses)"
-            )
+                "node \(node) of this cluster, \(cluster), has met another cluster, \(other), \(detail)")
         }
     }
 }

@@ -53,9 +53,15 @@ struct Joiner: Sendable {
     /// Call it once the node listens, and before it serves. Of two nodes that start together, the one that begins to
     /// listen later then sees the other. A node with data finds its cluster without seeds, so it hardly waits for one
     /// that is down. But a seed that accepts the connection may be busy with its own start, and gets the full time.
+    /// - Parameters:
+    ///   - own: this node's identity.
+    ///   - acts: its cluster's audit records, which name the clusters that it was restored from.
     /// - Returns: the nodes that responded.
-    func checkSeeds(belongTo cluster: UniqueID) async throws -> [HandshakeIdentity] {
+    func checkSeeds(as own: HandshakeIdentity, of cluster: UniqueID, acts: [OperatorAct]) async throws
+        -> [HandshakeIdentity]
+    {
         let answers = try await probe(otherSeeds, connectingWithin: .milliseconds(300))
+        var strangers: [(seed: NetworkAddress, cluster: UniqueID)] = []
         for (seed, answer) in zip(otherSeeds, answers) {
             // The node may reach itself under another address.
             if let answer, answer.file == identity.file, answer.starts.process != identity.starts.process {
@@ -65,15 +71,29 @@ struct Joiner: Sendable {
                         + "other, and only one of them can be in use. Keep the one with the newer data, and start the "
                         + "other node with an empty data directory, so that it joins")
             }
-            guard let other = answer?.cluster(otherThan: cluster) else { continue }
-            throw NodeError(
-                .refused,
-                "the data directory \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) "
-                    + "is a node of another cluster, \(other). Decide which cluster's data you want to keep. Stop the "
-                    + "nodes of the other one, set their data aside, and start each with an empty data directory, so "
-                    + "that it joins. A backup is restored on one node only")
+            if let other = answer?.cluster(otherThan: cluster) { strangers.append((seed, other)) }
         }
-        return answers.compactMap { $0 }
+        guard let (seed, other) = strangers.first else { return answers.compactMap { $0 } }
+        // The nodes that keep running may be the outdated ones, so they must learn that this one has yielded.
+        let farewell = Hello(role: .joiner, identity: own)
+        let notices = strangers.map { SeedProbe.ask($0.seed, network, with: farewell, on: loop, configuration.logger) }
+        _ = try await EventLoopFuture.whenAllSucceed(notices, on: loop).get()
+        let restore = OperatorAct.restore(of: other)
+        let isRestored = acts.contains { $0.action == restore.action && $0.subject == restore.subject }
+        let evidence =
+            isRestored
+            ? "This directory was restored from that cluster, so the seed is outdated, unless it has stayed in use."
+            : "If `holdfast cluster log --connect \(seed)` shows a restore of cluster \(cluster), this node is outdated; "
+                + "if not, check whether the seed has your latest writes."
+        // The reused address comes first, because a test cluster is often a restore of this one without replacing it.
+        throw NodeError(
+            .refused,
+            "the data directory \(configuration.dataDirectory) belongs to cluster \(cluster), and the seed \(seed) is a "
+                + "node of another cluster, \(other). If both are meant to exist, as when a test cluster now uses the "
+                + "seed's address, start this node without that seed. Otherwise one of them is outdated. \(evidence) "
+                + "If the seed is outdated, stop it and set its data aside, start this node again, and then start the "
+                + "seed with an empty data directory. If this node is outdated, set its data aside, and start it with "
+                + "an empty data directory. A backup is restored on one node only")
     }
 
     private func probe(_ seeds: [NetworkAddress], connectingWithin limit: Span = SeedProbe.timeout) async throws
@@ -199,19 +219,17 @@ enum SeedProbe {
     static let timeout = Span.seconds(3)
 
     /// The node that answered; nil if there was none.
-    /// - Parameter identity: if it has a cluster, only nodes of that cluster respond.
+    /// - Parameter hello: if it names a cluster, only nodes of that cluster respond.
     static func ask(
         _ seed: NetworkAddress, _ network: TransportSettings, connectingWithin connectTimeout: Span = timeout,
-        as identity: HandshakeIdentity = .client(), on loop: any EventLoop, _ logger: Logger
+        with hello: Hello = Hello(role: .client, identity: .client()), on loop: any EventLoop, _ logger: Logger
     ) -> EventLoopFuture<HandshakeIdentity?> {
         let promise = loop.makePromise(of: HandshakeIdentity?.self)
         loop.execute {
             var settings = network
             settings.connectTimeout = connectTimeout
             settings.handshakeTimeout = timeout
-            let connection = ClientConnection(
-                to: seed, hello: Hello(role: .client, identity: identity), loop: loop, settings: settings,
-                logger: logger)
+            let connection = ClientConnection(to: seed, hello: hello, loop: loop, settings: settings, logger: logger)
             // The connection releases its closures at its end.
             connection.onOpen = { welcome in
                 promise.succeed(welcome.identity)

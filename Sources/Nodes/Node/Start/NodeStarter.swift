@@ -20,7 +20,7 @@ struct NodeStarter: Sendable {
     private let listen: NetworkAddress
     private let seeds: [NetworkAddress]
     private let defaultShards: Int
-    private var network = TransportSettings()
+    var network = TransportSettings()
     /// As in `Node.start`.
     var beforeListening: @Sendable () throws -> Void = {}
 
@@ -371,7 +371,11 @@ struct NodeStarter: Sendable {
     private func startServing(_ core: NIOLoopBound<NodeLoop>, _ membership: Membership, _ joiner: Joiner) async throws {
         var met: [HandshakeIdentity] = []
         switch membership {
-        case .known(let cluster, _): met = try await joiner.checkSeeds(belongTo: cluster)
+        case .known(let cluster, _):
+            let (own, acts) = try await core.eventLoop.submit {
+                (core.value.transport.identity, core.value.engine.directory?.acts ?? [])
+            }.get()
+            met = try await joiner.checkSeeds(as: own, of: cluster, acts: acts)
         case .founder(let cluster):
             configuration.logger.notice(
                 "creating a new cluster, because the data directory belongs to none",
@@ -407,4 +411,18 @@ package struct StartSurvey: Sendable {
 extension NodeConfiguration {
     /// - Throws: what a start with this configuration would throw before it uses the data directory or a port.
     package func survey() async throws(NodeError) -> StartSurvey { try await NodeStarter(self).survey() }
+
+    /// Looks up the seeds, which can take seconds. Ignores those that are malformed.
+    /// - Returns: the error for each seed that does not resolve.
+    package func unresolvedSeeds() async -> [String] {
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        let lookups = seeds.compactMap { try? NetworkAddress(parsing: $0) }.map {
+            HostLookups.system.addresses(of: $0, within: SeedProbe.timeout, on: loop)
+        }
+        var errors: [String] = []
+        for lookup in lookups {
+            do { _ = try await lookup.get() } catch { errors.append("\(error)") }
+        }
+        return errors
+    }
 }

@@ -259,12 +259,18 @@ struct ConfigurationChecks {
                     .configuration, "the variable \(unknown.variable) is not a setting, and is ignored",
                     "If \(unknown.nearest) was meant, rename it.")
             }
-            let (tls, survey) = try await check(resolved.settings)
-            checks.tls = tls
+            let (configuration, survey) = try await check(resolved.settings)
+            checks.tls = configuration.tls
             checks.findings.append(
                 .ok(.configuration, "a node can start with the settings of \(file ?? "the environment")"))
             checks.findings += survey.certificateDefects.map {
                 .problem(.certificates, "the node's TLS files do not work, so \($0)", "Correct or replace the files.")
+            }
+            // Only a note, as a cluster works without a seed, and the name may resolve on the node's machine.
+            checks.findings += await configuration.unresolvedSeeds().map {
+                .ok(
+                    .configuration, "a seed does not resolve: \($0)",
+                    "If its server is gone, replace it in the seeds of every node.")
             }
         } catch {
             let reason = CommandFailure.describing(error).message
@@ -274,7 +280,7 @@ struct ConfigurationChecks {
     }
 
     /// - Throws: the errors of a start before it uses the folder or a port.
-    private static func check(_ settings: NodeSettings) async throws -> (tls: TLSFiles?, survey: StartSurvey) {
+    private static func check(_ settings: NodeSettings) async throws -> (NodeConfiguration, StartSurvey) {
         var settings = settings
         // The command line of `node` may set it.
         settings.data = settings.data ?? "data"
@@ -284,7 +290,7 @@ struct ConfigurationChecks {
         if let gateway = settings.gatewayConfiguration(beside: configuration) {
             _ = try GatewayPort(unreserved: gateway)
         }
-        return (configuration.tls, survey)
+        return (configuration, survey)
     }
 }
 

@@ -68,7 +68,7 @@ public struct Hello: Hashable, Sendable {
         case peerBulk = 2
         /// A client or command line: requests one way, answers the other.
         case client = 3
-        /// A node that asks to become a member, or asks for its cluster.
+        /// A node that does not serve yet. To a node of another cluster, it means that the sender gives up its start.
         case joiner = 4
     }
 
