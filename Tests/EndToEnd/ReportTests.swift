@@ -44,9 +44,13 @@ extension EndToEnd {
                 let count = try await entries(in: ["--from", backup])
                 #expect(count >= 10 && taken.output.contains("with \(count) entries, verified"), "\(taken)")
 
-                let launch = try stage.launch("other")
+                var launch = try stage.launch("other")
                 let restore = try await stage.run(["journal", "restore", "--from", backup, "--data", launch.data])
                 #expect(restore.output.contains("No longer pinned to a node: counter/0"), "\(restore)")
+                let first = try await stage.start(launch)
+                #expect(try await stage.run(["cluster", "members"], at: first).output.contains("other"))
+                _ = await first.stop()
+                launch.name = "renamed"
                 let restored = try await stage.start(launch)
                 let (warning, limit) = ("--name is not used", ContinuousClock.now + hangLimit)
                 while !restored.endOfLog(lines: 100).contains(warning) {

@@ -23,7 +23,7 @@ public struct NodeConfiguration: Sendable {
     /// and are blank, too. With the same setting on every node, a cluster starts by itself. It never founds a second
     /// one: a node that lost its disk joins.
     public var foundsAsFirstSeed = false
-    /// A display name; if empty, the directory chooses one.
+    /// A display name; if empty, the directory chooses one. A node keeps the name that it had at its first start.
     public var name = ""
     /// If set, all connections use TLS, and nodes and clients need certificates of the same CA.
     public var tls: TLSFiles?

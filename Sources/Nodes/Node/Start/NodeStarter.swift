@@ -104,6 +104,11 @@ struct NodeStarter: Sendable {
         do {
             try await loadDirectory(journal, &recovery)
             try directory.checkFormat(of: recovery)
+            if let batch = try RestoredName.change(to: configuration.name, in: &recovery) {
+                try await withCheckedThrowingContinuation { [journal] continuation in
+                    journal.write(batch) { continuation.resume(with: $0.mapError { NodeError($0) }) }
+                }
+            }
             return try await start(kinds, journal, recovery, certificates, group)
         } catch {
             certificates?.stop()

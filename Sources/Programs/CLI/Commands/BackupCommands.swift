@@ -320,7 +320,7 @@ struct JournalRestore: AsyncParsableCommand {
         }
         let effects = (paused ?? []).map { "The effects of \($0) stay paused until: \(program) effects resume \($0)" }
         return (absent.map { [$0] } ?? []) + effects + [
-            "The node is named node-1; --name does not change that.",
+            "The node keeps the name that it has at its first start, by default node-1.",
             "Start it with: \(program) node --data \(data.shellWord)\(kindsOption(for: data))",
         ]
     }
