@@ -1,5 +1,7 @@
 import ArgumentParser
 import Foundation
+import HoldfastClient
+import HoldfastNode
 import HoldfastProtocol
 import TestSupport
 import Testing
@@ -34,6 +36,18 @@ import Testing
                 _ = try HoldfastCommand.parseAsRoot(words.map { Self.values[$0] ?? $0 })
             }
         }
+    }
+
+    @Test func `a node's error has the options with which its advice reaches the cluster`() throws {
+        var node = NodeConfiguration(dataDirectory: "data")
+        node.seeds = ["db1:7400", "db2:7400"]
+        let message = "run `holdfast cluster remove 1`, `holdfast cluster log --connect a:1` or `holdfast node repair`"
+        #expect(
+            node.completingCommands(in: message) == message.replacing("e 1", with: "e 1 --connect db1:7400,db2:7400"))
+        node.tls = TLSFiles(ca: "ca.pem", certificate: "node.pem", key: "node.key")
+        let completed = commands(in: node.completingCommands(in: message))
+        #expect(completed.map { $0.suffix(2) == ["--tls-key", "node.key"] } == [true, true, false])
+        for words in completed { _ = try HoldfastCommand.parseAsRoot(words) }
     }
 
     @Test func `advice that cannot be undone says what it costs`() {

@@ -65,12 +65,13 @@ struct NodeCommand: AsyncParsableCommand {
         }
         try await checkShards(settings)
         let heals = settings.heal ?? false
-        try await NodeRun(
+        let run = NodeRun(
             configuration: configuration, httpPort: httpPort, kinds: try settings.chosenKinds(),
             shards: settings.shards,
             isJSON: output.json,
             services: { try await program.allServices(of: $0) + (heals ? [Healing(node: $0, logger: logger)] : []) }
-        ).run()
+        )
+        try await configuration.completingAdvice { try await run.run() }
     }
 
     /// Reports a wrong number of shards before the node joins. If the node is a member already, or no seed answers, the
@@ -128,13 +129,15 @@ struct NodeRepair: AsyncParsableCommand {
         configuration.logger = .silent
         let bar = ProgressBar("filling", .count("replicas"), isQuiet: output.json)
         defer { bar.end() }
-        let done = try await NodeReplacement.replace(
-            configuration, try settings.chosenKinds(), replaces, timeout.duration,
-            { path in
-                if !output.json { StandardOutput.line("\(data) is set aside as \(path)") }
-                StandardOutput.flush()
-            },
-            bar.show)
+        let done = try await configuration.completingAdvice {
+            try await NodeReplacement.replace(
+                configuration, try settings.chosenKinds(), replaces, timeout.duration,
+                { path in
+                    if !output.json { StandardOutput.line("\(data) is set aside as \(path)") }
+                    StandardOutput.flush()
+                },
+                bar.show)
+        }
         let hasItsName = configuration.name.isEmpty || configuration.name == done.newName
         let pins =
             done.pinned.map { $0.isEmpty ? "" : " It has the pinned shards: \($0.joined(separator: ", "))." }
