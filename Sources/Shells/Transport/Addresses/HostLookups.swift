@@ -42,12 +42,12 @@ package final class HostLookups: Sendable {
         }
         if isFirst { DispatchQueue(label: "holdfast-lookup").async { self.lookUp(host) } }
         let deadline = loop.scheduleTask(in: .nanoseconds(limit.nanoseconds)) {}
-        // Also runs if the loop shuts down, so that a late result is not sent to it.
+        // Also runs if the loop shuts down, so no caller is left waiting. A promise ignores all but its first result.
         deadline.futureResult.whenComplete { _ in
-            let expired = self.inFlight.withLock {
+            _ = self.inFlight.withLock {
                 $0[host]?.removeValue(forKey: ObjectIdentifier(waiter.futureResult))
             }
-            expired?.fail(TransportError.timedOut("looking up the host of \(address)", after: limit))
+            waiter.fail(TransportError.timedOut("looking up the host of \(address)", after: limit))
         }
         return waiter.futureResult.flatMapThrowing { found in
             deadline.cancel()
