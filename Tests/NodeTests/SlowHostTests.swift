@@ -76,6 +76,7 @@ import Testing
         #expect(try await restarted["calls"].state().state.balance == 1)
         #expect(server.slow.withLock { $0.lookups } == 1)
         for node in nodes { await node.abandon() }
+        try await wait("the end of the dials") { lookups.waiting(for: slow) == 0 }
     }
 
     @Test func `a seed is not asked again while the last question is open`() async throws {
@@ -87,5 +88,6 @@ import Testing
         }.get()
         #expect(try #require(waiting) <= 1)
         await node.stop()
+        try await wait("the end of the probe") { lookups.waiting(for: "retired") == 0 }
     }
 }
