@@ -121,9 +121,17 @@ final class ReaderHeartbeat: Sendable {
     fileprivate init(of session: ReaderSession, every interval: Duration, on loop: any EventLoop) {
         let executor = LoopExecutor(loop)
         let interval = TimeAmount.nanoseconds(interval.span.nanoseconds)
-        task = loop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { [weak session] _ in
-            guard let session, let request = session.update({ $0.heartbeat(at: .now) }) else { return }
-            executor.run { try? await session.send(request, isCancellable: true) }
+        // The interval begins when a request has ended, so heartbeats do not pile up during an outage.
+        task = loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { [weak session] _ in
+            guard let session, let request = session.update({ $0.heartbeat(at: .now) }) else {
+                return loop.makeSucceededVoidFuture()
+            }
+            let ended = loop.makePromise(of: Void.self)
+            executor.run {
+                try? await session.send(request, isCancellable: true)
+                ended.succeed()
+            }
+            return ended.futureResult
         }
     }
 
