@@ -188,11 +188,10 @@ import Testing
                         queueBytesMax: 1 << 20,
                         owner: Witness(identity), handshakeTimeout: .seconds(hangLimit.components.seconds),
                         counters: Counters())
-                    try await Sockets.dial(
-                        node.address, on: network.loop, timeout: .seconds(hangLimit.components.seconds),
-                        try stage.make("intruder", use),
-                        connection
-                    ).get()
+                    var settings = TransportSettings()
+                    settings.connectTimeout = .seconds(hangLimit.components.seconds)
+                    settings.security = try stage.make("intruder", use)
+                    try await Sockets.dial(node.address, on: network.loop, settings, connection).get()
                     try await wait("a rejection") {
                         node.transport.statistics.rejections == (role == .peerMain ? 1 : 2)
                     }
