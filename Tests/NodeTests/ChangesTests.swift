@@ -1,6 +1,8 @@
 import HoldfastEntities
 import HoldfastPrimitives
 import HoldfastProtocol
+import InMemoryLogging
+import Logging
 import Synchronization
 import TestSupport
 import Testing
@@ -21,7 +23,7 @@ import Testing
         }
     }
 
-    @Test func `a change's position covers exactly the entries that were delivered completely`() async throws {
+    @Test func `a change's position covers exactly the changes up to it`() async throws {
         // The first shard's share of a batch would end within an entry. The batch returns to it after the other shards.
         let logs = MadeUpLogs(events: [4_000, 20, 20], inEntriesOf: 4)
         var seen: [(change: Seen, position: FeedPosition)] = []
@@ -31,9 +33,7 @@ import Testing
         }
         #expect(Set(seen.map(\.change)).count == 4_040)
         for count in Array(1...9) + Array(1_355...1_415) + [2_000, 4_035, 4_037, 4_039] {
-            // If an entry is not processed completely, all of its events come again.
-            let open = Set(seen[count...].map { [UInt64($0.change.shard), $0.change.index.rawValue] })
-            let expected = seen.map(\.change).filter { open.contains([UInt64($0.shard), $0.index.rawValue]) }
+            let expected = seen[count...].map(\.change)
             var found: Set<Seen> = []
             for try await change in logs.counters.changes(.after(seen[count - 1].position)) {
                 found.insert(Seen(change))
@@ -104,6 +104,27 @@ import Testing
         ]
         #expect(failures.allSatisfy { $0?.message.contains("did you mean “opened”") == true })
         #expect(try await logs.counters.changes(types: ["incremented", "other"]).contains { _ in true })
+    }
+
+    @Test func `a reader that asks for erasures is warned once that it gets none`() throws {
+        let log = InMemoryLogHandler()
+        let wanted = WantedEvents<Counter>(["holdfast-erased"], logger: Logger(label: "") { _ in log })
+        for _ in 0..<2 { try wanted.checkNames() }
+        #expect(log.entries.map { "\($0.message)".contains("cannot receive") } == [true])
+    }
+
+    @Test func `only a position inside a command has a form that release 0.10 cannot read`() async throws {
+        let logs = MadeUpLogs(entries: [[1, 2]])
+        let positions = try await logs.counters.changes().prefix(3).reduce(into: []) { $0.append($1.position!) }
+        #expect(positions.map { Base64URL.decode($0.description)?.first } == [1, 2, 1])
+        #expect(try positions.map { try FeedPosition($0.description) } == positions)
+
+        var undone = positions[1]
+        undone.partialEntries[0]?.term = Term(2)
+        let error = await #expect(throws: FeedError.self) {
+            try await logs.counters.changes(.after(undone)).contains { _ in true }
+        }
+        #expect(error?.failure.code == .positionOfAnotherHistory)
     }
 
     @Test func `a page that lacks a failed shard is not marked as the last`() async throws {

@@ -92,7 +92,7 @@ import Testing
             if isSilent {
                 try await wait("the service reads") { seen.ids.count == 10 }
             } else {
-                try await sole.acknowledge(try await node.questions(about: Counter.kind).end())
+                try await sole.acknowledge(try await node.questions(about: Counter.kind).end(), ofChangeIn: 0)
                 #expect(seen.ids.isEmpty)
             }
             task.cancel()

@@ -295,7 +295,12 @@ final class ReaderModel {
     private func acknowledge(_ item: FeedItem, of reader: Reader, then goOn: @escaping () throws -> Void) {
         guard let (batch, items) = reader.positions, let own = items.first(where: { $0.place == EventPlace(item) })
         else { preconditionFailure("the item is of the reader's last batch") }
-        send(reader.state.request(acknowledging: batch.position(behind: own.events), at: now), of: reader) { isDone in
+        let position = batch.position(behind: own.events)
+        send(reader.state.request(acknowledging: position, ofChangeIn: item.shard, at: now), of: reader) { isDone in
+            if isDone {
+                let missing = self.events(before: position).subtracting(try self.acknowledged())
+                try #require(!missing.contains { $0.shard == item.shard }, "acknowledged in vain, seed \(self.seed)")
+            }
             if isDone { try goOn() } else { self.acknowledge(item, of: reader, then: goOn) }
         }
     }

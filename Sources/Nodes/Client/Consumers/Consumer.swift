@@ -14,6 +14,8 @@ internal import HoldfastProtocol
 /// unacknowledged changes again. A new reader takes over the name, and the previous one's next acknowledgement throws
 /// `.consumerTaken`. So if several processes run the same code, as the nodes of a cluster do, use ``ConsumerService``.
 ///
+/// Each iteration is a reader of its own, even if several tasks iterate over the same value.
+///
 /// Events that `types` does not name are acknowledged automatically, once all changes before them are.
 ///
 /// With `shared: true` several readers divide the work: each gets the changes of some of the kind's shards, and so all
@@ -29,8 +31,6 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
     private let start: FeedStart
     let wanted: WantedEvents<E>
     private let isShared: Bool
-    /// Only the newest iterator has the right to acknowledge.
-    private let newest = NewestReader()
 
     init(
         _ name: String, _ entities: EntityCollection<E>, _ start: FeedStart, _ wanted: WantedEvents<E>, isShared: Bool
@@ -47,16 +47,17 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
 
     /// Records this change and all before it as processed. Waits while the cluster is unreachable.
     ///
-    /// Each acknowledgement writes a log entry. If there are many changes, acknowledge only some of them.
-    /// - Throws: `.consumerTaken` if another reader has taken over the name, or the consumer was reset or deleted. Stop
-    ///   reading then. With a shared name also if other readers have taken over shards of this one, because it was
-    ///   disconnected for 30 seconds. They get the unacknowledged changes again.
+    /// Each acknowledgement writes a log entry. If there are many changes, acknowledge only some of them. The parts of a
+    /// split event count as acknowledged only with the last one.
+    /// - Throws: `.consumerTaken` if the change's reader has lost the name, or the consumer was reset or deleted. Stop
+    ///   reading then. With a shared name also if another reader has the change's shard by now, or has taken over
+    ///   shards because this one was disconnected for 30 seconds. That reader gets the unacknowledged changes again.
     public func acknowledge(_ change: Change<E>) async throws {
-        guard let session = newest.session, let position = change.position else {
+        guard let reader = change.reader, reader.name == name, let position = change.position else {
             throw HoldfastEntities.Failure(
-                .malformed, "the consumer “\(name)” has not given this change; acknowledge what comes out of it")
+                .malformed, "the consumer “\(name)” has not delivered this change; acknowledge only those that it has")
         }
-        try await session.acknowledge(position)
+        try await reader.acknowledge(position, ofChangeIn: change.shard.number)
     }
 
     /// Reads the changes in batches.
@@ -71,10 +72,12 @@ public struct Consumer<E: Entity>: AsyncSequence, Sendable {
             do {
                 if reader == nil {
                     reader = try await consumer.makeReader(ReaderState.Policy(acknowledging: .byApplication))
-                    consumer.newest.session = reader?.session
                 }
                 while true {
-                    if case .delivery(let changes)? = try await reader?.next() { return changes.first }
+                    guard case .delivery(let changes)? = try await reader?.next() else { continue }
+                    var change = changes.first
+                    change?.reader = reader?.session
+                    return change
                 }
             } catch _ where Task.isCancelled { return nil }
         }

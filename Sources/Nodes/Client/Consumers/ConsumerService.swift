@@ -71,9 +71,9 @@ public struct ConsumerService<E: Entity>: Service {
     }
 
     /// Runs until a graceful shutdown, or until its task is cancelled.
-    /// - Throws: `.malformed` for an invalid name, an event type that is misspelt or has been split, or another kind
-    ///   or other `types` than a running service with the same name on this node or client; `.closed` if that is
-    ///   shut down.
+    /// - Throws: `.malformed` for an invalid name, a name that is in use for another kind, an event type that is
+    ///   misspelt or has been split, or other `types` than a running service with the same name on this node or client;
+    ///   `.closed` if that is shut down.
     public func run() async throws {
         let key = try RunningServices.add(consumer.name, kind: E.kind, types: types, on: consumer.entities.channel)
         defer { RunningServices.remove(key) }
@@ -125,6 +125,8 @@ public struct ConsumerService<E: Entity>: Service {
             } catch {
                 let failure = Failure.of(error)
                 if failure?.code == .malformed || failure?.code == .closed { throw error }
+                // The name reads another kind, which no retry changes.
+                if let failure, failure.code == .conflict { throw Failure(.malformed, failure.message) }
                 await report(error, &attempts)
                 try await Task.sleep(for: attempts.backoff.nextPause())
             }

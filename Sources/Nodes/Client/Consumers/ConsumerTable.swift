@@ -152,13 +152,12 @@ package struct ConsumerTable: Sendable {
         if start == .oldest { return nil }
         // A short read validates the position.
         let questions = try await questions(feed)
-        do throws(FeedError) {
-            let batch = try await questions.feed(start, limit: 1, isFresh: true)
-            if case .after(let position) = start { return position }
-            return batch.position
-        } catch {
+        let batch: FeedBatch
+        do throws(FeedError) { batch = try await questions.feed(start, limit: 1, isFresh: true) } catch {
             throw error.failure
         }
+        guard case .after(let position) = start else { return batch.position }
+        return try await questions.withCursorsOnly(position)
     }
 
     // MARK: The records
@@ -241,6 +240,13 @@ package struct ConsumerTable: Sendable {
             "the acknowledgement is late: this reader of “\(name)” was silent for \(ConsumerRecord.Share.length) or more, and other "
                 + "readers have taken over some of its shards. They repeat what it had not acknowledged. Read again to continue"
         )
+    }
+
+    static func movedShard(_ name: String) -> Failure {
+        Failure(
+            .consumerTaken,
+            "the change is not acknowledged: its shard has moved to another reader of “\(name)”, which gets it again. "
+                + "To avoid that, acknowledge a change before you ask for the next one")
     }
 
     static func failure(_ refusal: ConsumerRefusal, _ name: String) -> Failure {

@@ -122,4 +122,10 @@ extension FeedPosition {
         guard let other else { return cursors.allSatisfy { $0 == nil } }
         return other.merged(with: self).cursors == other.cursors
     }
+
+    /// Whether `other` is at least as far in this shard.
+    func isCovered(by other: FeedPosition?, in shard: Int) -> Bool {
+        guard let other, other.isOfHistory(of: self) else { return cursors[shard] == nil }
+        return other.merged(with: self).cursors[shard] == other.cursors[shard]
+    }
 }

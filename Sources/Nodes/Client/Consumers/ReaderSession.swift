@@ -71,9 +71,14 @@ package final class ReaderSession: Sendable {
     }
 
     /// Waits while the cluster is unreachable, even in a cancelled task, so that clean-up code can call it.
-    func acknowledge(_ position: FeedPosition) async throws {
+    func acknowledge(_ position: FeedPosition, ofChangeIn shard: Int) async throws {
         try await retrying {
-            try await send(update { $0.request(acknowledging: position, at: .now) }, isCancellable: false)
+            // A cancelled task would end this read.
+            let plain =
+                position.partialEntries.isEmpty
+                ? position : try await Task { try await questions.withCursorsOnly(position) }.value
+            try await send(
+                update { $0.request(acknowledging: plain, ofChangeIn: shard, at: .now) }, isCancellable: false)
         }
     }
 
@@ -97,18 +102,6 @@ package final class ReaderSession: Sendable {
     /// Nil for a sole reader.
     func startHeartbeat(on loop: any EventLoop = MultiThreadedEventLoopGroup.singleton.next()) -> ReaderHeartbeat? {
         update { $0.share?.interval }.map { ReaderHeartbeat(of: self, every: $0, on: loop) }
-    }
-}
-
-/// Gives other tasks the session of a reader that starts later than they do.
-package final class NewestReader: Sendable {
-    private let value = Mutex<ReaderSession?>(nil)
-
-    package init() {}
-
-    package var session: ReaderSession? {
-        get { value.withLock { $0 } }
-        set { value.withLock { $0 = newValue } }
     }
 }
 

@@ -5,6 +5,7 @@ internal import HoldfastEntities
 ///
 /// It keeps these rules, which `ReaderModelTests` checks:
 /// - Only what is processed is acknowledged (`ReaderProgress`).
+/// - An application's acknowledgement takes effect, or it throws (`noteResponse`).
 /// - Nothing is delivered under a lease that may have run out (`renewal`).
 /// - Shards move to another reader only between two commands, and after what is processed is acknowledged (`renewal`).
 /// - Nothing is delivered unless a response of the last second has shown that the consumer is not paused (`pause`).
@@ -80,6 +81,8 @@ package struct ReaderState: Sendable {
         /// Whether to ignore its failure. A reader that has lost its name gets the error from a later request.
         var isOptional = false
         fileprivate var movesShards = false
+        /// The shard of the change that an application acknowledges.
+        fileprivate var changeShard: Int?
     }
 
     /// The reader's right to move the consumer's position.
@@ -155,6 +158,19 @@ package struct ReaderState: Sendable {
 
     // MARK: Deciding
 
+    /// The first guard that applies decides, so their order is the algorithm:
+    ///
+    /// 1. A due acknowledgement comes first. Any later step may wait, end the reader or give shards away, and what is
+    ///    processed would then be delivered again.
+    /// 2. A paused reader, and a service that has not joined, look at the pause before they touch the record. So a paused
+    ///    consumer writes nothing, and a service that has left for a pause does not join again.
+    /// 3. After a pause, a sole reader checks that it still has the name, and a service waits for a sole reader, because
+    ///    its renewal would take the name away.
+    /// 4. An idle member watches instead of renewing. Otherwise it renews its lease if that is due, which may move
+    ///    shards and drop the batch, and so must precede a delivery.
+    /// 5. The pause is checked again last, because a renewal can take longer than the second for which that check holds.
+    ///    Without items it is not checked, so that an idle reader sends no requests for it.
+    /// 6. Only then does the reader deliver, or read on.
     mutating func next(at now: Instant) -> Step {
         while !hasEnded {
             if let due = progress.due, due <= now, let step = acknowledgement(at: now) { return step }
@@ -262,6 +278,13 @@ package struct ReaderState: Sendable {
         }
     }
 
+    /// The same for an application's acknowledgement of a change.
+    mutating func request(acknowledging position: FeedPosition, ofChangeIn shard: Int, at now: Instant) -> Request {
+        var request = request(acknowledging: position, at: now)
+        request.changeShard = shard
+        return request
+    }
+
     /// The request that keeps the lease however long a delivery takes; nil if none is due. Ask regularly.
     mutating func heartbeat(at now: Instant) -> Request? {
         guard let share, share.hasJoined, share.next <= now, rest != .idle, !hasEnded else { return nil }
@@ -288,7 +311,8 @@ package struct ReaderState: Sendable {
         controlExpiry = now + Self.controlInterval
     }
 
-    /// - Throws: `.consumerTaken` or `.notFound` if a sole reader has lost its name.
+    /// - Throws: `.consumerTaken` or `.notFound` if a sole reader has lost its name; `.conflict` if a service waits for a
+    ///   name that is in use for another kind.
     mutating func noteRecord(_ record: ConsumerRecord, revision: UInt64, at now: Instant) throws(Failure) {
         switch claim {
         case .sole(let lease):
@@ -296,6 +320,7 @@ package struct ReaderState: Sendable {
             guard record.lease == lease.number else { throw ConsumerTable.failure(.taken(by: record.readers), name) }
             mustCheckLease = false
         case .member(let share) where !isAdmitted:
+            if let kind = record.feed, kind != share.feed { throw ConsumerTable.failure(.otherFeed(kind), name) }
             let since = soleReader.flatMap { $0.revision == revision ? $0.since : nil } ?? now
             soleReader = (revision, since)
             isAdmitted = record.reader == nil || since + policy.silence <= now
@@ -316,7 +341,8 @@ package struct ReaderState: Sendable {
     }
 
     /// - Parameter assignment: the reply to `Share`.
-    /// - Throws: `.consumerTaken` for an acknowledgement that comes after other readers have taken over shards.
+    /// - Throws: `.consumerTaken` for an acknowledgement that comes after other readers have taken over shards, or that
+    ///   the record has ignored.
     mutating func noteResponse(_ assignment: ConsumerRecord.Assignment?, to request: Request, at now: Instant)
         throws(Failure)
     {
@@ -326,6 +352,11 @@ package struct ReaderState: Sendable {
                 let isInTime = share.noteRenewal(assignment, for: attempt, at: now)
                 guard let position = request.position else { return }
                 guard isInTime else { throw ConsumerTable.lateAcknowledgement(name) }
+                // The record ignores the cursors of shards that this reader has given up since the delivery.
+                let stored = assignment.position.flatMap { try? FeedPosition($0) }
+                if let shard = request.changeShard, !position.isCovered(by: stored, in: shard) {
+                    throw ConsumerTable.movedShard(name)
+                }
                 return progress.noteAcknowledged(position, at: now)
             }
             do throws(ConsumerRefusal) {

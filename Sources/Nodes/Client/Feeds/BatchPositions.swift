@@ -1,3 +1,4 @@
+internal import HoldfastPrimitives
 internal import HoldfastProtocol
 
 /// Computes positions within a batch. A position has a cursor for each shard, so it is only computed when it is read.
@@ -30,7 +31,16 @@ final class BatchPositions: Sendable {
         var position = start
         for run in runs where run.events.lowerBound < count {
             let delivered = cursors[run.events.clamped(to: 0..<count)]
-            if let last = delivered.lastIndex(where: { $0 != nil }) { position.cursors[run.shard] = cursors[last] }
+            if case let cursor?? = delivered.last(where: { $0 != nil }) { position.advance(run.shard, to: cursor) }
+        }
+        return position
+    }
+
+    /// The same, but exact also if the last delivered change is not the last one of its entry.
+    func position(behind count: Int, in shard: Int, _ partial: PartialEntry?) -> FeedPosition {
+        var position = position(behind: count)
+        if let partial, position.cursors[shard]?.index ?? .zero < partial.index {
+            position.partialEntries[shard] = partial
         }
         return position
     }

@@ -19,12 +19,18 @@ public struct Change<E: Entity>: Sendable {
     public var recordedAt: Moment
     /// The request id that the command had, if any.
     public var requestID: String?
-    /// The position after this change, to continue from when everything up to here is processed. Nil in a read model,
-    /// which stores its own.
-    public var position: FeedPosition? { progress.map { $0.batch.position(behind: $0.events) } }
+    /// The position after this change, from which a reader gets exactly the later changes. Nil in a read model, which
+    /// stores its own.
+    public var position: FeedPosition? {
+        progress.map { $0.batch.position(behind: $0.events, in: shard.number, partialEntry) }
+    }
 
     /// The change's batch, and how many of its events are processed after this change.
     fileprivate var progress: (batch: BatchPositions, events: Int)?
+    /// What is delivered of its entry with this change.
+    fileprivate var partialEntry: PartialEntry?
+    /// The consumer's reader that has delivered it, and that alone may acknowledge it.
+    var reader: ReaderSession?
 
     var eventsDone: Int { progress?.events ?? 0 }
 }
@@ -114,13 +120,22 @@ extension Change {
         let coder = JSONCoder<E.Event>()
         var changes: [Change<E>] = []
         changes.reserveCapacity(batch.events.count)
+        // The parts of the current event so far. The node may have split it into several items, and the reader again.
+        var parts: UInt32 = 0
         for (offset, item) in batch.events.enumerated() {
             let first = changes.count
+            let deliveredParts = batch.start.partialEntries[item.shard]?.deliveredParts(of: item.event) ?? 0
             do throws(HoldfastEntities.Failure) {
                 try wanted.checkVersion(of: item.event)
-                try read(item, by: coder, wanted) { changes.append($0) }
+                try read(item, by: coder, wanted) { change in
+                    parts += 1
+                    guard parts > deliveredParts else { return }
+                    changes.append(change)
+                    changes[changes.count - 1].partialEntry = PartialEntry(through: item.event, parts: parts)
+                }
             } catch {
-                // A position cannot be inside an entry, so a service would repeat its earlier events at every attempt.
+                changes.removeSubrange(first...)
+                // A service acknowledges whole entries, so it would repeat the earlier events at every attempt.
                 while wanted.readsAll, let last = changes.last, last.shard.number == item.shard,
                     last.index == item.event.cursor.index
                 {
@@ -129,6 +144,12 @@ extension Change {
                 return (changes, error)
             }
             for part in first..<changes.count { changes[part].progress = (positions, offset) }
+            let next = batch.events.indices.contains(offset + 1) ? batch.events[offset + 1] : nil
+            if next?.isPart(ofSameEventAs: item) != true {
+                // The last parts may be skipped, and the change before them is then the event's last one.
+                if parts > deliveredParts { changes[changes.count - 1].partialEntry?.parts = nil }
+                parts = 0
+            }
             // An event is processed when its last part is. One that is skipped counts with the change before it, which
             // may be of the same entry and could otherwise not be acknowledged.
             if let last = changes.indices.last { changes[last].progress = (positions, offset + 1) }

@@ -11,10 +11,13 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     let history: UInt64
     /// By shard; nil for the oldest event.
     package var cursors: [LogCursor?]
+    /// By shard, what is delivered beyond its cursor. Only the position of a Swift change inside a command has any.
+    var partialEntries: [Int: PartialEntry] = [:]
     /// The shard to read first, so that a busy one does not exclude the others.
     var turn: Int
 
-    private static let version: UInt8 = 1
+    /// The second adds `partialEntries`. A position without any has the first, which release 0.10 can read.
+    private static let versions: (plain: UInt8, partial: UInt8) = (1, 2)
     /// Enough for 4,096 shards with the greatest numbers.
     private static let textBytesMax = 128 << 10
 
@@ -33,7 +36,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// - Throws: `.malformed` if the text is not one.
     public init(_ text: String) throws(Failure) {
         guard text.utf8.count <= Self.textBytesMax, var bytes = Base64URL.decode(text), bytes.count > 12,
-            bytes[0] == Self.version
+            [Self.versions.plain, Self.versions.partial].contains(bytes[0])
         else {
             throw Self.malformed
         }
@@ -42,7 +45,7 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
         guard Array(checksum) == Self.checksum(bytes) else { throw Self.malformed }
         do throws(MalformedBytes) {
             var reader = ByteReader(bytes)
-            _ = try reader.read(UInt8.self)
+            let version = try reader.read(UInt8.self)
             history = try reader.read()
             let count = try reader.readVariable()
             turn = Int(clamping: try reader.readVariable())
@@ -51,10 +54,21 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
             }
             cursors = []
             for _ in 0..<count { cursors.append(try reader.readCursor()) }
+            while version == Self.versions.partial, !reader.isAtEnd {
+                let shard = try reader.readVariable()
+                guard shard < count else { throw MalformedBytes("shard \(shard) of \(count)") }
+                partialEntries[Int(shard)] = try reader.readPartialEntry()
+            }
             guard reader.isAtEnd else { throw MalformedBytes("there is more") }
         } catch {
             throw Self.malformed
         }
+    }
+
+    /// Moves a shard's cursor forward.
+    mutating func advance(_ shard: Int, to cursor: LogCursor) {
+        cursors[shard] = cursor
+        if let partial = partialEntries[shard], partial.index <= cursor.index { partialEntries[shard] = nil }
     }
 
     package func isOfHistory(of other: FeedPosition) -> Bool {
@@ -78,11 +92,15 @@ public struct FeedPosition: Hashable, Sendable, CustomStringConvertible {
     /// The position as text of letters, digits, `-` and `_`.
     public var description: String {
         var writer = ByteWriter(reserving: 16 + 8 * cursors.count)
-        writer.write(Self.version)
+        writer.write(partialEntries.isEmpty ? Self.versions.plain : Self.versions.partial)
         writer.write(history)
         writer.writeVariable(UInt64(cursors.count))
         writer.writeVariable(UInt64(turn))
         for cursor in cursors { writer.write(cursor) }
+        for (shard, partial) in partialEntries.sorted(by: { $0.key < $1.key }) {
+            let fields = [UInt64(shard), partial.index.rawValue, partial.term.rawValue, partial.revision]
+            for field in fields + [UInt64(partial.parts ?? 0)] { writer.writeVariable(field) }
+        }
         return Base64URL.encode(writer.bytes + Self.checksum(writer.bytes))
     }
 
@@ -122,6 +140,14 @@ extension ByteReader {
             if byte < 128 { return value }
         }
         throw MalformedBytes("a number of more than 64 bits")
+    }
+
+    fileprivate mutating func readPartialEntry() throws(MalformedBytes) -> PartialEntry {
+        let (index, term, revision) = (try readVariable(), try readVariable(), try readVariable())
+        let parts = UInt32(clamping: try readVariable())
+        guard (1..<1 << 62).contains(index), revision > 0 else { throw MalformedBytes("an entry out of range") }
+        return PartialEntry(
+            index: LogIndex(index), term: Term(term), revision: revision, parts: parts > 0 ? parts : nil)
     }
 
     fileprivate mutating func readCursor() throws(MalformedBytes) -> LogCursor? {

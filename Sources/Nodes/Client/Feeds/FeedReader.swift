@@ -41,6 +41,10 @@ package struct FeedItem: Sendable {
     /// The shard's cursor after this event; nil if its page has more events of the same entry. That is not the event's
     /// own cursor, which lies after all events of its entry, even if the page ends before some of them.
     var through: LogCursor?
+
+    func isPart(ofSameEventAs other: FeedItem) -> Bool {
+        shard == other.shard && event.cursor == other.event.cursor && event.revision == other.event.revision
+    }
 }
 
 /// Some of a kind's events, and the position after them.
@@ -158,7 +162,7 @@ extension KindQuestions {
                     case .otherLog: throw FeedError(Self.otherHistory)
                     case .trimmed where cursors[shard] == nil:
                         // Events were trimmed while reading from the oldest one, so continue at the new oldest.
-                        batch.position.cursors[shard] = page.through
+                        batch.position.advance(shard, to: page.through)
                         asked.append(shard)
                     case .trimmed: gone[shard] = page.through
                     // A whole command may exceed its shard's share, and the parts of a split event even the limit.
@@ -166,8 +170,15 @@ extension KindQuestions {
                         batch.hasMore = true
                         next = next ?? shard
                     case .there:
-                        batch.events += items(of: page, in: shard)
-                        batch.position.cursors[shard] = page.through
+                        var items = items(of: page, in: shard)
+                        if let partial = start.partialEntries[shard] {
+                            if page.events.contains(where: partial.isContradicted) {
+                                throw FeedError(Self.otherHistory)
+                            }
+                            items.removeAll { partial.covers($0.event) }
+                        }
+                        batch.events += items
+                        batch.position.advance(shard, to: page.through)
                         if !page.isLast { asked.append(shard) }
                     }
                 }
@@ -175,7 +186,7 @@ extension KindQuestions {
         }
         if !gone.isEmpty {
             var oldest = start
-            for (shard, cursor) in gone { oldest.cursors[shard] = cursor }
+            for (shard, cursor) in gone { oldest.advance(shard, to: cursor) }
             throw FeedError(Self.positionGone, oldest: oldest)
         }
         if let problem, batch.events.isEmpty { throw FeedError(problem) }

@@ -73,6 +73,12 @@ package struct WantedEvents<E: Entity>: Sendable {
     /// - Throws: `.malformed` for a name that no event has, if it is close to one or its event has been split. If a
     ///   program of release 0.7 may have been right to pass that name, the reader only gets a warning.
     func checkNames() throws(Failure) {
+        if given.contains(FeedEvent.erased), warnings.isFirst(FeedEvent.erased) {
+            let advice = "Read them over HTTP or with `holdfast events follow`, or use a read model"
+            warn(
+                "a Swift reader cannot receive the notifications “\(FeedEvent.erased)”, although `types` names them",
+                ["kind": "\(E.kind)", "advice": "\(advice)"])
+        }
         guard let names else { return }
         if let split, isSplitRejected {
             throw Failure(

@@ -283,6 +283,16 @@ private struct FollowedEntity: FollowedEvents {
     func isBehind() -> Bool { false }
 }
 
+/// Gives the signal handler the session of a reader that starts later.
+private final class NewestReader: Sendable {
+    private let value = Mutex<ReaderSession?>(nil)
+
+    var session: ReaderSession? {
+        get { value.withLock { $0 } }
+        set { value.withLock { $0 = newValue } }
+    }
+}
+
 /// Says once in each outage that the command waits.
 final class OutageNotice: Sendable {
     private let isWaiting = Atomic(false)
