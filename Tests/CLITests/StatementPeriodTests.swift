@@ -70,7 +70,7 @@ import Testing
         try await ledgers["quiet"].send(Ledger.Add(by: 1))
         let history = EntityHistory(
             kind: Ledger.kind, entity: Array("quiet".utf8), after: 0, limit: 1, consistency: .linearizable)
-        while try await node.firstEvents(history, timeout: hangLimit).goneThrough == nil {
+        while try await !node.storedEvents(history, timeout: hangLimit).events.isEmpty {
             try await ledgers["busy"].send(Ledger.Add(by: 1))
         }
         let late = try await now()

@@ -74,7 +74,10 @@ import Testing
             try await gala.erase()
             try await gala.send(Concert.Sell(count: 1))
             #expect(await code { try await gala.state(at: 5) } == .erased)
-            #expect(await code { try await collect(gala.events()) } == .erased)
+            let erased = await #expect(throws: Failure.self) { try await collect(gala.events()) }
+            let gapEnd = try #require(erased?.resumeAfter)
+            #expect(erased?.code == .erased)
+            #expect(try await collect(gala.events(after: gapEnd)).map(\.revision).first == gapEnd + 1)
         }
     }
 

@@ -11,7 +11,7 @@ from urllib.parse import parse_qs, urlsplit
 import mocks
 import pytest
 from drivers import javascript
-from holdfast import AsyncClient, Client, Refused
+from holdfast import AsyncClient, Client, HoldfastError, Refused
 
 
 def test_python_takes_bytes_as_a_key() -> None:
@@ -81,6 +81,22 @@ def test_a_receipt_is_never_compared_in_silence(url: str) -> None:
             assert receipt > 0
         with pytest.warns(UserWarning, match="compare its `reply`"):
             assert receipt != 1
+
+
+def test_a_history_goes_on_after_the_revision_in_its_error(url: str) -> None:
+    program = """
+        const counter = client.counter("reused");
+        const { status, details } = await counter.events().next().catch((error) => error);
+        for await (const each of counter.events({ after: details.resumeAfter })) console.log(status, each.revision);"""
+    with Client(url) as client:
+        counter = client.counter("reused")
+        counter.increment()
+        counter.erase()
+        counter.increment()
+        with pytest.raises(HoldfastError) as caught:
+            list(counter.events())
+        assert [event["revision"] for event in counter.events(after=caught.value.details["resumeAfter"])] == [3]
+    assert javascript(program, url) == "410 3\n"
 
 
 def test_javascript_keeps_the_calls_that_drop_nothing() -> None:

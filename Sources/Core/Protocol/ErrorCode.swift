@@ -68,7 +68,9 @@ package struct ErrorCode: Sendable {
         ErrorCode("dev", nil, [69], "`dev` could not build the application or start a node."),
         ErrorCode("disk-full", 503, [69], "The disk of the shard's leader is full. Free some space on it."),
         ErrorCode(
-            "erased", 410, [65], "The entity was erased after the command or revision that the request refers to."),
+            "erased", 410, [65],
+            "The entity was erased after the command or revision in the request. Its history goes on after `resumeAfter`."
+        ),
         ErrorCode(
             "events-trimmed", 409, [65],
             "The state cannot be rebuilt, because the entity's first events have been trimmed."),
@@ -96,7 +98,10 @@ package struct ErrorCode: Sendable {
         ErrorCode(
             "full", nil, [74, 69],
             "The disk has less free space than the minimum that the node keeps in reserve. Free some space."),
-        ErrorCode("history-trimmed", 410, [66], "The request needs old events that have been trimmed from the log."),
+        ErrorCode(
+            "history-trimmed", 410, [66],
+            "The request needs old events that have been trimmed. An entity's history goes on after the error's `resumeAfter`."
+        ),
         ErrorCode(
             "in-doubt", nil, [65],
             """

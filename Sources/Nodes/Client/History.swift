@@ -22,15 +22,15 @@ public struct RecordedEvent<E: Entity>: Encodable, Sendable {
 extension EntityReference {
     /// The entity's events up to now, oldest first, fetched page by page.
     ///
-    /// The sequence throws a `Failure`: `.historyTrimmed` or `.erased` if it would begin with a gap,
-    /// `.positionOfAnotherHistory` if the entity has not reached `revision`, `.unreadableReply` for an unknown event.
+    /// The sequence throws a `Failure`: `.positionOfAnotherHistory` if the entity has not reached `revision`,
+    /// `.unreadableReply` for an unknown event, and `.historyTrimmed` or `.erased` at a gap. To read the events after a
+    /// gap, pass that failure's `resumeAfter`.
     public func events(after revision: UInt64 = 0, consistency: ReadConsistency = .linearizable)
         -> some AsyncSequence<RecordedEvent<E>, any Error> & Sendable
     {
         let forms = servingForms
         return PagedSequence(cursor: history(after: revision, consistency)) { history in
-            let (page, goneThrough) = try await channel.firstEvents(history, timeout: timeout)
-            if let goneThrough { throw Failure.trimmed(before: goneThrough &+ 1) }
+            let page = try await channel.events(history, timeout: timeout)
             var events: [RecordedEvent<E>] = []
             for stored in page.events { events += try await decode(stored, forms) }
             return (events, history.continued(after: page))
@@ -53,7 +53,7 @@ extension EntityReference {
         var (state, reached) = (E(), UInt64(0))
         var next: EntityHistory? = history(after: 0, .linearizable)
         while reached < revision {
-            guard var history = next else { throw .trimmed(before: newest + 1) }
+            guard var history = next else { throw .trimmed(through: newest) }
             guard !Task.isCancelled else { throw Failure(.unavailable, "the task was cancelled") }
             history.limit = min(history.limit, UInt32(clamping: revision - reached))
             let page = try await channel.events(history, timeout: timeout)
@@ -117,63 +117,7 @@ extension EntityHistory {
     }
 }
 
-extension ClusterAccess {
-    /// A page of an entity's events.
-    /// - Throws: `.historyTrimmed` if the first of them is gone.
-    package func events(_ history: EntityHistory, timeout: Duration) async throws(Failure) -> EventPage {
-        try EntityID.validate(history.entity)
-        let page: EventPage = try await perform(.history(history), timeout: timeout).decoded()
-        if let next = page.events.first(where: { $0.revision > history.after }), next.revision - history.after > 1 {
-            throw .trimmed(before: next.revision)
-        }
-        return page
-    }
-
-    /// A reader's first page, and the last of the revisions that it has asked for in vain, as they are trimmed.
-    ///
-    /// An empty page can also mean that all its events are trimmed, or that a restore has set the entity back, so that the
-    /// reader would miss its next events. The entity's revision tells which.
-    /// - Throws: `.positionOfAnotherHistory` if the entity has not reached `history.after`.
-    package func firstEvents(_ history: EntityHistory, timeout: Duration) async throws(Failure)
-        -> (page: EventPage, goneThrough: UInt64?)
-    {
-        try EntityID.validate(history.entity)
-        var history = history
-        var page: EventPage = try await perform(.history(history), timeout: timeout).decoded()
-        var newest = history.after
-        if page.events.isEmpty, let found = await revision(for: history, timeout: timeout), found != history.after {
-            // A local replica may be behind, and events may have been written just now. So the owner is asked again.
-            history.consistency = .linearizable
-            newest = await revision(for: history, timeout: timeout) ?? history.after
-            if newest < history.after { throw .otherHistory(after: history.after, newest: newest) }
-            if newest > history.after { page = try await perform(.history(history), timeout: timeout).decoded() }
-        }
-        let gone = page.events.first { $0.revision > history.after }.map { $0.revision - 1 } ?? newest
-        return (page, gone > history.after ? gone : nil)
-    }
-
-    /// Nil if the state cannot be read, as in quarantine. That must not hide its events.
-    private func revision(for history: EntityHistory, timeout: Duration) async -> UInt64? {
-        let query = EntityQuery(
-            kind: history.kind, entity: history.entity, name: "", payload: [], consistency: history.consistency)
-        guard case .answered(let answered) = await perform(.query(query), timeout: timeout) else { return nil }
-        return answered.revision
-    }
-}
-
 extension Failure {
-    fileprivate static func otherHistory(after revision: UInt64, newest: UInt64) -> Failure {
-        Failure(
-            .positionOfAnotherHistory,
-            "the entity is at revision \(newest), and events after revision \(revision) are asked for: the cluster was set back by a "
-                + "restore, or the revision is another entity's. What was read there may not have happened here; start from the beginning"
-        )
-    }
-
-    package static func trimmed(before first: UInt64) -> Failure {
-        Failure(.historyTrimmed, "the events before revision \(first) are no longer kept on the node that was asked")
-    }
-
     package static func unknownRevision(_ revision: UInt64, newest: UInt64) -> Failure {
         Failure(.unknownRevision, "the entity is at revision \(newest); there is no revision \(revision) yet")
     }

@@ -28,7 +28,7 @@ package struct PastState {
     ) {
         let now = try await current()
         if try await isUnchanged(now) { return (now.revision, now) }
-        let origin = try await origin(before: now.revision)
+        let origin = try await origin()
         var revision = origin
         var from = LogIndex.zero
         var lastIncluded: Moment?
@@ -90,23 +90,15 @@ package struct PastState {
         return true
     }
 
-    /// The revision of the entity's last erasure, or 0. Owners refuse to read events before it, so it is found by
-    /// bisection.
-    private func origin(before newest: UInt64) async throws(Failure) -> UInt64 {
-        var low = UInt64(0)
-        var high = newest - 1
-        while low < high {
-            // Most entities were never erased.
-            let middle = low == 0 ? 0 : low + (high - low) / 2
-            do throws(Failure) {
-                _ = try await events(after: middle)
-                high = middle
-            } catch {
-                guard error.code == .erased || error.code == .historyTrimmed else { throw error }
-                if error.code == .erased { low = middle + 1 } else { high = middle }
-            }
+    /// The revision of the entity's last erasure, or 0.
+    private func origin() async throws(Failure) -> UInt64 {
+        let first = EntityHistory(kind: kind, entity: entity, after: 0, limit: 1, consistency: .linearizable)
+        do throws(Failure) { _ = try await channel.storedEvents(first, timeout: timeout) } catch {
+            guard error.code == .erased else { throw error }
+            guard let revision = error.resumeAfter else { throw erased }
+            return revision
         }
-        return low
+        return 0
     }
 
     private func current() async throws(Failure) -> Answered {
@@ -124,7 +116,8 @@ package struct PastState {
     {
         let history = EntityHistory(
             kind: kind, entity: entity, after: revision, from: from, limit: limit, consistency: .linearizable)
-        do throws(Failure) { return try await channel.events(history, timeout: timeout).events } catch {
+        do throws(Failure) { return try await channel.events(history, checksEnd: false, timeout: timeout).events } catch
+        {
             throw error.code == .erased ? erased : error.code == .historyTrimmed ? trimmed : error
         }
     }

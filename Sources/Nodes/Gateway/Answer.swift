@@ -63,6 +63,8 @@ struct GatewayError: Error, Sendable {
     var payment: Payment?
     /// The oldest position that a feed can continue from, if the requested one is trimmed.
     var oldestPosition: String?
+    /// The revision after which an entity's history goes on, if the requested events are gone.
+    var resumeAfter: UInt64?
     /// Whether to close the connection without reading the rest of the request.
     var closesConnection = false
 
@@ -89,6 +91,7 @@ struct GatewayError: Error, Sendable {
         let code = ErrorCode(failure.code)?.status
         self.init(
             Self.statuses.first { $0.code == code } ?? .serviceUnavailable, failure.code.rawValue, failure.message)
+        resumeAfter = failure.resumeAfter
         guard status == .serviceUnavailable else { return }
         // The field only allows whole seconds (RFC 9110 §10.2.3).
         fields[.retryAfter] = "\(max(1, ((failure.retryAfterMilliseconds ?? 0) + 999) / 1_000))"
@@ -139,11 +142,12 @@ struct GatewayError: Error, Sendable {
             var index: Int?
             var payment: Payment?
             var oldestPosition: String?
+            var resumeAfter: UInt64?
         }
         struct Document: Encodable { var error: Content }
         let content = Content(
             code: code, message: message, requestID: requestID, refusal: refusal, id: command?.id,
-            index: command?.index, payment: payment, oldestPosition: oldestPosition)
+            index: command?.index, payment: payment, oldestPosition: oldestPosition, resumeAfter: resumeAfter)
         var answer = Answer(status, json: Document(error: content))
         for (name, value) in fields { answer.fields[name] = value }
         answer.closesConnection = closesConnection

@@ -42,6 +42,8 @@ public struct OperationFailure: Error, Hashable {
     public var message: String
     /// The request id with which a command can be retried.
     public var requestID: String?
+    /// As in `Failure`.
+    package var resumeAfter: UInt64?
 
     /// A failure of these parts.
     public init(_ kind: Kind, _ code: String, _ message: String, requestID: String? = nil) {
@@ -92,6 +94,7 @@ public struct OperationFailure: Error, Hashable {
     package init(_ failure: Failure, requestID: String? = nil) {
         self.init(
             Kind(nothingHappened: failure.code), failure.code.rawValue, failure.message, requestID: requestID)
+        resumeAfter = failure.resumeAfter
     }
 
     package init(_ error: NodeError) {

@@ -163,6 +163,7 @@ let dashboardPage: String = #"""
       <div id="events" class="scroll" tabindex="0" role="region" aria-label="Events, newest first">
         <table><thead><tr><th class="n">Revision<th>Event<th class="n money">Amount<th class="n money">Balance<th id="h-data">Data<th>When<th>Request<th>Caller</thead><tbody id="rows"></tbody></table>
         <button id="earlier" type="button" class="plain" hidden>Earlier events</button>
+        <p id="gap" class="soft" role="status"></p>
       </div>
     </div>
   </section>
@@ -559,7 +560,7 @@ async function read(answer) {
 /// - Throws: the error, with the `status` if a node gave it.
 async function get(path, options) {
   const answer = await ask(path, options), { body, error } = await read(answer);
-  if (error) throw Object.assign(new Error(error.message), { status: error.code && answer.status });
+  if (error) throw Object.assign(new Error(error.message), { status: error.code && answer.status, code: error.code, resumeAfter: error.resumeAfter });
   return body;
 }
 
@@ -950,15 +951,15 @@ async function follow(path, after, signal, take) {
     try {
       const answer = await ask(`${path}?after=${after}`, { headers: { Accept: "text/event-stream" }, signal });
       if (!answer.ok) {
-        const isGone = answer.status === 410 && (await read(answer)).error.code;
-        if (isGone && after >= newest) {
-          // All that is shown has been erased.
+        const { error } = await read(answer);
+        if (error.resumeAfter === undefined) throw new Error(answer.statusText);
+        if (error.code === "erased") {
           $("rows").replaceChildren();
           await showState();
         }
-        if (!isGone || after >= newest) throw new Error(answer.statusText);
-        // Older ones are trimmed or erased. Which is the first one left is found by halves.
-        after = Math.ceil((after + newest) / 2);
+        if (signal.aborted) return;
+        showGap(error);
+        after = error.resumeAfter;
         continue;
       }
       for await (const { data } of fieldsOf(answer.body)) {
@@ -994,7 +995,15 @@ function eventRow(fact) {
 }
 
 const eventsAtOnce = 100, eventsShown = 1_000;
-const showEarlier = () => { $("earlier").hidden = !($("rows").lastElementChild?.dataset.revision > 1); };
+/// The last revision that is known to be trimmed or erased.
+let goneThrough = 0;
+const showEarlier = () => { $("earlier").hidden = !($("rows").lastElementChild?.dataset.revision > goneThrough + 1); };
+
+function showGap({ code, resumeAfter }) {
+  goneThrough = Number(resumeAfter);
+  $("gap").textContent = `The events up to revision ${resumeAfter} are ${code === "erased" ? "erased" : "trimmed"}.`;
+  showEarlier();
+}
 
 async function openEntity(kind, id) {
   stream?.abort();
@@ -1006,6 +1015,8 @@ async function openEntity(kind, id) {
   $("h-entity").textContent = id ? `${kind} ${visible(id)}` : "One entity";
   $("details").hidden = true;
   $("rows").replaceChildren();
+  goneThrough = 0;
+  $("gap").textContent = "";
   showEarlier();
   // What became of a command stays until it is known.
   if (!isSending && $("again").hidden) $("outcome").textContent = "";
@@ -1031,13 +1042,18 @@ async function openEntity(kind, id) {
 }
 
 $("earlier").onclick = async () => {
-  const mine = look, first = Number($("rows").lastElementChild.dataset.revision), after = Math.max(0, first - 1 - eventsAtOnce);
+  const mine = look, first = Number($("rows").lastElementChild.dataset.revision), after = Math.max(goneThrough, first - 1 - eventsAtOnce);
   try {
     const page = await get(`${path}/events?after=${after}&limit=${first - 1 - after}`);
     if (mine === look && first === Number($("rows").lastElementChild.dataset.revision)) $("rows").append(...page.events.reverse().map(eventRow));
     showEarlier();
     showBalances();
-  } catch (error) { say($("note"), "bad", problem(error)); }
+  } catch (error) {
+    if (mine !== look) return;
+    if (error.resumeAfter === undefined) return say($("note"), "bad", problem(error));
+    showGap(error);
+    if (!$("earlier").hidden) $("earlier").click();
+  }
 };
 
 // Commands and queries

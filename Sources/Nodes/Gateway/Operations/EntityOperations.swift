@@ -264,7 +264,7 @@ private func replay(to revision: UInt64, _ request: APIRequest) async throws -> 
         }
         let page = try await request.events(after: replay.revision, from: from, limit: 1_000, request.consistency())
         for event in page.events where replay.revision < revision {
-            guard event.revision == replay.revision + 1 else { throw Failure.trimmed(before: event.revision) }
+            guard event.revision == replay.revision + 1 else { throw Failure.trimmed(through: event.revision - 1) }
             try replay.apply(event.event.bytes, of: event.version ?? 1)
             from = event.index
         }

@@ -41,9 +41,7 @@ private func listEvents(_ request: APIRequest) async throws -> Answer {
         }
         after = revision
     }
-    let history = try request.history(after: after, from: .zero, limit: request.limit(), request.consistency())
-    let (page, goneThrough) = try await request.backend.firstEvents(history, timeout: request.timeout)
-    if let goneThrough { throw Failure.trimmed(before: goneThrough &+ 1) }
+    let page = try await request.events(after: after, from: .zero, limit: request.limit(), request.consistency())
     let isCounter = await request.isForBuiltInCounter()
     if request.wantsStream {
         let events = EntityEvents(request: request, isCounter: isCounter, first: page, revision: after)
@@ -72,17 +70,14 @@ extension APIRequest {
     }
 
     /// A page of the events of the entity in the path.
-    /// - Throws: 410 if the event after that revision is trimmed.
-    func events(after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency) async throws -> EventPage {
-        try await backend.events(history(after: after, from: from, limit: limit, consistency), timeout: timeout)
-    }
-
-    fileprivate func history(after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency)
-        -> EntityHistory
-    {
-        EntityHistory(
+    /// - Throws: 410 if the event after that revision is trimmed or erased.
+    func events(
+        after: UInt64, from: LogIndex, limit: Int, _ consistency: ReadConsistency, checksEnd: Bool = true
+    ) async throws -> EventPage {
+        let history = EntityHistory(
             kind: target.kind, entity: target.id, after: after, from: from, limit: UInt32(limit),
             consistency: consistency)
+        return try await backend.events(history, checksEnd: checksEnd, timeout: timeout)
     }
 }
 
@@ -113,7 +108,7 @@ private struct EntityEvents: StreamedEvents {
         if let first = first.take() { return (text(of: first), true) }
         do {
             let page = try await request.events(
-                after: revision, from: from, limit: 256, isFresh ? .linearizable : .local)
+                after: revision, from: from, limit: 256, isFresh ? .linearizable : .local, checksEnd: isFresh)
             return (text(of: page), !page.isLast && !page.events.isEmpty)
         } catch {
             // Erased or trimmed events do not come back, and the client must learn this.

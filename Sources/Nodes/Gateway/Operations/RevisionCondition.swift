@@ -69,7 +69,7 @@ enum RevisionCondition {
             guard let current = try? await Self.currentRevision(request), current > 0 else { return 0 }
             // An erasure takes a revision, but leaves no event.
             do {
-                _ = try await request.events(after: current - 1, from: .zero, limit: 1, .linearizable)
+                _ = try await request.events(after: current - 1, from: .zero, limit: 1, .linearizable, checksEnd: false)
                 return 0
             } catch {
                 return (error as? Failure)?.code == .erased ? current : 0

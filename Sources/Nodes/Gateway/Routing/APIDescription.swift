@@ -11,7 +11,8 @@ struct APIDescription {
     private var ids: Set<String> = []
 
     init(kinds: [KindRuntime], application: [HTTPOperation] = []) {
-        let details = JSONValue.errorDetails(["refusal": [:], "oldestPosition": .text]).named("ErrorDetails")
+        let details = JSONValue.errorDetails(["refusal": [:], "oldestPosition": .text, "resumeAfter": .count]).named(
+            "ErrorDetails")
         _ = components.publish(.record(["error": details]), as: "Error")
         for kind in kinds {
             let schema = BuiltInKinds.refinedSchema(of: kind.entity)

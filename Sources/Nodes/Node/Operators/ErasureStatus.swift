@@ -64,11 +64,6 @@ extension KindQuestions {
         return erased.compactMap(\.index).max()
     }
 
-    /// Nil if the entity was never erased.
-    package func revision(ofErasureOf id: EntityID) async throws(Failure) -> UInt64? {
-        try await erasures(of: id, in: shard(of: id)).first?.revision
-    }
-
     private func erasures(of id: EntityID, in shard: Int) async throws(Failure) -> [ErasedEntity] {
         // Every page has the pepper, and the last one little else.
         let last: ErasurePage = try await response(shard, .erasures(from: .max)).decoded()

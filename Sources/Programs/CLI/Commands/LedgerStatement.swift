@@ -83,10 +83,12 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
     func requireWholePeriod(trimmedThrough revision: UInt64?, nextTime: Int64?) throws(Failure) {
         guard let revision, since != nil || until != nil else { return }
         if let since, let nextTime, nextTime < since.milliseconds { return }
-        throw Failure(
+        var failure = Failure(
             .historyTrimmed,
             "the statement may be incomplete, because the events up to revision \(revision) are trimmed and may be in "
                 + "the period. Get them with `archive fetch`, or pass --after \(revision) for the remaining ones")
+        failure.resumeAfter = revision
+        throw failure
     }
 
     /// - Parameter neighbours: the events in which to look for the calls' keys.

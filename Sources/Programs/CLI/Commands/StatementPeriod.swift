@@ -58,7 +58,6 @@ struct StatementPeriod {
     private func event(after revision: UInt64) async throws(Failure) -> EntityEvent? {
         let history = EntityHistory(
             kind: Ledger.kind, entity: Array(ledger.utf8), after: revision, limit: 1, consistency: .linearizable)
-        let page: EventPage = try await cluster.perform(.history(history), timeout: timeout).decoded()
-        return page.events.first
+        return try await cluster.storedEvents(history, timeout: timeout).events.first
     }
 }

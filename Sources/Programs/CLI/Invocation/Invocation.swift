@@ -109,6 +109,7 @@ struct Invocation {
     static func json(_ failure: CommandFailure) -> String {
         var body = JSONObject([("code", .string(failure.code)), ("message", .string(failure.message))])
         body["requestID"] = failure.requestID.map(JSONValue.string)
+        body["resumeAfter"] = failure.resumeAfter.map { JSONValue($0) }
         return JSONValue.object(JSONObject([("error", .object(body))])).description
     }
 }

@@ -24,6 +24,8 @@ export interface ErrorDetails {
   requestID?: string;
   refusal?: unknown;
   oldestPosition?: string;
+  /** From `events` of one entity: the last revision that is trimmed or erased. Pass it as `after` to go on. */
+  resumeAfter?: number;
   /** From `atomic` or `reserve`: the entity that failed. */
   id?: string;
   /** From `atomic`: the position of the command that was refused. */
