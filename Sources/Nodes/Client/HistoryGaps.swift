@@ -38,7 +38,12 @@ extension ClusterAccess {
         do throws(Failure) { return try await perform(.history(history), timeout: timeout).decoded() } catch {
             guard error.code == .erased else { throw error }
             var failure = error
-            failure.resumeAfter = try await revisionOfErasure(in: history, timeout: timeout)
+            do throws(Failure) {
+                failure.resumeAfter = try await revisionOfErasure(in: history, timeout: timeout)
+            } catch {
+                // A retry may get the field. No other failure of the lookup may hide the erasure.
+                if error.isTemporary { throw error }
+            }
             throw failure
         }
     }

@@ -1,5 +1,5 @@
-package import HoldfastClient
-package import HoldfastEntities
+internal import HoldfastClient
+internal import HoldfastEntities
 package import HoldfastPrimitives
 package import HoldfastProtocol
 internal import HoldfastShards
