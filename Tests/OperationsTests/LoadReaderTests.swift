@@ -151,13 +151,33 @@ extension CheckedFile {
         ("id,by,key\na,1,1.23457E+17\n", "a spreadsheet has rounded"), ("id;by\n1,2E+11;1\n", "column 1 (id)"),
         ("id,by,key\na,100,k1\na,123", "line 3: the file ends after 2 of the header's 3 columns"),
         ("id,by\nTotal,301\na,100\nb,200\n", "add --skip-totals"), ("id,by\na,$1\nb,1 €\n", "an earlier line in $"),
-        ("day,id,by\nMon,a,1\nTue,a,2\nTotal,a,3\n", "spreadsheet's total"), ("id,by\n=\"007\",1\n", "formula"),
+        ("day,id,by\nMon,a,1\nTue,a,2\nTotal,a,3\n", "spreadsheet's total"), ("id,by\n=\"7\"&A1,1\n", "formula"),
         ("id,x,by\na,1,2\nid,by,x\na,2,1\n", "line 3: it is a header with other columns"),
         ("by,id,note\n1,a,\n5,Smith, John,\n", "line 3: a “,” may be part of a value"),
     ])
     func `ambiguous input is refused, and its position is named`(text: String, expected: String) {
         let found = message { try read(text) }
         #expect(found.contains(expected) && found.contains("nothing was sent"), "\(found)")
+    }
+
+    @Test func `the formula of a name or an integer is read as its string, unless the file is taken as written`() throws
+    {
+        let file = "id,by\n=\"007\",1\n"
+        #expect(try read(file) == [#"007  {"by":1}"#])
+        #expect(try read(file) { $0.isAsWritten = true } == [#"="007"  {"by":1}"#])
+        #expect(try read("id,by\na,=\"9007199254740993\"\n") == [#"a  {"by":9007199254740993}"#])
+        #expect(try read("id,text\na,=\"7\"\n", "notebook write") == [#"a  {"text":"=\"7\""}"#])
+    }
+
+    @Test func `any ID is read back from its formula`() throws {
+        var random = RandomGenerator(seed: firstSeed)
+        let parts = ["\"", "\\", "&", "=", " ", ",", "7", "é", "CHAR(34)", String(repeating: "x", count: 59)]
+        for _ in 0..<300 {
+            let id = (0..<Int.random(in: 1...8, using: &random)).map { _ in parts.randomElement(using: &random)! }
+                .joined()
+            let cell = TextFormula.of(id).replacing("\"", with: "\"\"")
+            #expect(try read("id,by\n\"\(cell)\",1\n") == [id + #"  {"by":1}"#], "seed \(firstSeed)")
+        }
     }
 
     @Test(arguments: [

@@ -293,7 +293,9 @@ struct LoadReader {
         }
         if !hasLineEnd { checkEnd(after: row.count, number: number) }
         checkWidth(of: row, parsed, csv)
-        if keepsSource { parsed.line.source = csv.row(cells.filter { $0.column.role != .note }.map(\.bytes)) }
+        if keepsSource {
+            parsed.line.source = csv.row(cells.filter { $0.column.role != .note }.map { $0.formula ?? $0.bytes })
+        }
         return parsed
     }
 
@@ -312,7 +314,10 @@ struct LoadReader {
     }
 
     private func cells(of row: [[UInt8]]) -> [LoadCell] {
-        header.indices.map { LoadCell(column: header[$0], bytes: $0 < row.count ? row[$0] : [], position: $0 + 1) }
+        header.indices.map {
+            let cell = LoadCell(column: header[$0], bytes: $0 < row.count ? row[$0] : [], position: $0 + 1)
+            return target.options.isAsWritten ? cell : cell.readingFormula()
+        }
     }
 
     /// Tries another reading of a line.

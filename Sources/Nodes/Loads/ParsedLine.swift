@@ -21,6 +21,8 @@ struct LoadCell {
     var bytes: [UInt8]
     /// From 1; nil in JSON.
     var position: Int?
+    /// What the file has, if `bytes` is the string of a ``TextFormula``.
+    var formula: [UInt8]?
 
     var isJSON: Bool { position == nil }
     var isNull: Bool { isJSON && bytes.elementsEqual("null".utf8) }
@@ -28,6 +30,16 @@ struct LoadCell {
     var isTyped: Bool { isJSON && bytes.first != .quote }
     /// A JSON string without its quotes; nothing for null.
     var text: [UInt8] { isNull ? [] : isJSON ? bytes.unquoted : bytes }
+
+    /// Whether it identifies something, so that it must be exact.
+    var isName: Bool { column.role == .id || column.isUnique || column.isNamedKey }
+
+    /// Only a name or an integer is read as a formula. Any other value has always been taken as written, and a load
+    /// that is repeated must send the same commands.
+    func readingFormula() -> LoadCell {
+        guard isName || column.role == .member(.integer), let text = TextFormula.text(of: bytes) else { return self }
+        return LoadCell(column: column, bytes: text, position: position, formula: bytes)
+    }
 
     var place: String {
         let title = Printable.text(column.title)

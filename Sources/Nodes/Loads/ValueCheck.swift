@@ -11,12 +11,12 @@ struct ValueCheck {
 
     mutating func add(_ parsed: ParsedLine, isCSV: Bool, _ findings: inout Findings) {
         let line = parsed.line
-        for cell in parsed.cells where cell.column.role == .id || cell.column.isUnique || cell.column.isNamedKey {
+        for cell in parsed.cells where cell.isName {
             let name = cell.text
-            if Self.isRounded(name) { Self.doubtRounded(cell, in: line, &findings) }
-            if isCSV, name.starts(with: #"=""#.utf8) {
+            if cell.formula == nil, Self.isRounded(name) { Self.doubtRounded(cell, in: line, &findings) }
+            if isCSV, cell.formula == nil, name.starts(with: #"=""#.utf8) {
                 findings.doubt(
-                    line: line.number, place: cell.place, "\(name.shown) is a spreadsheet's formula for a text",
+                    line: line.number, place: cell.place, "\(name.shown) is a spreadsheet's formula",
                     asWritten: "keeps its = and quotes", otherwise: "remove them")
             }
             if cell.column.role.isUsed, name.suffix(2).elementsEqual(".0".utf8), name.dropLast(2).allSatisfy(\.isDigit)

@@ -1,6 +1,7 @@
 import ArgumentParser
 import HoldfastJSON
 import HoldfastNode
+import HoldfastOperations
 
 struct CSVOptions: ParsableArguments {
     @Flag(
@@ -38,7 +39,7 @@ enum Spreadsheet {
         }
         let text = Printable.text(value.string ?? value.description)
         // Always in quotes, as the spreadsheet may also split at other delimiters.
-        let content = staysText(text) ? text : formula(text)
+        let content = staysText(text) ? text : TextFormula.of(text)
         return "\"" + content.unicodeScalars.map { $0 == "\"" ? "\"\"" : String($0) }.joined() + "\""
     }
 
@@ -54,14 +55,4 @@ enum Spreadsheet {
         "january", "february", "march", "april", "may", "june", "july", "august", "september", "october", "november",
         "december", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
     ]
-
-    /// Spreadsheets differ in how a literal escapes `"` and `\`, and Excel allows it 255 units of UTF-16.
-    private static func formula(_ text: String) -> String {
-        var formula = "=\""
-        for (offset, scalar) in text.unicodeScalars.enumerated() {
-            if offset % 120 == 119 { formula += "\"&\"" }
-            formula += scalar == "\"" || scalar == "\\" ? "\"&CHAR(\(scalar.value))&\"" : String(scalar)
-        }
-        return formula + "\""
-    }
 }
