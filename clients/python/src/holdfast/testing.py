@@ -9,6 +9,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sysconfig
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -160,7 +161,8 @@ class LocalCluster:
     def __init__(
         self, folder: str | Path, *, nodes: int = 3, program: str = "holdfast", arguments: Sequence[str] = ()
     ) -> None:
-        found = shutil.which(program)
+        # The server's wheel installs it beside Python, which is not in PATH unless the environment is activated.
+        found = shutil.which(program) or shutil.which(program, path=sysconfig.get_path("scripts"))
         if not found:
             raise FileNotFoundError(f"there is no program {program!r}: put it into PATH, or give its path")
         if nodes < 1:
