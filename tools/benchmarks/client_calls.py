@@ -1,4 +1,4 @@
-"""The part of tools/measure for the Python and TypeScript clients. The callers are in clients/benchmarks."""
+"""The parts of tools/measure for the Python and TypeScript clients. The callers are in clients/benchmarks."""
 
 import collections
 import contextlib
@@ -8,17 +8,18 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from statistics import median
 
 from atomic_calls import METERED, PAID
 from processes import output_of
 from report import Run, number
 from same_job import KeyedPostgres
-from systems import HERE, KEYS, Holdfast, Redis
+from systems import HERE, KEYS, Holdfast, Redis, Sample
 
 ROOT = HERE.parents[1]
 PEERS = ROOT / ".build/bench/clients"
-REQUIREMENTS = ["aiohttp==3.14.5", "asyncpg==0.32.0", "psycopg[binary]==3.3.11", "redis==8.2.1"]
+REQUIREMENTS = ["aiohttp==3.14.5", "asyncpg==0.32.0", "limits==5.8.0", "psycopg[binary]==3.3.11", "redis==8.2.1"]
 # Each job, with the calls of one measurement for each of --seconds.
 JOBS = {"increment": 500, "read": 500, "metered": 250, "paid": 125}
 CALLERS = {"blocking Python": 1, "asyncio": 16, "Node.js": 16}
@@ -75,17 +76,27 @@ def _callers(run: Run, addresses: dict[str, str]) -> Iterator[list[Caller]]:
     python = [str(PEERS / "bin/python"), "-B", str(ROOT / "clients/benchmarks/caller.py")]
     node = ["node", str(ROOT / "clients/benchmarks/caller.cjs")]
     cases = [
-        *[(runtime, name, [*python, mode], system)
-          for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
-          for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]],
-        ("Node.js", OURS, [*node, "node:http"], "holdfast"), ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
-        ("Node.js", "pg", [*node, "none"], "postgres")]
+        *[
+            (runtime, name, [*python, mode], system)
+            for runtime, mode, driver in [("blocking Python", "blocking", "psycopg"), ("asyncio", "asyncio", "asyncpg")]
+            for name, system in [(OURS, "holdfast"), ("redis-py", "redis"), (driver, "postgres")]
+        ],
+        ("Node.js", OURS, [*node, "node:http"], "holdfast"),
+        ("Node.js", "fetch", [*node, "fetch"], "holdfast"),
+        ("Node.js", "pg", [*node, "none"], "postgres"),
+    ]
     with contextlib.ExitStack() as stack:
         callers = []
         for runtime, name, command, system in cases:
-            process = stack.enter_context(subprocess.Popen(
-                [*command, system, addresses[system], str(CALLERS[runtime])], stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE, text=True, env=environment))
+            process = stack.enter_context(
+                subprocess.Popen(
+                    [*command, system, addresses[system], str(CALLERS[runtime])],
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    text=True,
+                    env=environment,
+                )
+            )
             stack.callback(process.kill)
             callers.append(Caller(runtime, name, system, process))
         yield callers
@@ -96,9 +107,11 @@ def _check_totals(node: Holdfast, postgres: KeyedPostgres, made: collections.Cou
         return int(node.command("entity", "aggregate", kind, "--sum", "balance", "--prefix", prefix))
 
     found = {
-        ("holdfast", "increment"): total("counter", "bench-"), ("holdfast", "metered"): total("counter", "usage"),
+        ("holdfast", "increment"): total("counter", "bench-"),
+        ("holdfast", "metered"): total("counter", "usage"),
         ("holdfast", "paid"): total("ledger", "user") / PAID.changes["user"],
-        ("postgres", "paid"): int(postgres.psql("-c", PAID.count))}
+        ("postgres", "paid"): int(postgres.psql("-c", PAID.count)),
+    }
     for (system, job), count in found.items():
         if count != made[system, job]:
             raise RuntimeError(f"after {made[system, job]:,} calls of {job}, {system} shows {count:,}")
@@ -118,21 +131,25 @@ def client_calls(run: Run) -> None:
     """The CPU time of the Python and TypeScript clients, beside redis-py, psycopg, asyncpg and pg."""
     _install_peers()
     made: collections.Counter[tuple[str, str]] = collections.Counter()
-    with (TaggedKinds(run, 1, has_http=True) as node, Redis(run) as redis,
-          KeyedPostgres(run, KEYS) as postgres):
+    with TaggedKinds(run, 1, has_http=True) as node, Redis(run) as redis, KeyedPostgres(run, KEYS) as postgres:
         for schema in (METERED, PAID):
             postgres.psql("-v", f"keys={KEYS}", "-f", HERE / f"postgres/{schema.name}-call-schema.sql")
         script = output_of("redis-cli", "-p", redis.port, "SCRIPT", "LOAD", (HERE / "keyed-increment.lua").read_text())
         server = dict(setting.split("=") for setting in postgres.address.split())
         addresses = {
-            "holdfast": f"http://127.0.0.1:{node.ports[0][1]}", "redis": f"redis://127.0.0.1:{redis.port} {script}",
-            "postgres": "postgresql://{user}@{host}:{port}/{dbname}".format(**server)}
+            "holdfast": f"http://127.0.0.1:{node.ports[0][1]}",
+            "redis": f"redis://127.0.0.1:{redis.port} {script}",
+            "postgres": "postgresql://{user}@{host}:{port}/{dbname}".format(**server),
+        }
         with _callers(run, addresses) as callers:
             for job, runtime in [(job, runtime) for job in JOBS for runtime in CALLERS]:
                 count = 20 if run.options.quick else JOBS[job] * run.seconds
                 # The script for Redis does only an increment.
-                peers = [each for each in callers if each.runtime == runtime
-                         and (each.system != "redis" or job in ("increment", "read"))]
+                peers = [
+                    each
+                    for each in callers
+                    if each.runtime == runtime and (each.system != "redis" or job in ("increment", "read"))
+                ]
                 warm_up = int(count * WARM_UP_ROUNDS[runtime])
                 rates: dict[str, list[float]] = {each.name: [] for each in peers}
                 for each in peers:
@@ -142,3 +159,40 @@ def client_calls(run: Run) -> None:
                     rates[each.name].append(each.call(job, count))
                 _report(run, job, runtime, rates)
         _check_totals(node, postgres, made)
+
+
+def _hits(workers: list[subprocess.Popen[str]], seconds: int) -> Sample:
+    for worker in workers:
+        print(seconds, file=worker.stdin, flush=True)
+    hits = sum(int(worker.stdout.readline()) for worker in workers if worker.stdout)
+    return Sample(hits, hits / seconds)
+
+
+def limits(run: Run) -> None:
+    """Hits of the library `limits` in our storage and in its Redis storage, by one process and by eight."""
+    _install_peers()
+    command = [PEERS / "bin/python", "-B", ROOT / "clients/benchmarks/limit_hits.py"]
+    environment = os.environ | {"PYTHONPATH": str(ROOT / "clients/python/src")}
+    with Holdfast(run, 1, has_http=True) as node, Redis(run) as redis, contextlib.ExitStack() as stack:
+        uris = {node: f"holdfast://127.0.0.1:{node.ports[0][1]}", redis: f"redis://127.0.0.1:{redis.port}"}
+        workers = {
+            system: [
+                stack.enter_context(
+                    subprocess.Popen(
+                        [*command, uri], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment
+                    )
+                )
+                for _ in range(8)
+            ]
+            for system, uri in uris.items()
+        }
+        hits = {system: _hits(workers[system], 2).operations for system in uris}
+        for count in (1, 8):
+            names = {system: f"{system.name}, {count} of the processes" for system in uris}
+            for system in run.alternating(*uris):
+                work = partial(_hits, workers[system][:count], run.seconds)
+                hits[system] += run.measure(names[system], system, work).operations
+            run.figure(f"{names[node]}: hits/s", run.values(names[node]))
+            run.ratio(f"the same against {redis.name}", names[node], names[redis])
+        if (counted := int(node.command("counter", "sum"))) != hits[node]:
+            raise RuntimeError(f"after {hits[node]:,} hits, the counters have {counted:,}")
