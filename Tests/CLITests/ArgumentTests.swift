@@ -21,6 +21,14 @@ import Testing
         #expect(try parse(CounterIncrement.self, "counter", "increment", "alice").by == 1)
     }
 
+    @Test func `an amount may follow the ID, but only once`() throws {
+        #expect(try parse(CounterIncrement.self, "counter", "increment", "alice", "5").by == 5)
+        #expect(try parse(CounterIncrement.self, "counter", "increment", "5").by == 1)
+        #expect(throws: (any Error).self) {
+            try parse(CounterIncrement.self, "counter", "increment", "alice", "5", "--by", "6")
+        }
+    }
+
     @Test(arguments: ["9223372036854775808", "-9223372036854775809", "1.5", "ten", "", "0x10", " 1"])
     func `an invalid amount is a usage error`(_ text: String) {
         #expect {
@@ -170,10 +178,41 @@ import Testing
     @Test(arguments: [
         ("status", "cluster status"), ("backup", "cluster backup"), ("cluster restore", "journal restore"),
         ("history", "counter history"), ("counter reset", "counter set ID 0"),
+        ("INCR hits", "counter increment ID"), ("TTL hits", "counter ttl"),
     ])
     func `a guess gets the right command first`(guess: String, command: String) {
         let unknown = UnknownCommand.find(guess.components(separatedBy: " "), below: HoldfastCommand.configuration)
         #expect(unknown?.message.contains("did you mean `holdfast \(command)`") == true, "\(unknown?.message ?? "")")
+    }
+
+    /// The advice for these arguments, which must be wrong.
+    private func advice(on arguments: [String]) throws -> String? {
+        if let unknown = UnknownCommand.find(arguments, below: HoldfastCommand.configuration) { return unknown.message }
+        let error = try #require(throws: (any Error).self, "\(arguments)") {
+            try HoldfastCommand.parseAsRoot(arguments)
+        }
+        return Guesses.advice(on: arguments, rejectedWith: HoldfastCommand.message(for: error))
+    }
+
+    @Test func `each guess in the table is wrong, and leads to a call that is right`() throws {
+        let values = ["N": "5", "SECONDS": "60", "HOST:PORT": "127.0.0.1:1", "'balance": "balance"]
+        // `crash-test` is in a module above this one, and `counter set` judges its words when it runs.
+        for row in Guesses.table where row.commands != ["crash-test"] {
+            let call = row.call.components(separatedBy: " ").filter { $0 != "desc'" }.map { values[$0] ?? $0 }
+            #expect(throws: Never.self, "\(row.call)") { try HoldfastCommand.parseAsRoot(call) }
+            for command in row.commands where command != "counter set" {
+                let words = command.split(separator: " ").map(String.init)
+                let id = ["counter increment", "counter get"].contains(command) ? ["hits"] : []
+                for word in row.words {
+                    let advice = try advice(on: words + id + [word, "7"])
+                    #expect(advice?.contains("`holdfast \(row.call)`") == true, "\(command) \(word): \(advice ?? "")")
+                }
+            }
+        }
+    }
+
+    @Test func `a word of the table gets no advice if another one is wrong`() throws {
+        #expect(try advice(on: ["counter", "increment", "ex", "--mx", "5"]) == nil)
     }
 
     @Test func `an unknown command gets a suggestion and the list of commands`() {

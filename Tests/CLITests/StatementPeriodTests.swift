@@ -42,7 +42,7 @@ import Testing
     func `the beginning of a period is found with few reads`(since: Int64, trimmedThrough: UInt64) async throws {
         let history = History(trimmedThrough: trimmedThrough)
         let period = StatementPeriod(
-            ledger: "a", since: WallTime(milliseconds: since), cluster: history, timeout: .zero)
+            kind: Ledger.kind, id: "a", since: WallTime(milliseconds: since), cluster: history, timeout: .zero)
         let start = Int64(try await period.start(after: 0))
         #expect(start == 0 || start < since - 1_024)
         #expect(start >= since - 2_049 && history.requests.withLock { $0 } <= 21)

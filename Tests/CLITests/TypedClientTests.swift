@@ -69,7 +69,7 @@ import Testing
                 "def erase_(self, *, key", "def events_(self, *, after", "def prepare_(self)",
             ],
             .typescript: [
-                "class Batch extends", "readonly batch = kindOf<", "  batch_<Result>(", "  erase(body",
+                "class Batch extends", "readonly batch = kindOf<", "  batch_<Result>(", "  async erase(body",
                 "  erase_(options", "  events_(options", "  get prepare_()",
             ],
         ]
@@ -82,7 +82,7 @@ import Testing
     @Test(.needs("python3")) func `names that Python forbids change in the client, but not in its requests`() throws {
         let source = client.source(in: .python)
         let lines = [
-            "class None_(Entity[NoneState]):", "def import_(self, body: NoneImport,", #"self._send("import", body"#,
+            "class None_(Entity[NoneState]):", "def import_(self, body: NoneImport,", #"self._send("import", "#,
             "def state_(self", "def check_out_(self", "def none(self)",
         ]
         for line in lines { #expect(source.contains(line), "\(line)") }
@@ -123,8 +123,9 @@ import Testing
     {
         let source = client.source(in: .typescript)
         let lines = [
-            "  import(body: NoneImport,", "  constructor_(body", "  then_(body", "  state_(body",
-            "  checkOut_(body: NoneCheckOut", #"  "a \"kind\"": "\"a\"\n" | "plain";"#,
+            "  async import(body: NoneImport,", "  async constructor_(body", "  async then_(body",
+            "  async state_(body",
+            "  async checkOut_(body: NoneCheckOut", #"  "a \"kind\"": "\"a\"\n" | "plain";"#,
             "class Request_ extends",
         ]
         for line in lines { #expect(source.contains(line), "\(line)") }

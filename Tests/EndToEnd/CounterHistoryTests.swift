@@ -116,18 +116,36 @@ private struct HistoryTrial {
         return rows
     }
 
+    /// The lines of `counter history`, each beginning with its time.
+    private func history(of id: String, _ options: String...) async throws -> [String] {
+        let result = try await stage.run(["counter", "history", id, "--json", "--connect", node.address] + options)
+        try #require(result.exit == .code(0), "\(result)")
+        return try result.output.split(separator: "\n").map { line in
+            let row = try JSONValue.parse(String(line))
+            return ["time", "revision", "amount", "balance", "cause", "key", "caller"]
+                .map { row[$0]!.isNull ? "" : row[$0]!.string ?? row[$0]!.description }.joined(separator: "|")
+        }
+    }
+
+    /// Compares parts of the history with the whole, which must not be trimmed meanwhile.
+    mutating func compareParts() async throws {
+        for id in Self.ids {
+            let all = try await history(of: id)
+            let count = Int.random(in: 1...all.count + 3, using: &generator)
+            let time = String(try #require(all.randomElement(using: &generator)).prefix { $0 != "|" })
+            let recent = all.filter { $0 >= time }
+            #expect(try await history(of: id, "--last", "\(count)") == all.suffix(count), "\(id), seed \(firstSeed)")
+            #expect(try await history(of: id, "--since", time) == recent, "\(id), seed \(firstSeed)")
+            #expect(try await history(of: id, "--since", time, "--last", "\(count)") == recent.suffix(count))
+        }
+    }
+
     /// - Returns: whether the history of some counter begins after trimmed events.
     func compare(isTrimming: Bool) async throws -> Bool {
         try await wait("the erasures") { try rows("SELECT erasures_under_way FROM journal_status") == ["0"] }
         var isTrimmed = false
         for id in Self.ids {
-            let result = try await stage.run(["counter", "history", id, "--json", "--connect", node.address])
-            try #require(result.exit == .code(0), "\(result)")
-            let printed = try result.output.split(separator: "\n").map { line in
-                let row = try JSONValue.parse(String(line))
-                return ["time", "revision", "amount", "balance", "cause", "key", "caller"]
-                    .map { row[$0]!.isNull ? "" : row[$0]!.string ?? row[$0]!.description }.joined(separator: "|")
-            }
+            let printed = try await history(of: id)
             let viewed = try rows(
                 """
                 SELECT printf('%s|%s|%s|%s|%s|%s|%s', time, revision, amount, balance, cause, key, caller)
@@ -170,6 +188,7 @@ extension EndToEnd {
                     }
                     if try await trial.compare(isTrimming: retaining != nil) { hasSeenTrimming = true }
                 }
+                if retaining == nil { try await trial.compareParts() }
                 #expect(hasSeenTrimming == (retaining != nil), "seed \(firstSeed)")
                 await node.stop()
             }

@@ -92,8 +92,22 @@ import Testing
             let end = try #require(refused.json["error"]?["refusal"]?["expiresAt"]?.integer)
             let timers = try await HTTPAnswer.to("GET", "/v1/timers/counter/a", at: address)
             #expect(timers.json["timers"]?[0]?["due"]?.string == Timestamp.iso8601(milliseconds: end), "\(timers)")
+            let left = try #require(timers.json["timers"]?[0]?["dueInMilliseconds"]?.integer, "\(timers)")
+            #expect((3_000_000...3_601_000).contains(left))
             let quota = try await add(#"{"by":2,"max":1}"#, to: "/v1/entities/counter/b")
             #expect(quota.status == 422 && quota.fields["retry-after"] == nil)
+        }
+    }
+
+    @Test func `the paths in the response to a wrong path work`() async throws {
+        try await GatewayStage.runNode { address in
+            let answer = try await HTTPAnswer.to("GET", "/v1/counters/hits", at: address)
+            let calls = answer.message.matches(of: /(GET|POST) ([\w\/]+)/)
+            #expect(answer.status == 404 && calls.count == 2, "\(answer)")
+            for call in calls {
+                let body = call.1 == "POST" ? #"{"by":1}"# : nil
+                #expect(try await HTTPAnswer.to(String(call.1), String(call.2), body: body, at: address).status == 200)
+            }
         }
     }
 

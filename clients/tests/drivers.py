@@ -83,10 +83,10 @@ class Driver:
 
 
 def javascript(program: str, url: str) -> str:
-    """Runs a program that has `assert`, `url` and a `client`. Returns what it prints, with its warnings."""
+    """Runs a program that has `assert`, `isRefused`, `url` and a `client`. Returns its output and warnings."""
     start = """
         import assert from "node:assert/strict";
-        import { Client } from "holdfast";
+        import { Client, isRefused } from "holdfast";
         const url = process.argv[1];
         const client = new Client(url);"""
     command = ["node", "--input-type=module", "--eval", start + program, url]

@@ -8,6 +8,7 @@ import pytest
 
 EXPECTED_FAILURES: dict[str, str] = {
     "test_cases.py::test_case[arguments: an empty text is no choice]": "an empty time gave the current state",
+    "test_arguments.py::test_javascript_counts_with_short_calls": "increment with a limit was a TypeError",
 }
 
 

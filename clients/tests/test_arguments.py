@@ -5,6 +5,7 @@ import uuid
 from datetime import UTC, datetime
 from decimal import Decimal
 from fractions import Fraction
+from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
@@ -44,6 +45,32 @@ def test_python_counts_with_short_calls(url: str) -> None:
     assert asyncio.run(count()) == [1, 6, 6, 2]
 
 
+def test_python_increments_within_limits_and_says_when_they_reset(url: str) -> None:
+    async def again() -> int | None:
+        async with AsyncClient(url) as client:
+            with pytest.raises(Refused):
+                await client.counter("limited/python").increment(max=3)
+            return await client.counter("limited/python").ttl()
+
+    with Client(url) as client:
+        counter = client.counter("limited/python")
+        assert counter.ttl() is None
+        assert [counter.increment(max=3, expires_in=600).reply, counter.increment(2, max=3).reply] == [1, 3]
+        assert isinstance(client.batch([counter.prepare.increment(-4, min=0)])[0], Refused)
+        assert 300 < (asyncio.run(again()) or 0) <= 600 and 300 < (counter.ttl() or 0) <= 600
+
+
+def test_the_recipe_tells_a_caller_its_quota_and_when_to_retry(url: str) -> None:
+    page = (Path(__file__).parents[1] / "counter-recipes.md").read_text()
+    recipe: dict[str, Any] = {"Client": Client, "Refused": Refused}
+    exec(page.partition("```python")[2].partition("```")[0].replace("=60", "=600"), recipe)
+    with Client(url) as client:
+        client.counter("rate:recipe").set(99)
+        assert recipe["admit"](client, "recipe") == (200, {"X-RateLimit-Remaining": "0"})
+        status, headers = recipe["admit"](client, "recipe")
+        assert status == 429 and 300 < int(headers["Retry-After"]) <= 600
+
+
 def test_javascript_counts_with_short_calls(url: str) -> None:
     program = """
         const counter = client.counter("short:@javascript");
@@ -54,10 +81,15 @@ def test_javascript_counts_with_short_calls(url: str) -> None:
         await assert.rejects(counter.add(1, { max: 10 }), { code: "refused" });
         await assert.rejects(counter.add(undefined), { status: 400 });
         await assert.rejects(counter.add(1, { maximum: 10 }), TypeError);
-        await assert.rejects(counter.increment(1, { max: 10 }), TypeError);
+        const refused = await counter.increment(1, { max: 10 }).catch((error) => error);
+        assert.ok(isRefused(refused, "counter", "increment") && refused.refusal.max === 10);
+        const [inBatch] = await client.batch([counter.prepare.increment(1, { max: 10 })]);
+        assert.ok(isRefused(inBatch, "counter", "increment"));
+        assert.ok((await counter.ttl()) > 300 && (await counter.ttl()) <= 600);
         await assert.rejects(counter.increment(1, "key"), TypeError);
         await assert.rejects(counter.get({ at: new Date() }), TypeError);
         assert.equal((await counter.set(0)).reply, 10);
+        assert.equal(await counter.ttl(), null);
         assert.equal((await client.atomic([counter.prepare.add(2, { max: 2 })]))[0].reply, 2);
         assert.deepEqual([await counter.get(), ...(await client.batch([counter.prepare.get()]))], [2, 2]);"""
     assert javascript(program, url) == ""

@@ -150,8 +150,10 @@ def forms() -> dict[str, list[str]]:
             f"{method}(<amount>, {{}})",
             *endings(f"{method}({{ {'to' if 'set' in method else 'by'}: 5 }}, ", SEND),
         ]
-    table["counter.add"] += [f"counter.add(5, {{ {LIMITS} <limit expiresIn> }})"]
-    table["counter.prepare.add"] += in_requests(f"counter.prepare.add(5, {{ {LIMITS} <limit expiresIn> }})")
+    for method in ("counter.increment", "counter.add"):
+        table[method] += [f"{method}(5, {{ {LIMITS} <limit expiresIn> }})"]
+        table[prepared(method)] += in_requests(f"{prepared(method)}(5, {{ {LIMITS} <limit expiresIn> }})")
+    table["counter.ttl"] = endings("counter.ttl(", "{ <stray> }")
     table["counter.get"] = endings("counter.get(", "{ <stray> }")
     table["counter.prepare.get"] = in_requests("counter.prepare.get(<index>)") + in_requests(
         "counter.prepare.get({ <stray> })"

@@ -88,6 +88,7 @@ ALSO = "also=[dict(<receiver id> <field by>)],"
 COMMANDS = {
     "counter.increment": [
         "<amount>,",
+        f"<amount>, {LIMITS} <limit expires_in>",
         "<amount by>",
         "<byBody body>",
         "5, <secondBody body>",
@@ -134,6 +135,7 @@ def forms() -> dict[str, list[str]]:
         table[method] = [f"{method}(<queryBody body> <flag is_local> <stray>)", f"{method}(dict(<stray>))"]
         table[prepared(method)] = in_requests(f"{prepared(method)}(<queryBody body> <stray>)")
     table["counter.get"] = ["counter.get(<flag is_local> <stray>)"]
+    table["counter.ttl"] = ["counter.ttl(<stray>)"]
     table["counter.prepare.get"] = in_requests("counter.prepare.get(<stray>)")
     for name in ("counter", "ledger"):
         kind = f"client.{name}"

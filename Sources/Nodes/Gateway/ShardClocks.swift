@@ -6,7 +6,7 @@ internal import HoldfastPrimitives
 internal import HoldfastProtocol
 internal import Synchronization
 
-/// Converts the expiry in a refusal, which is in its shard's time, into the real time that the caller must wait.
+/// Converts the expiry in a refusal or a timer, which is in its shard's time, into the real time that the caller must wait.
 ///
 /// A rate limiter under load refuses most requests, so refusals share a recent reading of their shard's time.
 final class ShardClocks: Sendable {

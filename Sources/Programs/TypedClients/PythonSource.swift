@@ -59,15 +59,16 @@ struct PythonSource {
             "self, \(amount), *, \(limits)body: \(body) | None = \(form.hasDefault ? "_OMITTED" : "None"), \(options)"
     }
 
-    /// The expression that makes a message's body from its parameters.
-    private func body(of message: TypedClient.Message) -> String {
+    /// The expressions that make a message's name and body from its parameters.
+    private func arguments(of message: TypedClient.Message) -> String {
+        let name = Words.quoted(message.name)
         guard let form = message.shortForm else {
-            if message.isBodyNeeded { return #"_required("the body", body)"# }
-            return message.isBodyObject ? "_optional_body(body)" : "body"
+            if message.isBodyNeeded { return name + #", _required("the body", body)"# }
+            return name + (message.isBodyObject ? ", _optional_body(body)" : ", body")
         }
-        if form.hasDefault { return "_increment_body(\(form.field), body)" }
         let limits = form.hasLimits ? ", min=min, max=max, expiresIn=expires_in" : ""
-        return "_counter_body(\(Words.quoted(form.field)), \(form.field), body\(limits))"
+        if form.hasDefault { return "*_increment(\(form.field), body\(limits))" }
+        return "\(name), _counter_body(\(Words.quoted(form.field)), \(form.field), body\(limits))"
     }
 
     private func result(of message: TypedClient.Message) -> String {
@@ -78,8 +79,7 @@ struct PythonSource {
         let get = kind.isCounter ? ["", "    def get(self) -> Prepared[int]:", "        return self.balance()"] : []
         return ["class _\(kind.type)Preparer(_Preparer):", "    \"\"\"For batches of the kind `\(kind.name)`.\"\"\""]
             + methods(of: kind).messages.flatMap { method, message -> [String] in
-                let name = Words.quoted(message.name)
-                let arguments = "\(name), \(body(of: message))"
+                let arguments = arguments(of: message)
                 let call = message.isQuery ? "_ask(\(arguments))" : "_send(\(arguments), key, if_revision)"
                 return [
                     "", "    def \(method)(\(parameters(of: message))) -> Prepared[\(result(of: message))]:",
@@ -119,12 +119,11 @@ struct PythonSource {
                 lines.append(
                     "        \"\"\"\(summary)The refusal is \(type(refusal).replacing("\"", with: "'")).\"\"\"")
             }
-            let name = Words.quoted(message.name)
             if message.isQuery {
-                lines.append("        reply: \(reply) = self._ask(\(name), \(body(of: message)), is_local)")
+                lines.append("        reply: \(reply) = self._ask(\(arguments(of: message)), is_local)")
                 lines.append("        return reply")
             } else {
-                lines.append("        return self._send(\(name), \(body(of: message)), key, if_revision, wait)")
+                lines.append("        return self._send(\(arguments(of: message)), key, if_revision, wait)")
             }
         }
         if kind.isCounter {
@@ -134,6 +133,10 @@ struct PythonSource {
                     def get(self, *, is_local: bool = False) -> int:
                         \"""The balance.\"""
                         return self.balance(is_local=is_local)
+
+                    def ttl(self) -> int | None:
+                        \"""The seconds until the balance returns to 0, rounded up. None if no expiry is pending.\"""
+                        return self._ttl()
                 """)
         }
         return lines

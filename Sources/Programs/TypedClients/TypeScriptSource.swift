@@ -137,6 +137,10 @@ struct TypeScriptSource {
                   get(options: AskOptions = {}, ...surplus: []): Promise<number> {
                     return this.balance({}, options, ...surplus);
                   }
+                  /** The seconds until the balance returns to 0, rounded up. Null if no expiry is pending. */
+                  ttl(options: _CallOptions = {}, ...surplus: []): Promise<number | null> {
+                    return this._ttl(options, surplus);
+                  }
                 """)
             prepared.append(#"      get: (...surplus: []) => this._prepareQuery<number>("balance", {}, surplus),"#)
         }
@@ -164,7 +168,7 @@ struct TypeScriptSource {
         let (name, body, reply) = (Words.quoted(message.name), type(message.body), type(message.reply))
         let tuple = form.hasDefault ? "_IncrementArguments" : form.hasLimits ? "_AddArguments" : "_SetArguments"
         func parameters(_ options: String) -> String { "...given: \(tuple)<\(body), \(options)>" }
-        let arguments = "\(name), ...counterArguments(\(name), given)"
+        let arguments = "...counterArguments(\(name), given)"
         let sent = """
               /** \(form.summary) The refusal is \(type(message.refusal ?? .any)). */
               async \(method)(\(parameters("SendOptions"))): Promise<Receipt<\(reply)>> {

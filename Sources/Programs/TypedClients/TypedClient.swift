@@ -46,8 +46,7 @@ package struct TypedClient {
 
         static let ofCounter = [
             "increment": Self(
-                field: "by", hasDefault: true,
-                summary: "Adds `by`, or 1 without an amount, and replies with the new balance."),
+                field: "by", hasDefault: true, hasLimits: true, summary: "As `add`, but adds 1 without an amount."),
             "add": Self(
                 field: "by", hasLimits: true,
                 summary: "Adds `by` within the limits, and replies with the new balance."),
@@ -87,7 +86,7 @@ package struct TypedClient {
         let events = types.members(
             schema.eventCases.map { ($0.name, $0.data) }, required: schema.eventCases.map { .string($0.name) },
             of: type + "Event")
-        return Kind(
+        var kind = Kind(
             name: E.kind, type: type, state: state, event: types.declare(.events(events), named: "event"),
             messages: messages.map { message, isQuery in
                 // Callers may pass any command to `isRefused`, so one that never refuses still has a refusal type.
@@ -100,6 +99,11 @@ package struct TypedClient {
                     refusal: refusal.map { types.type(of: $0, named: "refusal", message.name + "-refusal") },
                     shortForm: isCounter ? ShortForm.ofCounter[message.name] : nil)
             }, isCounter: isCounter)
+        if isCounter, let increment = kind.messages.firstIndex(where: { $0.name == "increment" }) {
+            // With a limit it is sent as `add`, whose refusal has the fields of its own, and more.
+            kind.messages[increment].refusal = kind.messages.first { $0.name == "add" }?.refusal
+        }
+        return kind
     }
 
     /// Further names that `Runtime/*Reservations.swift` declare or use.

@@ -2,6 +2,7 @@
 
 import { checkNothingIsDropped, isRecord, required, warnOfUnknownOptions } from "./arguments.js";
 import type { _PrepareOptions, SendOptions } from "./options.js";
+import type { _CommandName } from "./results.js";
 
 interface _CounterLimits {
   /** A negative amount is refused if the balance would end below this. */
@@ -18,37 +19,42 @@ export type _AddArguments<_Body, _Options> =
   | [body: _Body, options?: _Options];
 
 /** Only a call without arguments adds 1. A default value would also replace an amount that is undefined. */
-export type _IncrementArguments<_Body, _Options> = [] | [by: number | _Body, options?: _Options | undefined];
+export type _IncrementArguments<_Body, _Options> =
+  | []
+  | [by: number, options?: (_Options & _CounterLimits) | undefined]
+  | [by: number | _Body, options?: _Options | undefined];
 
 export type _SetArguments<_Body, _Options> = [to: number | _Body, options?: _Options | undefined];
 
 /**
- * The body, the options and the surplus arguments of a command whose first argument is the amount or the whole body.
+ * The name, body, options and surplus arguments of a command whose first argument is the amount or the whole body.
  *
  * With an amount, an unknown option is an error, because it may be a limit that the caller relies on.
  */
 export function counterArguments(
   command: "increment" | "add" | "set",
   given: readonly unknown[],
-): [body: unknown, options: _PrepareOptions, surplus: unknown[]] {
+): [name: _CommandName, body: unknown, options: _PrepareOptions, surplus: unknown[]] {
   const [first, options = {}, ...surplus] = given as [unknown?, SendOptions?];
   const amount = command === "increment" && given.length === 0 ? 1 : required(`the amount of “${command}”`, first);
   const field = command === "set" ? "to" : "by";
-  const limits = command === "add" ? ["min", "max", "expiresIn"] : [];
+  const limits = command === "set" ? [] : ["min", "max", "expiresIn"];
   if (typeof amount === "object") {
     // A node ignores the fields that `increment` does not know.
     if (command === "increment" && isRecord(amount)) checkNothingIsDropped(amount, [field]);
-    return [amount, options as _PrepareOptions, surplus];
+    return [command, amount, options as _PrepareOptions, surplus];
   }
   const known = [...limits, "key", "ifRevision", "waitSeconds", "signal"];
   if (!isRecord(options)) warnOfUnknownOptions(options, known);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || known.includes(name)) continue;
-    const advice = command === "increment" ? ". For a limit, use “add”" : "";
-    throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent${advice}`);
+    throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent`);
   }
   const { key, ifRevision, waitSeconds, signal, min, max, expiresIn } = options as SendOptions & _CounterLimits;
+  // Only `add` has limits, so `increment` with a limit sends that command.
+  const hasLimit = (min ?? max ?? expiresIn ?? null) !== null;
   return [
+    command === "increment" && hasLimit ? { called: command, sent: "add" } : command,
     { [field]: amount, min, max, expiresIn },
     { key, ifRevision, waitSeconds, signal } as _PrepareOptions,
     surplus,

@@ -14,7 +14,7 @@ import {
 import { type _AtomicOptions, type _AtomicRequests, type _AtomicResults, performAtomic } from "./atomic.js";
 import { performBatch } from "./batches.js";
 import { newCommand } from "./commands.js";
-import type { HoldfastError } from "./errors.js";
+import { HoldfastError } from "./errors.js";
 import { encoded, textOf } from "./json.js";
 import type {
   _BatchOptions,
@@ -24,7 +24,7 @@ import type {
   ClusterOptions,
   SendOptions,
 } from "./options.js";
-import type { _Command, _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
+import type { _Command, _CommandName, _Replied, Erased, Prepared, Receipt, Snapshot } from "./results.js";
 import { _Caller } from "./retries.js";
 
 /** A cluster's nodes, which share the calls: each can answer for any entity. Its connections stay open. */
@@ -92,6 +92,10 @@ function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
   return "[object Object]";
 }
 
+function sentName(name: _CommandName): string {
+  return typeof name === "string" ? name : name.sent;
+}
+
 /** An entity, for commands and queries. */
 export class Entity<State> {
   private readonly _caller: _Caller;
@@ -133,12 +137,12 @@ export class Entity<State> {
     });
   }
 
-  private _command(name: string, options: SendOptions): _Command {
-    return newCommand(this._kind, this._id, name, options);
+  private _command(name: _CommandName, options: SendOptions): _Command {
+    return newCommand(this._kind, this._id, typeof name === "string" ? name : name.called, options);
   }
 
   protected async _send<Reply>(
-    name: string,
+    name: _CommandName,
     body: unknown,
     options: SendOptions,
     surplus: unknown[],
@@ -151,7 +155,7 @@ export class Entity<State> {
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
     const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
-    const path = `${this._path}/${name}${search({ wait: options.waitSeconds })}`;
+    const path = `${this._path}/${sentName(name)}${search({ wait: options.waitSeconds })}`;
     const request = {
       method: "POST",
       path,
@@ -176,7 +180,7 @@ export class Entity<State> {
   }
 
   protected _prepareCommand<Reply>(
-    name: string,
+    name: _CommandName,
     payload: unknown,
     options: _PrepareOptions,
     surplus: unknown[],
@@ -188,7 +192,7 @@ export class Entity<State> {
     const _text = encoded({
       kind: this._kind,
       id: textOf(this._id),
-      command: name,
+      command: sentName(name),
       payload,
       key: textOf(command.key),
       ifRevision: options.ifRevision,
@@ -222,6 +226,22 @@ export class Entity<State> {
       // A page is empty if the program's upcasts drop all of its events.
       after = page.events.at(-1)?.revision ?? after + 1;
     }
+  }
+
+  /** A node measures the time, because the caller's clock may differ from the shard's. */
+  protected async _ttl(options: _CallOptions, surplus: unknown[]): Promise<number | null> {
+    checkSurplus(surplus);
+    checkOptions(options, ["signal"]);
+    const path = `/v1/timers/${this._kind}/${encodeURIComponent(this._id)}`;
+    const request = { method: "GET", path, member: "timers", isQuick: true, signal: options.signal };
+    const { timers } = await this._caller.perform<{ timers: { name?: string; dueInMilliseconds?: number }[] }>(request);
+    const expiry = timers.find((timer) => timer.name === "expiry");
+    if (!expiry) return null;
+    if (expiry.dueInMilliseconds === undefined) {
+      const message = "the node does not say when the counter resets; nodes do so from release 0.11 on";
+      throw new HoldfastError(200, { message });
+    }
+    return Math.ceil(Number(expiry.dueInMilliseconds) / 1_000);
   }
 
   protected async _erase(options: SendOptions, surplus: unknown[]): Promise<Erased> {

@@ -1,5 +1,8 @@
 // What calls return.
 
+/** A method may send another command than its own. A refusal names the one that was called. */
+export type _CommandName = string | { called: string; sent: string };
+
 export interface _Command {
   readonly kind: string;
   readonly id: string;

@@ -42,7 +42,8 @@ extension HTTPOperation {
             body: .required(.record(["kind": .name, "id": .entityID], optional: ["cancel": .nullable(.text)])),
             handler: timers),
         HTTPOperation(
-            .get, "/v1/timers/{kind}/{id}", id: "{kind}-timers", "List an entity's timers, such as its expiry",
+            .get, "/v1/timers/{kind}/{id}", id: "{kind}-timers",
+            "List an entity's timers, such as its expiry",
             role: .read, scope: .entities, label: "timers", responses: .read(.record(["timers": .objects])),
             handler: listTimers),
         HTTPOperation(
@@ -152,5 +153,25 @@ private func timers(_ request: APIRequest) async throws -> Answer {
 private func listTimers(_ request: APIRequest) async throws -> Answer {
     try EntityID.validate(request.target.id)
     let id = String(decoding: request.target.id, as: UTF8.self)
-    return Answer(json: ["timers": try await request.timers(of: id, kind: request.target.kind, cancelling: nil)])
+    var timers: [WorkDocument] = []
+    for (shard, timer) in try await request.questions(about: request.target.kind).timers(of: id) {
+        var document = WorkDocument(shard, timer)
+        if let due = timer.due {
+            document.dueInMilliseconds = try await request.milliseconds(until: Moment(milliseconds: due))
+        }
+        timers.append(document)
+    }
+    return Answer(json: ["timers": timers])
+}
+
+extension APIRequest {
+    /// The real time until the shard of the entity in the path reaches this time; 0 if it has.
+    fileprivate func milliseconds(until end: Moment) async throws(Failure) -> Int64 {
+        var duration = responder.clocks.knownDuration(until: end, for: target.id, of: target.kind)
+        if duration == nil {
+            duration = await responder.clocks.duration(until: end, for: target.id, of: target.kind, timeout: timeout)
+        }
+        guard let duration else { throw Failure(.unavailable, "the shard's leader has not reported its time") }
+        return max(0, Int64((duration / .milliseconds(1)).rounded(.up)))
+    }
 }

@@ -86,7 +86,7 @@ enum FieldMeanings {
         "{kind}-timers": [
             "timers": """
             The pending timers. Each was set at the time `since`, and sends its `command` and `payload` to the \
-            entity at the time `due`.
+            entity at the time `due`. `dueInMilliseconds` is the real time until then, so you need no clock.
             """
         ],
         "{kind}-feed-get": feed,

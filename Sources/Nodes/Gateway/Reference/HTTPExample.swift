@@ -88,6 +88,7 @@ struct HTTPExample {
                       "payload": {},
                       "since": "2026-12-31T17:55:02.445Z",
                       "due": "2026-12-31T18:55:02.445Z",
+                      "dueInMilliseconds": 3599987,
                       "attempts": 0,
                       "parked": null
                     }

@@ -190,7 +190,10 @@ final class RequestTarget: Sendable {
         guard let route = Route.matching(path, or: applicationRoutes) else {
             let path = String(decoding: path, as: UTF8.self)
             throw GatewayError(
-                .notFound, "not-found", "there is nothing at \(path.prefix(200)); /openapi.json lists what there is")
+                .notFound, "not-found",
+                "there is nothing at \(path.prefix(200)). An entity's path has its kind and ID, as in GET "
+                    + "/v1/entities/counter/hits/balance or POST /v1/entities/counter/hits/add; /openapi.json lists all paths"
+            )
         }
         var (kind, id, name) = ("", [UInt8](), "")
         var parameters = [String: String]()

@@ -53,6 +53,8 @@ package struct WorkDocument: Encodable, Sendable {
     package var payload: JSONText
     package var since: String
     package var due: String?
+    /// The real time until a timer is due, or 0 if it is late. `due` is in the shard's time, which may be ahead.
+    package var dueInMilliseconds: Int64?
     package var everyMilliseconds: Int64?
     package var cron: String?
     package var zone: String?

@@ -10,7 +10,7 @@ struct CounterCommand: AsyncParsableCommand {
         commandName: "counter",
         abstract: "Change and read the built-in counters.",
         subcommands: [
-            CounterIncrement.self, CounterSet.self, CounterGet.self, CounterList.self, CounterSum.self,
+            CounterIncrement.self, CounterSet.self, CounterGet.self, CounterTTL.self, CounterList.self, CounterSum.self,
             CounterHistory.self, CounterLoading.self,
         ])
 }
@@ -32,11 +32,14 @@ struct CounterIncrement: AsyncParsableCommand {
     @Argument(help: ArgumentHelp("The counter's ID: 1 to 512 bytes of UTF-8.", valueName: "id"))
     var id: String
 
+    @Argument(help: ArgumentHelp("How much to add; 1 by default.", valueName: "n"), transform: WholeNumber.option)
+    var amount: Int64?
+
     @Option(
-        parsing: .unconditional,
-        help: ArgumentHelp("How much to add; may be negative.", valueName: "n"),
+        name: .customLong("by"), parsing: .unconditional,
+        help: ArgumentHelp("How much to add, in place of <n>; may be negative.", valueName: "n"),
         transform: WholeNumber.option)
-    var by: Int64 = 1
+    var namedAmount: Int64?
 
     @Option(
         parsing: .unconditional,
@@ -60,7 +63,12 @@ struct CounterIncrement: AsyncParsableCommand {
 
     @OptionGroup var sender: CounterSender
 
+    var by: Int64 { amount ?? namedAmount ?? 1 }
+
     func validate() throws {
+        if amount != nil, namedAmount != nil {
+            throw ValidationError("give the amount either after the ID or with --by.")
+        }
         if let min, let max, min > max { throw ValidationError("--min is \(min), which is above --max, \(max).") }
     }
 
@@ -93,7 +101,8 @@ struct CounterSet: AsyncParsableCommand {
 
     func run() async throws {
         guard words.count == 1, let value = WholeNumber.parse(words[0], as: Int64.self) else {
-            throw CommandFailure.usage("“\(words.joined(separator: " "))” is not one whole number of 64 bits")
+            let advice = words.lazy.compactMap { Guesses.advice(on: $0, after: ["counter", "set"]) }.first
+            throw CommandFailure.usage(advice ?? "“\(words.joined(separator: " "))” is not one whole number of 64 bits")
         }
         try await sender.send(Counter.SetBalance(to: value), to: id)
     }

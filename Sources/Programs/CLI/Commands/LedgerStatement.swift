@@ -47,7 +47,8 @@ struct LedgerStatement: AsyncParsableCommand, ShowingCommand {
             var reader = EventReader(kind: Ledger.kind, id: ledger.id, after: after, output: output)
             try await reader.skipErasure(in: cluster, timeout: self.cluster.limit)
             let search = since.map {
-                StatementPeriod(ledger: ledger.id, since: $0, cluster: cluster, timeout: self.cluster.limit)
+                StatementPeriod(
+                    kind: Ledger.kind, id: ledger.id, since: $0, cluster: cluster, timeout: self.cluster.limit)
             }
             if let start = try await search?.start(after: reader.after) {
                 reader = EventReader(kind: Ledger.kind, id: ledger.id, after: start, output: output)

@@ -1,12 +1,12 @@
 import HoldfastEntities
-import HoldfastLedger
 import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProtocol
 
-/// Finds the beginning of a statement's period in a ledger's history. The times in a shard's log never go back.
+/// Finds the beginning of a statement's period in an entity's history. The times in a shard's log never go back.
 struct StatementPeriod {
-    let ledger: String
+    let kind: String
+    let id: String
     let since: WallTime
     let cluster: any ClusterAccess
     let timeout: Duration
@@ -32,7 +32,7 @@ struct StatementPeriod {
         return low - min(page, low - first)
     }
 
-    /// Whether the ledger's trimmed events, which end at this revision, all precede the period. They do if its shard
+    /// Whether the entity's trimmed events, which end at this revision, all precede the period. They do if its shard
     /// still has an event from before the period.
     func follows(trimmedThrough revision: UInt64) async throws(Failure) -> Bool {
         guard let oldest = try await oldestTimeInShard(), oldest < since else { return false }
@@ -41,8 +41,8 @@ struct StatementPeriod {
     }
 
     private func oldestTimeInShard() async throws(Failure) -> WallTime? {
-        let questions = try await cluster.questions(about: Ledger.kind, timeout: timeout)
-        let shard = questions.shard(of: try EntityID(ledger))
+        let questions = try await cluster.questions(about: kind, timeout: timeout)
+        let shard = questions.shard(of: try EntityID(id))
         var start = EventSelection.Start.oldest
         while true {
             let response = await questions.response(shard, .events(EventSelection(start: start, limit: 1)))
@@ -57,7 +57,7 @@ struct StatementPeriod {
 
     private func event(after revision: UInt64) async throws(Failure) -> EntityEvent? {
         let history = EntityHistory(
-            kind: Ledger.kind, entity: Array(ledger.utf8), after: revision, limit: 1, consistency: .linearizable)
+            kind: kind, entity: Array(id.utf8), after: revision, limit: 1, consistency: .linearizable)
         return try await cluster.storedEvents(history, timeout: timeout).events.first
     }
 }

@@ -92,6 +92,9 @@ struct Invocation {
             StandardOutput.flush()
             return .done
         }
+        if let advice = Guesses.advice(on: arguments, rejectedWith: HoldfastCommand.message(for: error)) {
+            return report(CommandFailure.usage(advice))
+        }
         if wantsJSON {
             StandardError.line(Self.json(.usage(Program.current.naming(HoldfastCommand.message(for: error)))))
         } else {

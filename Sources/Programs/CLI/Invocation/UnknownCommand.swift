@@ -10,18 +10,6 @@ struct UnknownCommand: Hashable {
     /// The commands of other groups that the user may have meant: `holdfast cluster status`.
     var elsewhere: [String] = []
 
-    /// Guesses for which the right command has another name.
-    private static let synonyms = [
-        "counter incr": "counter increment ID", "counter incrby": "counter increment ID --by N",
-        "counter decr": "counter increment ID --by -1", "counter decrement": "counter increment ID --by -1",
-        "counter reset": "counter set ID 0", "counter total": "counter sum",
-        "counter top": "counter list --order-by 'balance desc' --limit 10",
-        "counter delete": "entity erase counter ID", "counter erase": "entity erase counter ID",
-        "counter balance": "counter get ID", "counter events": "counter history ID",
-        "counter log": "counter history ID",
-        "ledger get": "ledger balance ID", "ledger list": "entity list ledger", "ledger history": "ledger statement ID",
-    ]
-
     /// Follows the arguments through the groups of commands; nil if they lead to a command or an option.
     static func find(_ arguments: [String], below root: CommandConfiguration) -> UnknownCommand? {
         var configuration = root
@@ -29,12 +17,12 @@ struct UnknownCommand: Hashable {
         for word in arguments where word != "help" {
             let below = configuration.subcommands.map { $0.configuration }
             if below.isEmpty || word.hasPrefix("-") { return nil }
-            guard let next = below.first(where: { name(of: $0) == word || $0.aliases.contains(word) }) else {
-                let synonym = synonyms[(path.dropFirst() + [word]).joined(separator: " ")]
+            guard let next = configuration.subcommand(named: word) else {
+                let meant = Guesses.call(for: word, after: Array(path.dropFirst()))
                 return UnknownCommand(
                     word: word, group: path.joined(separator: " "),
                     commands: below.filter { $0.shouldDisplay }.map { name(of: $0) },
-                    elsewhere: synonym.map { ["\(path[0]) \($0)"] } ?? commands(named: word, below: root))
+                    elsewhere: meant.map { [$0] } ?? commands(named: word.lowercased(), below: root))
             }
             configuration = next
             path.append(word)

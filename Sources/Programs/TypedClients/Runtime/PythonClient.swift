@@ -183,13 +183,14 @@ def _counter_body(field: str, amount: object, body: object, **limits: int | None
     return fields | {name: value for name, value in limits.items() if value is not None}
 
 
-def _increment_body(amount: object, body: object) -> object:
-    """A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped."""
-    fields = _counter_body("by", amount, body)
-    for name, value in fields.items():
+def _increment(amount: object, body: object, **limits: int | None) -> tuple[str, object]:
+    """The command and the body for `increment`. Only `add` has limits, so a call with a limit sends that command."""
+    # A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped.
+    for name, value in _counter_body("by", amount, body).items():
         if value is not None and _LIMIT_OR_TIME.fullmatch(re.sub("[-_]", "", str(name)).lower()):
             raise TypeError(f"{name} would have no effect in the body of increment(); nothing was sent")
-    return fields
+    has_limit = any(value is not None for value in limits.values())
+    return "add" if has_limit else "increment", _counter_body("by", amount, body, **limits)
 
 
 def _for_json(value: object) -> int:
@@ -1238,6 +1239,22 @@ class _EntityRequests:
         request = _Request("POST", path, "reply", content, is_quick=True, is_local=is_local)
         return _reply(await self._caller._perform(request))
 
+    async def seconds_until_expiry(self) -> float | None:
+        """A node measures them, because the caller's clock may differ from the shard's."""
+        path = f"/v1/timers/{self.kind}/{quote(self.id, safe='')}"
+        for timer in (await self._caller._perform(_Request("GET", path, "timers", is_quick=True)))["timers"]:
+            if timer.get("name") != "expiry":
+                continue
+            if "dueInMilliseconds" not in timer:
+                message = "the node does not say when the counter resets; nodes do so from release 0.11 on"
+                raise HoldfastError(200, {"message": message})
+            return int(timer["dueInMilliseconds"]) / 1000
+        return None
+
+    async def ttl(self) -> int | None:
+        seconds = await self.seconds_until_expiry()
+        return None if seconds is None else math.ceil(seconds)
+
     async def erase(self, command: _Command) -> Erased:
         request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
         erased: Erased = await self._caller._perform(request, command)
@@ -1930,6 +1947,9 @@ class Entity(Generic[_State]):
 
     def _events(self, after: int) -> Iterator[Any]:
         return self._cluster._items(self._requests.events(after))
+
+    def _ttl(self) -> int | None:
+        return _result_of(self._requests.ttl())
 
     def _erase(self, key: str | None) -> Erased:
         return _result_of(self._requests.erase(self._requests.command(key)))

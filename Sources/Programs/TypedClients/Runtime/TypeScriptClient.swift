@@ -114,6 +114,9 @@ export class OutcomeUnknown extends HoldfastError {
 
 // What calls return.
 
+/** A method may send another command than its own. A refusal names the one that was called. */
+type _CommandName = string | { called: string; sent: string };
+
 interface _Command {
   readonly kind: string;
   readonly id: string;
@@ -1760,6 +1763,10 @@ function primitiveOf(this: Receipt<unknown>, hint: string): unknown {
   return "[object Object]";
 }
 
+function sentName(name: _CommandName): string {
+  return typeof name === "string" ? name : name.sent;
+}
+
 /** An entity, for commands and queries. */
 export class Entity<State> {
   private readonly _caller: _Caller;
@@ -1801,12 +1808,12 @@ export class Entity<State> {
     });
   }
 
-  private _command(name: string, options: SendOptions): _Command {
-    return newCommand(this._kind, this._id, name, options);
+  private _command(name: _CommandName, options: SendOptions): _Command {
+    return newCommand(this._kind, this._id, typeof name === "string" ? name : name.called, options);
   }
 
   protected async _send<Reply>(
-    name: string,
+    name: _CommandName,
     body: unknown,
     options: SendOptions,
     surplus: unknown[],
@@ -1819,7 +1826,7 @@ export class Entity<State> {
     const fields = keyField(command);
     if (options.ifRevision !== undefined) fields["If-Match"] = `"${options.ifRevision}"`;
     const waitMilliseconds = within("waitSeconds", options.waitSeconds ?? 0, 0, Infinity) * 1_000;
-    const path = `${this._path}/${name}${search({ wait: options.waitSeconds })}`;
+    const path = `${this._path}/${sentName(name)}${search({ wait: options.waitSeconds })}`;
     const request = {
       method: "POST",
       path,
@@ -1844,7 +1851,7 @@ export class Entity<State> {
   }
 
   protected _prepareCommand<Reply>(
-    name: string,
+    name: _CommandName,
     payload: unknown,
     options: _PrepareOptions,
     surplus: unknown[],
@@ -1856,7 +1863,7 @@ export class Entity<State> {
     const _text = encoded({
       kind: this._kind,
       id: textOf(this._id),
-      command: name,
+      command: sentName(name),
       payload,
       key: textOf(command.key),
       ifRevision: options.ifRevision,
@@ -1890,6 +1897,22 @@ export class Entity<State> {
       // A page is empty if the program's upcasts drop all of its events.
       after = page.events.at(-1)?.revision ?? after + 1;
     }
+  }
+
+  /** A node measures the time, because the caller's clock may differ from the shard's. */
+  protected async _ttl(options: _CallOptions, surplus: unknown[]): Promise<number | null> {
+    checkSurplus(surplus);
+    checkOptions(options, ["signal"]);
+    const path = `/v1/timers/${this._kind}/${encodeURIComponent(this._id)}`;
+    const request = { method: "GET", path, member: "timers", isQuick: true, signal: options.signal };
+    const { timers } = await this._caller.perform<{ timers: { name?: string; dueInMilliseconds?: number }[] }>(request);
+    const expiry = timers.find((timer) => timer.name === "expiry");
+    if (!expiry) return null;
+    if (expiry.dueInMilliseconds === undefined) {
+      const message = "the node does not say when the counter resets; nodes do so from release 0.11 on";
+      throw new HoldfastError(200, { message });
+    }
+    return Math.ceil(Number(expiry.dueInMilliseconds) / 1_000);
   }
 
   protected async _erase(options: SendOptions, surplus: unknown[]): Promise<Erased> {
@@ -2038,37 +2061,42 @@ type _AddArguments<_Body, _Options> =
   | [body: _Body, options?: _Options];
 
 /** Only a call without arguments adds 1. A default value would also replace an amount that is undefined. */
-type _IncrementArguments<_Body, _Options> = [] | [by: number | _Body, options?: _Options | undefined];
+type _IncrementArguments<_Body, _Options> =
+  | []
+  | [by: number, options?: (_Options & _CounterLimits) | undefined]
+  | [by: number | _Body, options?: _Options | undefined];
 
 type _SetArguments<_Body, _Options> = [to: number | _Body, options?: _Options | undefined];
 
 /**
- * The body, the options and the surplus arguments of a command whose first argument is the amount or the whole body.
+ * The name, body, options and surplus arguments of a command whose first argument is the amount or the whole body.
  *
  * With an amount, an unknown option is an error, because it may be a limit that the caller relies on.
  */
 function counterArguments(
   command: "increment" | "add" | "set",
   given: readonly unknown[],
-): [body: unknown, options: _PrepareOptions, surplus: unknown[]] {
+): [name: _CommandName, body: unknown, options: _PrepareOptions, surplus: unknown[]] {
   const [first, options = {}, ...surplus] = given as [unknown?, SendOptions?];
   const amount = command === "increment" && given.length === 0 ? 1 : required(`the amount of “${command}”`, first);
   const field = command === "set" ? "to" : "by";
-  const limits = command === "add" ? ["min", "max", "expiresIn"] : [];
+  const limits = command === "set" ? [] : ["min", "max", "expiresIn"];
   if (typeof amount === "object") {
     // A node ignores the fields that `increment` does not know.
     if (command === "increment" && isRecord(amount)) checkNothingIsDropped(amount, [field]);
-    return [amount, options as _PrepareOptions, surplus];
+    return [command, amount, options as _PrepareOptions, surplus];
   }
   const known = [...limits, "key", "ifRevision", "waitSeconds", "signal"];
   if (!isRecord(options)) warnOfUnknownOptions(options, known);
   for (const [name, value] of Object.entries(options)) {
     if (value === undefined || known.includes(name)) continue;
-    const advice = command === "increment" ? ". For a limit, use “add”" : "";
-    throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent${advice}`);
+    throw new TypeError(`“${command}” takes ${known.join(", ")}, but not “${name}”; nothing was sent`);
   }
   const { key, ifRevision, waitSeconds, signal, min, max, expiresIn } = options as SendOptions & _CounterLimits;
+  // Only `add` has limits, so `increment` with a limit sends that command.
+  const hasLimit = (min ?? max ?? expiresIn ?? null) !== null;
   return [
+    command === "increment" && hasLimit ? { called: command, sent: "add" } : command,
     { [field]: amount, min, max, expiresIn },
     { key, ifRevision, waitSeconds, signal } as _PrepareOptions,
     surplus,

@@ -106,13 +106,14 @@ def _counter_body(field: str, amount: object, body: object, **limits: int | None
     return fields | {name: value for name, value in limits.items() if value is not None}
 
 
-def _increment_body(amount: object, body: object) -> object:
-    """A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped."""
-    fields = _counter_body("by", amount, body)
-    for name, value in fields.items():
+def _increment(amount: object, body: object, **limits: int | None) -> tuple[str, object]:
+    """The command and the body for `increment`. Only `add` has limits, so a call with a limit sends that command."""
+    # A node ignores the fields that `increment` does not know, so a limit or a time among them would be dropped.
+    for name, value in _counter_body("by", amount, body).items():
         if value is not None and _LIMIT_OR_TIME.fullmatch(re.sub("[-_]", "", str(name)).lower()):
             raise TypeError(f"{name} would have no effect in the body of increment(); nothing was sent")
-    return fields
+    has_limit = any(value is not None for value in limits.values())
+    return "add" if has_limit else "increment", _counter_body("by", amount, body, **limits)
 
 
 def _for_json(value: object) -> int:

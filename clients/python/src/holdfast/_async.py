@@ -14,7 +14,7 @@ from ._arguments import (
     _OMITTED,
     _counter_body,
     _id_text,
-    _increment_body,
+    _increment,
     _known,
     _optional_body,
     _params_json,
@@ -249,13 +249,16 @@ class AsyncCounter(AsyncEntity[CounterState]):
         self,
         by: int | CounterIncrement = _OMITTED,
         *,
+        min: int | None = None,
+        max: int | None = None,
+        expires_in: int | None = None,
         body: CounterIncrement | None = _OMITTED,
         key: str | None = None,
         if_revision: int | None = None,
         wait: int | None = None,
     ) -> Receipt[int]:
-        """Adds `by`, or 1 without an amount, and replies with the new balance. The refusal is CounterRefusal."""
-        return await self._send("increment", _increment_body(by, body), key, if_revision, wait)
+        """As `add`, but adds 1 without an amount. The refusal is CounterAddRefusal."""
+        return await self._send(*_increment(by, body, min=min, max=max, expiresIn=expires_in), key, if_revision, wait)
 
     async def add(
         self,
@@ -288,6 +291,10 @@ class AsyncCounter(AsyncEntity[CounterState]):
     async def get(self, *, is_local: bool = False) -> int:
         """The balance."""
         return await self.balance(is_local=is_local)
+
+    async def ttl(self) -> int | None:
+        """The seconds until the balance returns to 0, rounded up. None if no expiry is pending."""
+        return await self._requests.ttl()
 
     async def balance(self, body: dict[str, Any] | None = None, *, is_local: bool = False) -> int:
         reply: int = await self._requests.ask("balance", _optional_body(body), is_local)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ from urllib.parse import quote
 
 from ._arguments import _encoded, _require_optional, _search
 from ._attempts import _Command, _Request
+from ._errors import HoldfastError
 from ._results import Erased, Prepared, Receipt, Snapshot
 from ._retries import _Caller
 
@@ -94,6 +96,22 @@ class _EntityRequests:
         content = _encoded({} if body is None else body)
         request = _Request("POST", path, "reply", content, is_quick=True, is_local=is_local)
         return _reply(await self._caller._perform(request))
+
+    async def seconds_until_expiry(self) -> float | None:
+        """A node measures them, because the caller's clock may differ from the shard's."""
+        path = f"/v1/timers/{self.kind}/{quote(self.id, safe='')}"
+        for timer in (await self._caller._perform(_Request("GET", path, "timers", is_quick=True)))["timers"]:
+            if timer.get("name") != "expiry":
+                continue
+            if "dueInMilliseconds" not in timer:
+                message = "the node does not say when the counter resets; nodes do so from release 0.11 on"
+                raise HoldfastError(200, {"message": message})
+            return int(timer["dueInMilliseconds"]) / 1000
+        return None
+
+    async def ttl(self) -> int | None:
+        seconds = await self.seconds_until_expiry()
+        return None if seconds is None else math.ceil(seconds)
 
     async def erase(self, command: _Command) -> Erased:
         request = _Request("DELETE", self._path, "receipt", fields=_key_field(command))
