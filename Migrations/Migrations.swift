@@ -21,6 +21,9 @@ public enum Migrations {
         Step(version: 7, name: "work", sql: text(PackageResources.V0007_work_sql), isAddition: true),
         Step(version: 8, name: "erasures", sql: text(PackageResources.V0008_erasures_sql), isAddition: true),
         Step(version: 9, name: "runs", sql: text(PackageResources.V0009_runs_sql), isAddition: true),
+        Step(
+            version: 10, name: "erasure_times", sql: "ALTER TABLE erasures ADD COLUMN erased_at INTEGER;",
+            isAddition: true),
     ]
 
     /// The `user_version` of a file from its first entry of format 2 on.
@@ -37,6 +40,8 @@ public enum Migrations {
     package static let entityIndex = 8
     /// The same once its cluster may have tagged kinds and atomic requests.
     package static let runs = 9
+    /// The same from its first row in `erasures` with a time on.
+    package static let erasureTimes = 10
 
     /// The statements that create the current views.
     public static let views: String = text(PackageResources.views_sql)

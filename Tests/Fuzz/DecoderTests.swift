@@ -23,7 +23,7 @@ import Testing
 
     @Test func `a checkpoint of each format is encoded again as the same bytes`() throws {
         let seeds = FuzzTarget.checkpoint.seeds
-        #expect(seeds.map(\.first) == [1, 2, 3, 4])
+        #expect(seeds.map(\.first) == [1, 2, 3, 4, 5])
         let read = try seeds.map { try ShardCheckpoint(encoded: $0) }
         #expect(read.map { $0.encoded() } == seeds)
         #expect(read.last?.work.count == 3 && read.last?.tombstones.count == 2)

@@ -208,7 +208,9 @@ extension FuzzTarget {
         erased.tombstones = [[], requestIDs].compactMap {
             try? TombstoneRow(entity: 4, revision: 3, index: LogIndex(8), requestIDs: $0)
         }
-        return [wholeCheckpoint, versioned, working, erased]
+        var timed = erased
+        timed.tombstones[0].time = 9
+        return [wholeCheckpoint, versioned, working, erased, timed]
     }
 
     private var wholeCheckpoint: ShardCheckpoint {

@@ -69,6 +69,7 @@ import Testing
         (state.forgottenOpened, state.meta) = (4, Array("{}".utf8))
         if version >= 7 { try state.addTimers([1, 2], total: 2) }
         if version >= 8 { try state.addTombstone(5) }
+        if version >= 10 { state.tombstones[0].time = 78 }
         state.ordersKeys = version >= 8
         try file.write(
             batch { [point, state] in
@@ -111,7 +112,7 @@ import Testing
         "SELECT type, name, sql FROM sqlite_schema ORDER BY name", "PRAGMA user_version", "PRAGMA application_id",
     ]
 
-    @Test(arguments: 6...8) func `a version is written as it was when it shipped`(version: Int) throws {
+    @Test(arguments: [6, 7, 8, 10]) func `a version is written as it was when it shipped`(version: Int) throws {
         let (now, then) = (Folder(), Folder())
         try make(now, version: version)
         if ProcessInfo.processInfo.environment["HOLDFAST_WRITE_GOLDEN"] == "\(version)" {
@@ -129,7 +130,8 @@ import Testing
         for table in Self.tables { #expect(try now.rows(table) == then.rows(table), "\(table)") }
     }
 
-    @Test(arguments: 1...8) func `a file of each version can be read unchanged, migrated, verified and written to`(
+    @Test(arguments: Array(1...8) + [10])
+    func `a file of each version can be read unchanged, migrated, verified and written to`(
         version: Int
     ) throws {
         let folder = Folder()
@@ -153,6 +155,7 @@ import Testing
         #expect(try folder.rows("PRAGMA user_version") == [version < 7 ? "3" : "\(version)"])
         #expect(found.shard.work.map(\.id) == (version < 7 ? [] : [1, 2]))
         #expect(try folder.rows("SELECT count(*) FROM erasures") == [version < 8 ? "0" : "1"])
+        #expect(try folder.rows("SELECT count(erased_at) FROM erasures") == [version < 10 ? "0" : "1"])
         #expect(recovery.peers == (version < 3 ? [] : [Self.peer]))
         #expect(recovery.identity.starts.count == 2)
         // Earlier versions counted their starts but did not store the processes.

@@ -19,6 +19,7 @@ import Testing
         for (entry, hash) in zip(log.increments(5), hashes) {
             var (point, state) = checkpoint(entry)
             try state.addTombstone(hash)
+            if hash != 1 { state.tombstones[0].time = 77 }
             state.meta = Array(#"{"newestKey":0,"keyBuckets":[],"graveyard":{"rows":\#(entry.index)}}"#.utf8)
             state.keysForgottenThrough = LogIndex(hash == .max ? 2 : 0)
             try file.write(
@@ -40,6 +41,7 @@ import Testing
         }
         let found = try reader.load(group1, requests).map(\.tombstone?.requestIDs.isEmpty)
         #expect(found == [true, true, false, false, false, nil])
+        #expect(try reader.load(group1, requests).map(\.tombstone?.time) == [nil, 77, 77, 77, 77, nil])
         #expect(try reader.verify().problems == [])
     }
 
@@ -55,7 +57,10 @@ import Testing
         #expect(found == hashes.map { String($0, radix: 16) })
     }
 
-    @Test(arguments: ["UPDATE erasures SET revision = 9 WHERE entity = 5", "DELETE FROM erasures WHERE entity = 5"])
+    @Test(arguments: [
+        "UPDATE erasures SET revision = 9 WHERE entity = 5", "UPDATE erasures SET erased_at = NULL WHERE entity = 5",
+        "DELETE FROM erasures WHERE entity = 5",
+    ])
     func `a changed or missing row is damage`(sql: String) throws {
         try folder.sql(sql)
         #expect(try JournalReader(directory: folder.path).verify().problems.map { $0.contains("`erasures`") } == [true])

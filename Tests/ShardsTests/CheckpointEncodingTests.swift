@@ -46,7 +46,7 @@ struct CheckpointEncodingTests {
             #expect(throws: MalformedBytes.self) { try ShardCheckpoint(encoded: Array(bytes[..<count])) }
         }
         #expect(throws: MalformedBytes.self) { try ShardCheckpoint(encoded: bytes + [0]) }
-        #expect(throws: MalformedBytes.self) { try ShardCheckpoint(encoded: [5] + bytes.dropFirst()) }
+        #expect(throws: MalformedBytes.self) { try ShardCheckpoint(encoded: [6] + bytes.dropFirst()) }
     }
 
     @Test("no damage to a checkpoint causes a trap")

@@ -37,7 +37,8 @@ struct FakeJournal: Equatable {
         for item in checkpoint.work { work[item.id] = try? WorkItem(json: item.json) }
         for row in checkpoint.tombstones {
             tombstones[row.entity] = try? TombstoneRow(
-                entity: row.entity, revision: row.revision, index: row.index, requestIDs: row.requestIDs)
+                entity: row.entity, revision: row.revision, index: row.index, requestIDs: row.requestIDs, time: row.time
+            )
         }
         tombstones = tombstones.mapValues { $0.forgettingKeys(through: checkpoint.keysForgottenThrough) }
     }

@@ -20,11 +20,13 @@ public enum FormatVersion {
     public static let seventh: UInt32 = 7
     /// Wire version 8: the kind that stores consumers' pauses, which older nodes cannot serve.
     public static let eighth: UInt32 = 8
+    /// Wire version 9 and journal schema 10: a tombstone has the time of its erasure.
+    package static let ninth: UInt32 = 9
     /// The oldest version that this program writes and sends.
     public static let oldest: UInt32 = second
-    public static let newest: UInt32 = eighth
+    public static let newest: UInt32 = ninth
     /// A wire version that only adds messages may be newer than the newest floor.
-    package static let newestOnWire: UInt32 = eighth
+    package static let newestOnWire: UInt32 = ninth
 
     /// The highest floor that a node with this wire version supports.
     package static func floor(ofWireVersion version: UInt16) -> UInt32 {
@@ -116,6 +118,9 @@ extension FormatVersion {
     package static var cannotCommit: UInt32 { eighth }
     /// Consumers can be paused, and their bad events are recorded.
     package static var consumerControl: UInt32 { eighth }
+
+    /// Checkpoints store the times of erasures.
+    package static var erasureTimes: UInt32 { ninth }
 }
 
 /// Sizes that formats and documentation fix. Limits of queues and batches are declared with them.

@@ -7,7 +7,8 @@ extension ShardCheckpoint {
     public func encoded() -> [UInt8] {
         let states = entities.map { ($0.entity, $0.stored()) }
         var encoder = CheckpointEncoder(
-            self, hasVersions: states.contains { $0.1.version != nil }, tombstones: tombstones.count)
+            self, hasVersions: states.contains { $0.1.version != nil }, tombstones: tombstones.count,
+            hasErasureTimes: hasErasureTimes)
         for (entity, state) in states { encoder.add(state, of: entity) }
         encoder.beginKeys()
         for key in keys { encoder.add(key) }
@@ -19,6 +20,9 @@ extension ShardCheckpoint {
         for (offset, count) in encoder.counts { bytes.replaceSubrange(offset..<offset + count.count, with: count) }
         return bytes
     }
+
+    /// Whether it needs a reader that supports format floor 9.
+    package var hasErasureTimes: Bool { tombstones.contains { $0.time != nil } }
 
     /// Never traps; throws for malformed bytes.
     public init(encoded bytes: [UInt8]) throws(MalformedBytes) {
@@ -52,13 +56,15 @@ package struct CheckpointEncoder {
     private var states = (offset: 0, count: UInt32(0))
     private var keys = (offset: 0, count: UInt32(0))
 
-    /// Format 2 adds a version to each state, format 3 the rows of work, and format 4 those of erased entities and
-    /// `ordersKeys`. Each is used only if the checkpoint has those, which only happens when every member can read it.
+    /// Format 2 adds a version to each state, format 3 the rows of work, format 4 those of erased entities and
+    /// `ordersKeys`, and format 5 the times of erasures. Each is used only if the checkpoint has those, which only
+    /// happens when every member can read it.
     /// - Parameter rest: of its rows, only the sessions are written without a call of `add`.
-    package init(_ rest: ShardCheckpoint, hasVersions: Bool, tombstones: Int) {
+    package init(_ rest: ShardCheckpoint, hasVersions: Bool, tombstones: Int, hasErasureTimes: Bool) {
         self.rest = rest
         self.tombstones = tombstones
-        format = tombstones > 0 || rest.ordersKeys ? 4 : !rest.work.isEmpty ? 3 : hasVersions ? 2 : 1
+        format =
+            hasErasureTimes ? 5 : tombstones > 0 || rest.ordersKeys ? 4 : !rest.work.isEmpty ? 3 : hasVersions ? 2 : 1
         writer.write(format)
         writer.write(rest.index.rawValue)
         writer.write(rest.term.rawValue)
@@ -100,6 +106,9 @@ package struct CheckpointEncoder {
     package mutating func add(_ row: TombstoneRow) {
         for number in [row.entity, row.revision, row.index.rawValue] { writer.write(number) }
         writer.writeLong(row.requestIDs)
+        guard format >= 5 else { return }
+        writer.write(row.time != nil)
+        if let time = row.time { writer.write(time) }
     }
 
     /// How many bytes `take` would return.
@@ -216,10 +225,11 @@ package struct CheckpointDecoder {
             section = .work(left: left - 1)
         case .tombstones(left: 0): return false
         case .tombstones(let left):
-            state.tombstones.append(
-                try TombstoneRow(
-                    entity: try reader.read(), revision: try reader.read(), index: LogIndex(try reader.read()),
-                    requestIDs: try reader.readLong(limit: .max)))
+            var row = try TombstoneRow(
+                entity: try reader.read(), revision: try reader.read(), index: LogIndex(try reader.read()),
+                requestIDs: try reader.readLong(limit: .max))
+            if format >= 5, try reader.readBool() { row.time = try reader.read(Int64.self) }
+            state.tombstones.append(row)
             section = .tombstones(left: left - 1)
         }
         return true
@@ -227,7 +237,7 @@ package struct CheckpointDecoder {
 
     private mutating func readHeader(from reader: inout ByteReader) throws(MalformedBytes) {
         format = try reader.read()
-        guard (1...4).contains(format) else { throw MalformedBytes("checkpoint format \(format) is not known") }
+        guard (1...5).contains(format) else { throw MalformedBytes("checkpoint format \(format) is not known") }
         state = ShardCheckpoint(
             index: LogIndex(try reader.read()), term: Term(try reader.read()), checksum: try reader.read(),
             forgottenOpened: try reader.read(), keysForgottenThrough: LogIndex(try reader.read()),

@@ -26,7 +26,7 @@ extension ShardMachine {
         // Tombstones only leave memory with a new index, as that is what invalidates the loads in flight.
         let erased = tombstones.beginCheckpoint(
             allowsRows: floor >= FormatVersion.erasureRows && applied > writtenCheckpoint,
-            forgottenThrough: keys.forgottenThrough)
+            allowsTimes: floor >= FormatVersion.erasureTimes, forgottenThrough: keys.forgottenThrough)
         let stored =
             settings.broken.contains(.forgetWork)
             ? StoredWork(next: work.next) : work.store(in: &result, allowsRows: floor >= FormatVersion.workRows)

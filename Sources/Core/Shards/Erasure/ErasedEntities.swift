@@ -11,7 +11,7 @@ public struct ErasedEntity: Codable, Hashable, Sendable {
     public var keys: [String]
     /// The erasure's entry; nil from release 0.3.
     public var index: LogIndex?
-    /// As `Erasure.time`. A tombstone does not store it, so it is nil once the erasure's entry is trimmed.
+    /// As `Erasure.time`. Also nil if the tombstone is from below format floor 9, and the erasure's entry is trimmed.
     package var time: Int64?
 
     /// Takes the time from the erasure's entry.
@@ -46,7 +46,7 @@ extension StaleStates {
             room -= keys.count
             return ErasedEntity(
                 entity: String(row.entity, radix: 16), revision: row.revision, keys: keys.map { String($0, radix: 16) },
-                index: row.index)
+                index: row.index, time: row.time)
         }
         return ErasurePage(pepper: tombstones.pepper, erased: found, next: hashes.dropFirst(count).first)
     }

@@ -172,7 +172,7 @@ extension ShardMachine {
                 entity: hash, pepper: pepper, revision: revision, entries: Erasure.differences(entries), keys: keys,
                 first: first)
             erasure.request = key.map { Erasure.hash(entity, key: $0, pepper) }
-            erasure.time = clock.time.milliseconds
+            erasure.time = (TagErasure.time(ofRevision: revision) ?? clock.time).milliseconds
             let parts = floor >= FormatVersion.longErasures ? erasure.takeExcessKeys() : []
             var records: [[UInt8]] = []
             for action in parts + [.erase(erasure)] {

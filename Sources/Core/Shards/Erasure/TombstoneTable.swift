@@ -24,6 +24,8 @@ struct TombstoneTable: Sendable {
     private var awaited: Set<UInt64> = []
     /// How many of its rows replace an earlier one.
     private var replaced = 0
+    /// Whether its rows may have times.
+    private var savesTimes = false
 
     /// One or more erasures of the same id.
     struct Change: Sendable {
@@ -86,7 +88,7 @@ struct TombstoneTable: Sendable {
     @discardableResult
     mutating func add(_ erasure: Erasure, at index: LogIndex, term: Term, forgottenThrough: LogIndex) -> Change {
         pepper = erasure.pepper
-        var row = TombstoneRow(entity: erasure.entity, revision: erasure.revision, index: index)
+        var row = TombstoneRow(entity: erasure.entity, revision: erasure.revision, index: index, time: erasure.time)
         row.requests.keys.insertSorted(erasure.keys + exchange(&nextKeys.hashes, with: []))
         if let request = erasure.request {
             hasRows = true
@@ -103,9 +105,12 @@ struct TombstoneTable: Sendable {
     // MARK: Checkpoints
 
     /// Hands the changes over to a checkpoint, which then loads the rows that they replace.
-    /// - Parameter allowsRows: false while a node may run release 0.3, which reads the table from the meta value.
+    /// - Parameters:
+    ///   - allowsRows: false while a node may run release 0.3, which reads the table from the meta value.
+    ///   - allowsTimes: false while a node may run release 0.10, which cannot read a row with a time.
     /// - Returns: the part for the meta value, which `complete` finishes.
-    mutating func beginCheckpoint(allowsRows: Bool, forgottenThrough: LogIndex) -> StoredTombstones {
+    mutating func beginCheckpoint(allowsRows: Bool, allowsTimes: Bool, forgottenThrough: LogIndex) -> StoredTombstones {
+        savesTimes = allowsTimes
         if allowsRows, !isEmpty { hasRows = true }
         var stored = StoredTombstones(pepper: pepper, nextKeys: nextKeys, hasBlanks: hasBlanks, isChecked: hasRows)
         guard hasRows else {
@@ -134,7 +139,9 @@ struct TombstoneTable: Sendable {
     func complete(_ checkpoint: inout ShardCheckpoint) {
         let forgotten = checkpoint.keysForgottenThrough
         checkpoint.tombstones = saving.sorted { $0.key < $1.key }.map {
-            $0.value.row.forgettingKeys(through: forgotten)
+            var row = $0.value.row.forgettingKeys(through: forgotten)
+            if !savesTimes { row.time = nil }
+            return row
         }
         checkpoint.rest?.tombstones.rowCount? += saving.count - replaced
     }

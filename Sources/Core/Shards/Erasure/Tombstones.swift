@@ -8,6 +8,8 @@ package struct TombstoneRow: Hashable, Sendable {
     package var revision: UInt64
     /// The entry that erased it.
     package var index: LogIndex
+    /// As `Erasure.time`. Checkpoints store it from format floor 9 on.
+    package var time: Int64?
     var requests = ErasedRequests()
 }
 
@@ -38,8 +40,10 @@ package struct ErasureEntry: Hashable, Sendable {
 
 extension TombstoneRow {
     /// - Parameter requestIDs: as the property gives them.
-    package init(entity: UInt64, revision: UInt64, index: LogIndex, requestIDs: [UInt8]) throws(MalformedBytes) {
-        self.init(entity: entity, revision: revision, index: index)
+    package init(entity: UInt64, revision: UInt64, index: LogIndex, requestIDs: [UInt8], time: Int64? = nil)
+        throws(MalformedBytes)
+    {
+        self.init(entity: entity, revision: revision, index: index, time: time)
         guard !requestIDs.isEmpty else { return }
         var reader = ByteReader(requestIDs)
         for _ in 0..<(try reader.read(UInt32.self)) {
@@ -76,7 +80,7 @@ extension TombstoneRow {
 
     /// The row of a shard that has forgotten the idempotency keys up to an entry.
     package func forgettingKeys(through last: LogIndex) -> TombstoneRow {
-        index > last ? self : TombstoneRow(entity: entity, revision: revision, index: index)
+        index > last ? self : TombstoneRow(entity: entity, revision: revision, index: index, time: time)
     }
 }
 

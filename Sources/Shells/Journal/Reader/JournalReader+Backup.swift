@@ -62,6 +62,7 @@ extension JournalReader {
     /// The schema version that a program must know to use this file, whose cluster has this format floor. Migrations
     /// that only add something count once the cluster may use it.
     package func schemaNeeded(atFormat floor: UInt32) -> Int {
+        if floor >= FormatVersion.erasureTimes { return Migrations.erasureTimes }
         if floor >= FormatVersion.atomicRequests { return Migrations.runs }
         if floor >= FormatVersion.schema8 { return Migrations.entityIndex }
         return max(statements.version, floor >= FormatVersion.workRows ? Migrations.workRows : 0)

@@ -44,13 +44,21 @@ extension JournalReader {
             return try TombstoneRows.page(of: replica, from: first, count: count + 1, connection)
         }
         var page = stale.erasures(from: first, stored: stored, count: count)
-        for position in page.erased.indices {
+        for position in page.erased.indices where page.erased[position].time == nil {
             guard let index = page.erased[position].index, index > .zero else { continue }
             // An erasure without its time is still of use, so a damaged entry must not withhold the page.
             let entry = try? entries(id, from: index, through: index, bytesMax: 1).entries.first
             if let entry { page.erased[position].setTime(from: entry) }
         }
         return page
+    }
+
+    /// Whether the shard's newest checkpoint has the time of any erasure.
+    package func hasErasureTimes(_ id: GroupID) throws(JournalError) -> Bool {
+        try reading { () throws(JournalError) -> Bool in
+            guard statements.tombstone != nil, let replica = try group(id)?.replica else { return false }
+            return try TombstoneRows.hasTimes(replica, connection)
+        }
     }
 
     /// Replaces states that must be rebuilt by their next events. If those are trimmed, the state stays.

@@ -289,7 +289,7 @@ struct ReaderStatements {
         let answer = "SELECT \(StateRows.keyColumns) FROM key_answers WHERE replica = ?1 AND log_index = ?2"
         keyAnswer = try connection.hasColumn("entity", in: "key_answers") ? try connection.prepare(answer) : nil
         tombstone =
-            try connection.hasColumn("entity", in: "erasures") ? try connection.prepare(TombstoneRows.selectOne) : nil
+            try connection.hasColumn("entity", in: "erasures") ? try TombstoneRows.selectOne(connection) : nil
         stagedCheckpoint =
             try connection.hasColumn("replica", in: "staged_checkpoints")
             ? try connection.prepare(StagedCheckpointRow.select + " WHERE replica = ?1") : nil

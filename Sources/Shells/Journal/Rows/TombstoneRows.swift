@@ -6,15 +6,33 @@ import HoldfastShards
 /// The table only grows, so a node never holds all of it in memory.
 enum TombstoneRows {
     static let replace = """
-        INSERT OR REPLACE INTO erasures (replica, entity, revision, log_index, request_ids, checksum)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6)
+        INSERT OR REPLACE INTO erasures (replica, entity, revision, log_index, request_ids, erased_at, checksum)
+        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
         """
-    private static let select = "SELECT entity, revision, log_index, request_ids, checksum FROM erasures"
-    static let selectOne = select + " WHERE replica = ?1 AND entity = ?2"
+
+    /// Readers do not migrate a file, so it may be older than version 10.
+    private static func timeColumn(_ connection: Connection) throws(JournalError) -> String {
+        try connection.hasColumn("erased_at", in: "erasures") ? "erased_at" : "NULL"
+    }
+
+    private static func select(where condition: String, _ connection: Connection) throws(JournalError) -> Statement {
+        let columns = "entity, revision, log_index, request_ids, checksum, \(try timeColumn(connection))"
+        return try connection.prepare("SELECT \(columns) FROM erasures WHERE \(condition)")
+    }
+
+    static func selectOne(_ connection: Connection) throws(JournalError) -> Statement {
+        try select(where: "replica = ?1 AND entity = ?2", connection)
+    }
+
+    /// Whether any of the replica's rows has a time. The file must have the table.
+    static func hasTimes(_ replica: Int64, _ connection: Connection) throws(JournalError) -> Bool {
+        let condition = "replica = \(replica) AND \(try timeColumn(connection)) IS NOT NULL"
+        return try connection.integer("SELECT 1 FROM erasures WHERE \(condition) LIMIT 1") != nil
+    }
 
     static func write(_ row: TombstoneRow, _ replica: Int64, with statement: Statement) throws(JournalError) {
         let columns = columns(replica, row, row.requestIDs)
-        try statement.run(columns + [.unsigned(RowChecksum.of("erasures", columns))])
+        try statement.run(columns + [.optionalInteger(row.time), .unsigned(checksum(of: columns, time: row.time))])
     }
 
     /// Removes the request ids of the erasures up to an entry, through which the shard has forgotten its keys.
@@ -57,7 +75,7 @@ enum TombstoneRows {
     {
         guard count > 0 else { return }
         var found = 0
-        let row = try connection.prepare(select + " WHERE replica = \(replica)")
+        let row = try select(where: "replica = \(replica)", connection)
         while try row.step() {
             body(try read(row, replica))
             found += 1
@@ -71,7 +89,7 @@ enum TombstoneRows {
         -> [TombstoneRow]
     {
         var found: [TombstoneRow] = []
-        let row = try connection.prepare(select + " WHERE " + condition)
+        let row = try select(where: condition, connection)
         while try row.step() { found.append(try read(row, replica)) }
         return found
     }
@@ -81,12 +99,17 @@ enum TombstoneRows {
         guard
             let tombstone = try? TombstoneRow(
                 entity: row.unsigned(0), revision: row.unsigned(1), index: LogIndex(row.unsigned(2)),
-                requestIDs: requestIDs),
-            row.unsigned(4) == RowChecksum.of("erasures", columns(replica, tombstone, requestIDs))
+                requestIDs: requestIDs, time: row.isNull(5) ? nil : row.integer(5)),
+            row.unsigned(4) == checksum(of: columns(replica, tombstone, requestIDs), time: tombstone.time)
         else {
             throw .corrupt(row.path, "the checksum of a row of replica \(replica) in table `erasures` is wrong")
         }
         return tombstone
+    }
+
+    /// A missing time is not hashed, which keeps the checksums of older rows valid.
+    private static func checksum(of columns: [SQLValue], time: Int64?) -> UInt64 {
+        RowChecksum.of("erasures", time.map { columns + [.integer($0)] } ?? columns)
     }
 
     private static func columns(_ replica: Int64, _ row: TombstoneRow, _ requestIDs: [UInt8]) -> [SQLValue] {

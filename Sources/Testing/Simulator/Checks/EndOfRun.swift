@@ -323,7 +323,7 @@ extension Simulation {
                 while machine.applied < disk.base.index {
                     _ = try machine.apply(log[Int(machine.applied.rawValue)])
                 }
-                checkpoint(&machine, into: &tables, floor: floor)
+                checkpoint(&machine, into: &tables, floor: floor == FormatVersion.fourth ? FormatVersion.newest : floor)
                 var stored = disk.tables
                 if let entity = undetectableWrongState(of: host, group) {
                     stored.states[entity] = tables.states[entity]
