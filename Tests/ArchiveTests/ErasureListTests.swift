@@ -2,6 +2,7 @@ import Foundation
 import HoldfastClient
 import HoldfastEntities
 import HoldfastJSON
+import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
@@ -12,7 +13,7 @@ import Testing
 
 @testable import HoldfastArchive
 
-/// The newest list of erasures erases, from every earlier copy, everything that was erased, and nothing newer.
+/// A list of erasures removes from a copy what was certainly erased, and names what may have been.
 @Suite(.queued, .endsIfHung) struct ErasureListTests {
     @Test(arguments: [nil, 20])
     func `a tag that is erased after a restore leaves the copies of the old cluster`(retained: Int?) async throws {
@@ -45,11 +46,13 @@ import Testing
         }
     }
 
-    @Test func `what another cluster has written since a tag's erasure is kept and reported`() async throws {
+    @Test func `a staging copy's erasure covers only the backups that cannot show that production ran on`() async throws
+    {
         try await ArchivedNode.run(isTagged: true) { test in
             let ids = ["old:@acme", "new:@acme"]
             let (node, wallets) = try await ArchivedNode.start(try await test.restore(try await test.backUp()).folder)
             try await test.add(to: ids[0])
+            let before = try await test.backUp()
             _ = try await test.moment()
             #expect(try await wallets.prepareErasure(tag: "@acme").erase().unfinished == nil)
             let list = try await node.erasures()
@@ -59,11 +62,58 @@ import Testing
             try await test.archiver().round()
 
             let (folder, report) = try await test.restore(try await test.backUp(), with: list)
-            #expect(report.notErased?.map(\.id) == [ids[1]])
-            #expect(try await ArchivedNode.balances(ids, in: folder) == [0, 1])
+            #expect(report.notErased?.map(\.id).sorted() == ids.sorted())
+            #expect(try await ArchivedNode.balances(ids, in: folder) == [1, 1])
             let erased = try await test.archive.erase(list)
-            #expect(erased.entities == 1 && erased.notErased == 1 && erased.kept?.map(\.id) == [ids[1]])
-            #expect(try await test.restored(ids) == [0, 1])
+            #expect(erased.entities == 0 && erased.kept?.map(\.id) == ids.sorted())
+            #expect(try await test.restored(ids) == [1, 1])
+
+            // By themselves, this backup and this list look like those of a cluster and its successor.
+            #expect(try await test.restore(before, with: list).report.removed?.map(\.id) == [ids[0]])
+            let file = try await test.node.erasures().keeping(list)
+            #expect(try await test.restore(before, with: file).report.notErased?.map(\.id) == [ids[0]])
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `the advice on a kept entity works, whether its erasure is still wanted or not`(isWanted: Bool) async throws {
+        try await ArchivedNode.run(isTagged: true) { test in
+            let id = "credit:@acme"
+            try await test.add(to: id)
+            let monday = try await test.backUp()
+            #expect(try await test.wallets.prepareErasure(tag: "@acme").erase().erased == 1)
+            let file = try await test.node.erasures()
+            try await test.goOn(with: try test.restoreWithoutList(monday, shards: 8).folder)
+            try await test.archiver().round()
+            // The new cluster must not take the erasure over, not even in the shards that lack the entity.
+            let (folder, report) = try await test.restore(try await test.backUp(), with: file)
+            #expect(report.erased == 0 && report.notErased?.map(\.id) == [id])
+            #expect(try await test.archive.erase(file).kept?.map(\.id) == [id])
+
+            try await test.goOn(with: folder)
+            if isWanted { try await test.wallets[id].erase() }
+            let erased = try await test.archive.erase(try await test.node.erasures())
+            #expect(erased.kept == nil && erased.removed?.map(\.id) == (isWanted ? [id] : nil))
+            #expect(try await test.restored([id]) == [isWanted ? 0 : 1])
+        }
+    }
+
+    @Test func `an imported cluster's erasures cover the copies of the exported one`() async throws {
+        try await ArchivedNode.run { test in
+            try await test.add(to: "a")
+            let (backup, export) = (try await test.backUp(), test.folder + "/export")
+            var text: [UInt8] = []
+            let source = try BackupSource(backup)
+            _ = try Exporter.write(source.reader) { text += $0 }
+            source.reader.close()
+            try Data(text).write(to: URL(filePath: export))
+            var (lines, importer) = (try LineSource(path: export), Importer(name: "export"))
+            defer { lines.end() }
+            try importer.write(&lines, to: test.folder + "/imported") { _ in }
+            try await test.goOn(with: test.folder + "/imported")
+            try await test.wallets["a"].erase()
+            let report = try await test.restore(backup).report
+            #expect(report.removed?.map(\.id) == ["a"] && report.notes == nil)
         }
     }
 
@@ -167,7 +217,7 @@ import Testing
             #expect(try time(other) == time(listed) && other.laterErasures?.cluster == plain.report.cluster)
             list.completeUntil = nil
             let undated = try await test.restore(backup, with: list).report
-            #expect(try time(undated) < between && undated.adviceOnErasures.contains("does not say when"))
+            #expect(try time(undated) < between && undated.erasuresToRepeat.contains("does not say when"))
         }
     }
 
@@ -230,7 +280,8 @@ import Testing
         let hash = String(Erasure.hash(Array("credit:@acme".utf8), shard.pepper), radix: 16)
         #expect(list.count == 1 && shard.erased.contains { $0.entity == hash && $0.revision == 2 })
         var listed = ListedErasures()
-        for part in list.parts(forCopyOf: try #require(UniqueID(list.cluster))) { listed.add(part.erasures) }
+        let copy = CopyOrigin(cluster: try #require(UniqueID(list.cluster)), copiedUntil: nil)
+        for part in list.parts(for: copy) { listed.add(part.erasures) }
         func verdict(_ name: String, year: Int64) -> ErasureVerdict {
             let (id, time) = (Array(name.utf8), WallTime(milliseconds: (year - 1970) * 365 * 86_400_000))
             return Judgement(of: id, LastWrite(time: time, revision: 1), by: listed.listings(of: id)) { _ in nil }
@@ -254,33 +305,37 @@ extension ArchivedNode {
 
     /// - Parameter list: nil for that of the running cluster.
     func restore(
-        _ backup: String, with list: ErasureList? = nil, shards: Int? = nil, addsTags: Bool = false
+        _ backup: String, with list: ErasureList? = nil, shards: Int? = nil, addsTags: Bool = false,
+        isDryRun: Bool = false
     ) async throws -> (folder: String, report: RestoreReport) {
         let file = "\(folder)/\(UUID().uuidString).json"
         let erasures = if let list { list } else { try await node.erasures() }
         try Data(try JSON.encode(erasures)).write(to: URL(filePath: file))
-        return try restore(backup, erasuresFile: file, shards: shards, addsTags: addsTags)
+        return try restore(backup, erasuresFile: file, shards: shards, addsTags: addsTags, isDryRun: isDryRun)
     }
 
     func restoreWithoutList(_ backup: String, shards: Int? = nil) throws -> (folder: String, report: RestoreReport) {
-        try restore(backup, erasuresFile: nil, shards: shards, addsTags: false)
+        try restore(backup, erasuresFile: nil, shards: shards, addsTags: false, isDryRun: false)
     }
 
-    private func restore(_ backup: String, erasuresFile: String?, shards: Int?, addsTags: Bool) throws -> (
-        folder: String, report: RestoreReport
-    ) {
+    private func restore(_ backup: String, erasuresFile: String?, shards: Int?, addsTags: Bool, isDryRun: Bool) throws
+        -> (
+            folder: String, report: RestoreReport
+        )
+    {
         let target = folder + "/" + UUID().uuidString
         var options = RestoreOptions()
         options.erasuresFile = erasuresFile
         options.kinds = [Wallet.self]
+        options.isDryRun = isDryRun
         options.shards[Wallet.kind] = shards
         if addsTags { options.taggedKinds = [Wallet.kind] }
         return (target, try Backups.restore(backup, to: target, options: options))
     }
 
     /// Replaces the cluster with a restored one.
-    mutating func goOn(with restored: String) async throws {
+    mutating func goOn(with restored: String, retaining count: Int? = nil) async throws {
         await node.stop()
-        (node, wallets) = try await Self.start(restored)
+        (node, wallets) = try await Self.start(restored, retaining: count)
     }
 }

@@ -1,107 +1,225 @@
+import Foundation
 import HoldfastClient
 import HoldfastEntities
 import HoldfastNode
 import HoldfastOperations
 import HoldfastPrimitives
+import HoldfastShards
 import TestSupport
 import Testing
 
 @testable import HoldfastArchive
 
-/// Customers are erased and sign up again, while their cluster is restored from any of its backups. Each copy must lose
-/// exactly what was written before an erasure, whichever history that erasure belongs to.
+/// Customers are erased and sign up again, while their cluster is restored from any of its backups. Applying the list to
+/// any copy must remove no living customer, and must remove or name every erased one.
 @Suite(.queued, .endsIfHung) struct ErasureModelTests {
+    enum Hazard: Sendable {
+        /// Some restores get no list. It was forgotten, or an erasure is undone on purpose: those look alike.
+        case restoresWithoutList
+        /// Another cluster erases customers, and the nightly job saves its list into the file.
+        case stagingCopy, unrelatedCluster
+        /// The lists have what these releases have saved.
+        case listsOf090, listsOf0100
+    }
+
     struct Case: Sendable {
         var seed: UInt64
-        /// Whether the operator saves each list into one file, and sometimes restores without it. Otherwise every
-        /// restore gets a new list, which must have inherited all earlier ones.
-        var keepsFile: Bool
+        /// Whether the operator saves each list into one file. Otherwise every restore gets a new list, which must have
+        /// inherited all earlier ones.
+        var keepsFile = true
         var retained: Int?
+        /// A history without any is healthy, and must cause no warning.
+        var hazards: [Hazard] = []
     }
 
-    /// The wallets of a cluster or of a copy, each with the step that has last written it.
-    private struct Copy {
-        var wallets: [String: (balance: Int, step: Int)] = [:]
-        var shards = 2
+    static let cases: [Case] = [
+        Case(seed: 12, keepsFile: false), Case(seed: 1, retained: 5),
+        Case(seed: 3, hazards: [.restoresWithoutList]), Case(seed: 5, retained: 5, hazards: [.restoresWithoutList]),
+        Case(seed: 2, hazards: [.stagingCopy]), Case(seed: 4, hazards: [.unrelatedCluster]),
+        Case(seed: 6, hazards: [.listsOf090]), Case(seed: 7, hazards: [.listsOf0100]),
+    ]
 
-        var balances: [Int] { ErasureModelTests.ids.map { wallets[$0]?.balance ?? 0 } }
-
-        /// - Parameter named: the entities that the result reports as kept, which the operator then knows about.
-        func applying(_ erasures: [String: Int], named: [String], at step: Int) -> Copy {
-            var copy = self
-            for id in named { copy.wallets[id]?.step = step }
-            copy.wallets = copy.wallets.filter { $1.step > (erasures[$0] ?? -1) }
-            return copy
-        }
-    }
-
-    private static let tags = ["@a", "@b"]
-    private static let ids = tags.flatMap { tag in (0..<2).map { "\($0):\(tag)" } }
-
-    @Test(arguments: [
-        Case(seed: 12, keepsFile: false), Case(seed: 3, keepsFile: true), Case(seed: 5, keepsFile: true, retained: 5),
-    ])
-    func `each copy loses what was written before an erasure, and nothing else`(run: Case) async throws {
+    @Test(arguments: cases)
+    func `a list removes no living customer, and removes or names every erased one`(run: Case) async throws {
         try await ArchivedNode.run(retaining: run.retained, isTagged: true) { test in
-            var random = RandomGenerator(seed: run.seed)
-            var live = Copy()
-            /// The last step that has erased each ID.
-            var erasures: [String: Int] = [:]
-            var backups = [(path: try await test.backUp(), copy: live)]
-            var archived: Copy?
-            var file = try await test.node.erasures()
-            /// A trimmed log does not tell when each entity was written, so it may keep more, if it says so.
-            func expected(_ copy: Copy, _ kept: [RestoreReport.NotErased]?, at step: Int) -> Copy {
-                copy.applying(erasures, named: run.retained == nil ? [] : (kept ?? []).map(\.id), at: step)
+            var life = Life(run, file: try await test.node.erasures())
+            try await life.backUp(test)
+            for _ in 0..<Life.steps { try await life.advance(&test) }
+            try await life.backUp(test)
+            for backup in life.backups {
+                let (folder, report) = try await test.restore(backup.path, with: life.file)
+                let expected = life.check(backup.copy, report.removed, report.notErased, report.notes)
+                #expect(try await ArchivedNode.balances(Life.ids, in: folder) == expected.balances)
             }
-            let steps = 40
-            for step in 0..<steps {
-                let id = try #require(Self.ids.randomElement(using: &random))
-                switch Int.random(in: 0..<12, using: &random) {
-                case 0..<5:
-                    let count = Int.random(in: 1...4, using: &random)
-                    try await test.add(count, to: id)
-                    live.wallets[id] = ((live.wallets[id]?.balance ?? 0) + count, step)
-                case 5..<7: backups.append((try await test.backUp(), live))
-                case 7:
-                    let tag = String(id.suffix(2))
-                    #expect(try await test.wallets.prepareErasure(tag: tag).erase().unfinished == nil)
-                    for id in Self.ids where id.hasSuffix(tag) { (live.wallets[id], erasures[id]) = (nil, step) }
-                case 8..<10:
-                    guard live.wallets[id] != nil else { continue }
-                    try await test.wallets[id].erase()
-                    (live.wallets[id], erasures[id]) = (nil, step)
-                default:
-                    if archived == nil {
-                        try await test.archiver().round()
-                        archived = live
-                    }
-                    // The newest backups are the likeliest to have what is erased.
-                    let backup = try #require(backups.suffix(3).randomElement(using: &random))
-                    live = backup.copy
-                    if live.shards < 8, Bool.random(using: &random) { live.shards *= 2 }
-                    let shards = live.shards > backup.copy.shards ? live.shards : nil
-                    if run.keepsFile, Bool.random(using: &random) {
-                        try await test.goOn(with: try test.restoreWithoutList(backup.path, shards: shards).folder)
-                    } else {
-                        let (folder, report) = try await test.restore(backup.path, with: file, shards: shards)
-                        live = expected(live, report.notErased, at: step)
-                        try await test.goOn(with: folder)
-                    }
-                }
-                let list = try await test.node.erasures()
-                file = run.keepsFile ? list.keeping(file) : list
-            }
-            for backup in backups + [(try await test.backUp(), live)] {
-                let (folder, report) = try await test.restore(backup.path, with: file)
-                let balances = try await ArchivedNode.balances(Self.ids, in: folder)
-                #expect(balances == expected(backup.copy, report.notErased, at: steps).balances)
-                guard !run.keepsFile, run.retained == nil else { continue }
-                #expect(report.notErased == nil)
-                #expect(report.notes == nil)
-            }
-            let kept = try await test.archive.erase(file).kept
-            #expect(try await test.restored(Self.ids) == expected(try #require(archived), kept, at: steps).balances)
+            try await life.archiveOnce(test)
+            let archived = try #require(life.archived)
+            let plan = try await test.archive.erase(life.file, isDryRun: true)
+            let done = try await test.archive.erase(life.file)
+            #expect(plan.removed?.map(\.id) == done.removed?.map(\.id) && plan.kept?.map(\.id) == done.kept?.map(\.id))
+            let expected = life.check(archived, done.removed, done.kept, done.notes)
+            #expect(try await test.restored(Life.ids) == expected.balances)
         }
+    }
+}
+
+/// What the operator has done so far, and what that means for each copy. It knows steps, but no times or clusters.
+private struct Life {
+    /// The wallets of a cluster or of a copy, each with the step that has created it.
+    struct Copy {
+        var wallets: [String: (balance: Int, created: Int)] = [:]
+        var shards = 2
+        /// The step in which the copy was taken.
+        var taken = 0
+
+        var balances: [Int] { Life.ids.map { wallets[$0]?.balance ?? 0 } }
+    }
+
+    static let steps = 40
+    static let tags = ["@a", "@b"]
+    static let ids = tags.flatMap { tag in (0..<2).map { "\($0):\(tag)" } }
+
+    private let run: ErasureModelTests.Case
+    private var random: RandomGenerator
+    private var step = 0
+    private var live = Copy()
+    /// The last step in which production has erased each ID.
+    private var erasures: [String: Int] = [:]
+    private(set) var file: ErasureList
+    private(set) var backups: [(path: String, copy: Copy)] = []
+    private(set) var archived: Copy?
+
+    init(_ run: ErasureModelTests.Case, file: ErasureList) {
+        self.run = run
+        self.file = file
+        random = RandomGenerator(seed: run.seed)
+    }
+
+    /// Checks what a restore or `archive erase` has reported.
+    /// - Returns: what must be left of the copy.
+    func check(
+        _ copy: Copy, _ removed: [RestoreReport.Removed]?, _ kept: [RestoreReport.NotErased]?, _ notes: [String]?
+    )
+        -> Copy
+    {
+        let (removed, kept) = (Set((removed ?? []).map(\.id)), Set((kept ?? []).map(\.id)))
+        let context: Comment = "the copy of step \(copy.taken), in step \(step)"
+        // A wallet that its cluster still had after an erasure was brought back by a restore, and lives there.
+        let erasedSince = Set(copy.wallets.keys.filter { erasures[$0] ?? -1 > copy.taken })
+        let everErased = Set(copy.wallets.filter { erasures[$0] ?? -1 > $1.created }.keys)
+        #expect(removed.isSubset(of: erasedSince), context)
+        #expect(everErased.isSubset(of: removed.union(kept)), context)
+        #expect(removed.isDisjoint(with: kept), context)
+        if Set(run.hazards).isDisjoint(with: [.listsOf090, .listsOf0100]) { #expect(removed == erasedSince, context) }
+        if run.hazards.isEmpty { #expect(kept.isEmpty && notes == nil, context) }
+        var left = copy
+        for id in removed { left.wallets[id] = nil }
+        return left
+    }
+
+    mutating func advance(_ test: inout ArchivedNode) async throws {
+        step += 1
+        let id = try #require(Self.ids.randomElement(using: &random))
+        switch Int.random(in: 0..<13, using: &random) {
+        case 0..<5:
+            let count = Int.random(in: 1...4, using: &random)
+            try await test.add(count, to: id)
+            live.wallets[id, default: (0, step)].balance += count
+        case 5..<7: try await backUp(test)
+        case 7:
+            try await Self.eraseTag(of: id, in: test.wallets)
+            for other in Self.ids where other.hasSuffix(id.suffix(2)) {
+                (live.wallets[other], erasures[other]) = (nil, step)
+            }
+            try await trim(test)
+        case 8..<10:
+            guard live.wallets[id] != nil else { return }
+            try await test.wallets[id].erase()
+            (live.wallets[id], erasures[id]) = (nil, step)
+            try await trim(test)
+        case 10: try await eraseElsewhere(id, test)
+        default: try await restore(&test)
+        }
+        try await save(listOf: test.node)
+    }
+
+    mutating func backUp(_ test: ArchivedNode) async throws {
+        try await trim(test)
+        live.taken = step
+        backups.append((try await test.backUp(), live))
+    }
+
+    mutating func archiveOnce(_ test: ArchivedNode) async throws {
+        guard archived == nil else { return }
+        try await test.archiver().round()
+        live.taken = step
+        archived = live
+    }
+
+    private mutating func restore(_ test: inout ArchivedNode) async throws {
+        if step > Self.steps / 3 { try await archiveOnce(test) }
+        // The newest backups are the likeliest to have what is erased.
+        let backup = try #require(backups.suffix(3).randomElement(using: &random))
+        let shards = backup.copy.shards < 8 && Bool.random(using: &random) ? 2 * backup.copy.shards : nil
+        let folder: String
+        if run.hazards.contains(.restoresWithoutList), Bool.random(using: &random) {
+            live = backup.copy
+            folder = try test.restoreWithoutList(backup.path, shards: shards).folder
+        } else {
+            let plan = try await test.restore(backup.path, with: file, shards: shards, isDryRun: true).report
+            let report: RestoreReport
+            (folder, report) = try await test.restore(backup.path, with: file, shards: shards)
+            #expect(plan.removed?.map(\.id) == report.removed?.map(\.id) && plan.notes == report.notes)
+            live = check(backup.copy, report.removed, report.notErased, report.notes)
+        }
+        live.shards = shards ?? live.shards
+        try await test.goOn(with: folder, retaining: run.retained)
+    }
+
+    /// Erases a customer in a cluster that runs beside production.
+    private mutating func eraseElsewhere(_ id: String, _ test: ArchivedNode) async throws {
+        var folder = test.folder + "/" + UUID().uuidString
+        if run.hazards.contains(.stagingCopy) {
+            folder = try test.restoreWithoutList(try #require(backups.randomElement(using: &random)).path).folder
+        } else if !run.hazards.contains(.unrelatedCluster) {
+            return
+        }
+        let (node, wallets) = try await ArchivedNode.start(folder, isTagged: true)
+        try await wallets[id].send(Wallet.Add(amount: 1))
+        if Bool.random(using: &random) {
+            try await wallets[id].erase()
+        } else {
+            try await Self.eraseTag(of: id, in: wallets)
+        }
+        try await save(listOf: node)
+        await node.stop()
+    }
+
+    private static func eraseTag(of id: String, in wallets: EntityCollection<Wallet>) async throws {
+        #expect(try await wallets.prepareErasure(tag: String(id.suffix(2))).erase().unfinished == nil)
+    }
+
+    /// Pushes everything that the customers have done out of the logs.
+    private func trim(_ test: ArchivedNode) async throws {
+        guard run.retained != nil else { return }
+        let sharding = Sharding(shards: live.shards, isTagged: true)
+        for shard in Set(Self.ids.map { sharding.shard(of: Array($0.utf8)) }) {
+            let filler = (0...).lazy.map { "filler\($0)" }.first { sharding.shard(of: Array($0.utf8)) == shard }
+            try await test.add(20, to: try #require(filler))
+        }
+        try await test.awaitTrimming(leaving: 20)
+    }
+
+    private mutating func save(listOf node: Node) async throws {
+        var list = try await node.erasures()
+        let isOf090 = run.hazards.contains(.listsOf090)
+        if isOf090 { (list.completeUntil, list.restoredFrom, list.mayLack) = (nil, nil, nil) }
+        for shard in list.shards.indices where isOf090 || run.hazards.contains(.listsOf0100) {
+            for position in list.shards[shard].erased.indices {
+                // Release 0.10.0 has no times for trimmed entries, for which these stand.
+                let isTrimmed = list.shards[shard].erased[position].index?.rawValue.isMultiple(of: 2) == true
+                if isOf090 || isTrimmed { list.shards[shard].erased[position].time = nil }
+            }
+        }
+        file = run.keepsFile ? list.keeping(file) : list
     }
 }

@@ -11,10 +11,22 @@ import Testing
 
 /// Saving a list of erasures never loses one.
 @Suite(.queued) struct ErasureFileTests {
-    private func list(of cluster: String, until: Int, _ erased: String...) throws -> ErasureList {
+    private func list(of cluster: String, from ancestor: String? = nil, until: Int, _ erased: String...) throws
+        -> ErasureList
+    {
         let shard = #"{"shard":"ledger/0","pepper":"\#(UniqueID.zero)","erased":[\#(erased.joined(separator: ","))]}"#
         let json = #"{"cluster":"\#(cluster)","completeUntil":\#(until),"shards":[\#(erased.isEmpty ? "" : shard)]}"#
-        return try JSON.decode(ErasureList.self, from: Array(json.utf8))
+        var list = try JSON.decode(ErasureList.self, from: Array(json.utf8))
+        list.restoredFrom = try ancestor.map {
+            try JSON.decode([ErasureList.Ancestor].self, from: Array(#"[{"cluster":"\#($0)","time":1}]"#.utf8))
+        }
+        return list
+    }
+
+    /// - Returns: the unrelated clusters.
+    @discardableResult
+    private func save(_ list: ErasureList, to path: String, timeout: Duration = hangLimit) throws -> [String] {
+        try ErasureFile.save(list, to: path, timeout: timeout).unrelated
     }
 
     private func erasure(_ hash: String, revision: Int = 2, time: Int? = nil) -> String {
@@ -31,9 +43,9 @@ import Testing
     }
 
     @Test func `the empty list of a new cluster keeps the lost cluster's erasures and time`() throws {
-        try withFile("") { path in
-            _ = try ErasureFile.save(try list(of: "lost", until: 10, erasure("a")), to: path)
-            for until in [20, 30] { _ = try ErasureFile.save(try list(of: "new", until: until), to: path) }
+        try withFile("") { path throws in
+            try save(try list(of: "lost", until: 10, erasure("a")), to: path)
+            for until in [20, 30] { try save(try list(of: "new", until: until), to: path) }
             let saved = try ErasureList(file: path)
             #expect(saved.count == 1)
             #expect(
@@ -53,11 +65,71 @@ import Testing
         #expect(new.keeping(new).earlier == nil)
     }
 
+    @Test func `saving names the unrelated clusters, but neither a successor nor an earlier empty cluster`() throws {
+        try withFile("") { path throws in
+            #expect(try save(try list(of: "one", until: 10, erasure("a")), to: path) == [])
+            #expect(try save(try list(of: "empty", until: 20), to: path) == ["one"])
+            #expect(try save(try list(of: "two", from: "one", until: 30), to: path) == [])
+            #expect(try save(try list(of: "three", from: "two", until: 40), to: path) == [])
+            #expect(try save(try list(of: "staging", until: 50, erasure("b")), to: path).contains("three"))
+            #expect(try save(try list(of: "three", from: "two", until: 60), to: path) == ["staging"])
+        }
+    }
+
+    @Test func `saving ignores the user's locks, and waits for another save only until the timeout`() throws {
+        try withFile("") { path throws in
+            let (folder, list) = (DurableFile.parent(of: path), try list(of: "one", until: 10))
+            let locks = [open(folder, O_RDONLY), open(path, O_RDONLY), open(path + ".lock", O_RDONLY | O_CREAT, 0o600)]
+            defer { for lock in locks { close(lock) } }
+            try #require(locks.allSatisfy { flock($0, LOCK_EX | LOCK_NB) == 0 })
+            try save(list, to: path, timeout: .zero)
+            let failure = #expect(throws: OperationFailure.self) {
+                try FileLock.holding(beside: path, timeout: .zero) {
+                    try save(list, to: path, timeout: .milliseconds(20))
+                }
+            }
+            #expect(failure?.kind == .unavailable)
+            #expect(Paths.entries(in: folder).sorted() == ["list.json", "list.json.lock"])
+        }
+    }
+
+    @Test func `saves at the same time lose no erasure`() throws {
+        let lists = try (0..<8).map { try list(of: "\($0)", until: 10, erasure("\($0)")) }
+        try withFile("") { path throws in
+            DispatchQueue.concurrentPerform(iterations: lists.count) { _ = try? save(lists[$0], to: path) }
+            #expect(try ErasureList(file: path).count == lists.count)
+        }
+    }
+
+    /// These files never end, so only their beginning can be the reason.
+    @Test(arguments: ["/dev/zero", "/dev/urandom"])
+    func `a large file that is neither a list nor an export is refused by its beginning`(path: String) throws {
+        let refusal = #expect(throws: OperationFailure.self) { try ErasureList(file: path) }
+        #expect(refusal?.kind == .usage)
+        var (lines, importer) = (try LineSource(path: path), Importer(name: path))
+        defer { lines.end() }
+        let failure = #expect(throws: OperationFailure.self) { try importer.write(&lines, to: "/nowhere") { _ in } }
+        #expect(failure?.message.contains("not the header of an export") == true)
+    }
+
+    @Test func `a large file is read only if it begins like a list`() throws {
+        var large = try list(of: "one", until: 10, erasure("a"))
+        large.shards[0].erased = Array(repeating: large.shards[0].erased[0], count: 5_000)
+        try withFile("") { path throws in
+            try save(large, to: path)
+            #expect(try ErasureList(file: path).shards[0].erased.count == 5_000)
+        }
+        try withFile(String(repeating: #"{"cluster":"one","shards":2}"# + "\n", count: 5_000)) { path in
+            let failure = #expect(throws: OperationFailure.self) { try ErasureList(file: path) }
+            #expect(failure?.message.contains("or is too long") == true)
+        }
+    }
+
     @Test func `a file that cannot be read as a list is not replaced`() throws {
         let damaged = #"{"cluster":"one","shards":[{"shard":"led"#
         try withFile(damaged) { path in
             let failure = #expect(throws: OperationFailure.self) {
-                try ErasureFile.save(try list(of: "one", until: 10), to: path)
+                try save(try list(of: "one", until: 10), to: path)
             }
             #expect(failure?.message.contains("It was not changed") == true)
             #expect(FileManager.default.contents(atPath: path) == Data(damaged.utf8))

@@ -108,6 +108,10 @@ extension EndToEnd {
                 )
                 #expect(try traces(in: plain.data) != [], "the backup has her")
                 let launch = try stage.launch("restored")
+                let plan = try await stage.run([
+                    "journal", "restore", "--from", backup, "--data", launch.data, "--erasures", list, "--dry-run",
+                ])
+                #expect(plan.output.contains("To be removed: counter/\(Self.name)\n"), "\(plan)")
                 let restore = try await stage.run([
                     "journal", "restore", "--from", backup, "--data", launch.data, "--erasures", list,
                 ])

@@ -1,5 +1,6 @@
 import Foundation
 import HoldfastClient
+import HoldfastJSON
 import HoldfastProcesses
 import HoldfastProtocol
 import HoldfastTesting
@@ -182,25 +183,7 @@ extension EndToEnd {
         {
             try await Stage.run { stage in
                 try await unpack(release, on: stage)
-                let clock = try clockAnHourAfterRecording(on: stage)
-                let tags = ["--tagged-kinds", "counter"]
-                var nodes: [ChildNode] = []
-                if source == "nodes" {
-                    let ports = try FreePorts.pick(3)
-                    let seeds = ports.map { "127.0.0.1:\($0)" }
-                    for (number, port) in ports.enumerated() {
-                        var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds, arguments: tags)
-                        launch.environment.merge(clock) { $1 }
-                        nodes.append(try stage.begin(launch))
-                    }
-                    for node in nodes { try await node.waitUntilReady() }
-                } else {
-                    var launch = try stage.launch("new", arguments: tags)
-                    launch.environment.merge(clock) { $1 }
-                    nodes = [try await start(launch, from: source, on: stage)]
-                }
-                let cluster = Examples(stage: stage, node: nodes[0])
-                try await cluster.run("cluster", "wait", "\(nodes.count)", "--settled", "--timeout", hangLimit.argument)
+                let cluster = try await startTagged(from: source, on: stage)
 
                 // Two retries, whose results come from a checkpoint and from the log, and then a new request.
                 let total = source == "nodes" ? 1_618 : 1_518
@@ -213,7 +196,7 @@ extension EndToEnd {
                         """
                     let file = stage.folder + "/request.json"
                     try request.write(toFile: file, atomically: false, encoding: .utf8)
-                    let sent = try await stage.run(["entity", "atomic", file, "--request-id", key], at: nodes[0])
+                    let sent = try await stage.run(["entity", "atomic", file, "--request-id", key], at: cluster.node)
                     let expected = "from:@acme\t-\(moved)\nto:@acme\t\(moved)\n"
                     #expect(sent.output.hasPrefix(expected), "\(key): \(sent)")
                 }
@@ -226,6 +209,62 @@ extension EndToEnd {
                 }
                 try await cluster.run("journal", "verify")
             }
+        }
+
+        /// Of the three erased IDs, two were trimmed, and release 0.10.0 has their times only in its saved list.
+        @Test(arguments: [("0.10.0-3", 1), ("0.11.0-3", 3)], ["nodes", "backup", "export.jsonl", "archive"])
+        func `erasures keep their times, and remove their entities from an earlier backup`(
+            release: (name: String, times: Int), source: String
+        ) async throws {
+            try await Stage.run { stage in
+                try await unpack(release.name, on: stage)
+                let cluster = try await startTagged(from: source, on: stage)
+                for (id, value) in [("kept", "7"), ("trimmed", "0"), ("logged", "0"), ("calls:@gone", "0")] {
+                    #expect(try await cluster.run("counter", "get", id) == value)
+                }
+                func times(in file: String) throws -> Set<Int64> {
+                    let list = try JSONValue.parse(try String(contentsOfFile: file, encoding: .utf8))
+                    let erased = (list["shards"]?.array ?? []).flatMap { $0["erased"]?.array ?? [] }
+                    // The erasure of a tag has a revision of at least 2^52.
+                    return Set(erased.filter { $0["revision"]?.integer == 2 }.compactMap { $0["time"]?.integer })
+                }
+                let (saved, new) = (stage.folder + "/erasures.json", stage.folder + "/new.json")
+                try await cluster.run("cluster", "erasures", "--to", new)
+                #expect(try times(in: new).count == release.times && times(in: new).isSubset(of: times(in: saved)))
+
+                let restored = try await stage.run([
+                    "journal", "restore", "--from", stage.folder + "/earlier-backup", "--data", stage.folder + "/again",
+                    "--erasures", saved,
+                ])
+                let names = "Removed: counter/calls:@gone, counter/logged, counter/trimmed\n"
+                #expect(restored.exit == .code(0) && restored.output.contains(names), "\(restored)")
+                try await cluster.run("cluster", "finalize")
+                try await cluster.run("journal", "verify")
+            }
+        }
+
+        /// Starts the recorded nodes, or a node that is made from one of their copies. Their counters have tags.
+        private func startTagged(from source: String, on stage: Stage) async throws -> Examples {
+            let clock = try clockAnHourAfterRecording(on: stage)
+            let tags = ["--tagged-kinds", "counter"]
+            var nodes: [ChildNode] = []
+            if source == "nodes" {
+                let ports = try FreePorts.pick(3)
+                let seeds = ports.map { "127.0.0.1:\($0)" }
+                for (number, port) in ports.enumerated() {
+                    var launch = try stage.launch("node\(number + 1)", port: port, seeds: seeds, arguments: tags)
+                    launch.environment.merge(clock) { $1 }
+                    nodes.append(try stage.begin(launch))
+                }
+                for node in nodes { try await node.waitUntilReady() }
+            } else {
+                var launch = try stage.launch("new", arguments: tags)
+                launch.environment.merge(clock) { $1 }
+                nodes = [try await start(launch, from: source, on: stage)]
+            }
+            let cluster = Examples(stage: stage, node: nodes[0])
+            try await cluster.run("cluster", "wait", "\(nodes.count)", "--settled", "--timeout", hangLimit.argument)
+            return cluster
         }
 
         private func start(_ launch: ChildNode.Launch, from file: String, on stage: Stage) async throws -> ChildNode {

@@ -5,24 +5,31 @@ import Testing
 @testable import HoldfastEntities
 @testable import HoldfastShards
 
-/// An erasure covers what was written before it. Revisions count only within one history.
+/// An erasure covers what was written before it, if it was certainly meant for that data.
 @Suite(.queued) struct ErasureRuleTests {
     struct Row: Sendable, CustomTestStringConvertible {
         var testDescription: String
         /// The listed erasure has revision 5 and index 50.
         var time: Int64?
-        var sharedUntil: Int64?
+        /// Its cluster has run from 80 to 300.
+        var origin: ListOrigin
         var own: ErasureFacts?
+        var ownOfTag: ErasureFacts?
         var write: (time: Int64, revision: UInt64, index: UInt64)
         var verdict: ErasureVerdict
 
         init(
             _ name: String, time: Int64? = nil, sharedUntil: Int64? = nil, own: (UInt64, UInt64, Int64?)? = nil,
+            tagErasedAt: Int64? = nil, isRelated: Bool = true, others: [Range<Int64>] = [],
             write: (time: Int64, revision: UInt64, index: UInt64), _ verdict: ErasureVerdict
         ) {
-            (testDescription, self.time, self.sharedUntil, self.write, self.verdict) = (
-                name, time, sharedUntil, write, verdict
-            )
+            (testDescription, self.time, self.write, self.verdict) = (name, time, write, verdict)
+            origin = ListOrigin(
+                isRelated: isRelated, sharedUntil: sharedUntil.map { WallTime(milliseconds: $0) }, lifetime: 80..<300,
+                otherLifetimes: others)
+            ownOfTag = tagErasedAt.map {
+                ErasureFacts(revision: TagErasure.revision(at: WallTime(milliseconds: $0)), index: nil, time: nil)
+            }
             self.own = own.map { ErasureFacts(revision: $0.0, index: LogIndex($0.1), time: $0.2) }
         }
     }
@@ -50,16 +57,26 @@ import Testing
         Row("no time, reused twice", sharedUntil: 200, own: (8, 70, nil), write: (300, 9, 71), .unaffected),
         Row("no time, erased again", sharedUntil: 200, own: (2, 20, nil), write: (99, 4, 40), .covered),
         Row("no time, only refusals between", sharedUntil: 200, own: (5, 20, nil), write: (99, 5, 40), .covered),
+        Row("reused after an erasure of its tag", time: 100, tagErasedAt: 110, write: (120, 1, 10), .unaffected),
+        Row("its tag was erased earlier", time: 100, tagErasedAt: 50, write: (120, 1, 10), .writtenLater),
+        Row("the copy's cluster had stopped", time: 100, others: [.min..<100], write: (60, 4, 40), .covered),
+        Row("the copy's cluster ran later", time: 100, others: [.min..<101], write: (60, 4, 40), .leftBehind),
+        Row("a third cluster ran meanwhile", time: 100, others: [90..<110], write: (60, 4, 40), .leftBehind),
+        Row("a third cluster began later", time: 100, others: [101..<200], write: (60, 4, 40), .covered),
+        Row("taken over", time: 100, own: (0, 9, 100), others: [.min..<200], write: (150, 1, 10), .unaffected),
+        Row("no time, the ancestor had stopped", sharedUntil: 80, others: [.min..<80], write: (60, 4, 40), .covered),
+        Row("no time, the ancestor ran on", sharedUntil: 80, others: [.min..<81], write: (60, 4, 40), .leftBehind),
+        Row("unrelated", time: 100, isRelated: false, write: (60, 4, 40), .unrelated),
+        Row("unrelated, and reused", time: 100, own: (2, 9, 110), isRelated: false, write: (120, 3, 10), .unaffected),
     ]
 
     @Test(arguments: rows) func `each case has its verdict`(row: Row) {
         let erasure = ListedErasure(
-            ErasureFacts(revision: 5, index: LogIndex(50), time: row.time),
-            sharedUntil: row.sharedUntil.map { WallTime(milliseconds: $0) })
+            ErasureFacts(revision: 5, index: LogIndex(50), time: row.time), from: row.origin)
         let write = LastWrite(
             time: WallTime(milliseconds: row.write.time), revision: row.write.revision, index: LogIndex(row.write.index)
         )
-        #expect(erasure.verdict(on: write, own: row.own) == row.verdict)
+        #expect(erasure.verdict(on: write, own: row.own, ownOfTag: row.ownOfTag) == row.verdict)
     }
 
     @Test func `a copy records an erasure with its time, and without another history's revision`() {
@@ -68,7 +85,8 @@ import Testing
             entity: String(Erasure.hash(id, pepper), radix: 16), revision: 5, keys: [], index: LogIndex(50), time: 100)
         for (sharedUntil, revision) in [(nil, 2), (WallTime(milliseconds: 200), 5)] as [(WallTime?, UInt64)] {
             var listed = ListedErasures()
-            listed.add(ListPart(shard: 0, pepper: pepper, erased: [erased], sharedUntil: sharedUntil))
+            let origin = ListOrigin(isRelated: true, sharedUntil: sharedUntil, lifetime: 0..<0, otherLifetimes: [])
+            listed.add(ListPart(shard: 0, pepper: pepper, erased: [erased], origin: origin))
             let judgement = Judgement(of: id, LastWrite(), by: listed.listings(of: id)) { _ in nil }
             let recorded = judgement.erasure(pepper: pepper, after: 2)
             #expect(judgement.verdict == .covered && recorded.revision == revision && recorded.time == 100)

@@ -104,7 +104,9 @@ import Testing
         func checkpoint(floor: UInt32) throws -> ShardCheckpoint {
             _ = leader.replica.machine.beginCheckpoint(floor: floor)
             let checkpoint = try #require(try leader.replica.finishCheckpoint())
-            let before = leader.replica.erasures
+            var before = leader.replica.erasures
+            // These floors store no times.
+            for position in before.erased.indices { before.erased[position].time = nil }
             try leader.replica.restart()
             #expect(leader.replica.erasures == before)
             return checkpoint
@@ -220,11 +222,14 @@ import Testing
         try leader.commit()
     }
 
+    /// Its list has no times, as these tests' clock stands still.
     private var eraser: LogEraser {
-        let page = leader.replica.erasures
+        var page = leader.replica.erasures
+        for position in page.erased.indices { page.erased[position].time = nil }
         var eraser = LogEraser()
-        let part = ListPart(
-            shard: 0, pepper: page.pepper ?? .zero, erased: page.erased, sharedUntil: WallTime(milliseconds: .max))
+        let origin = ListOrigin(
+            isRelated: true, sharedUntil: WallTime(milliseconds: .max), lifetime: 0..<0, otherLifetimes: [])
+        let part = ListPart(shard: 0, pepper: page.pepper ?? .zero, erased: page.erased, origin: origin)
         eraser.add(part, isInherited: false)
         return eraser
     }
@@ -249,7 +254,7 @@ import Testing
         var eraser = eraser
         var (replica, log) = try restore(leader.log.entries, with: &eraser)
         #expect(try replica.state("a").json == #"{"paid":-10}"#)
-        #expect(eraser.count == 0 && eraser.kept.isEmpty && log.last == leader.log.last)
+        #expect(eraser.removed.isEmpty && eraser.kept.isEmpty && log.last == leader.log.last)
         // The saved log still had the entry from before the erasure.
         #expect(log.entries.filter { BlankRecord($0.payload) != nil }.map(\.index) == [LogIndex(2)])
     }
@@ -263,7 +268,7 @@ import Testing
         try erase()
         var eraser = eraser
         let (replica, log) = try restore(saved, with: &eraser)
-        #expect(eraser.count == 1 && log.entries.count { BlankRecord($0.payload) != nil } == 2)
+        #expect(eraser.removed.count == 1 && log.entries.count { BlankRecord($0.payload) != nil } == 2)
         #expect(replica.erasures.erased.map(\.revision) == [name == "back" ? 4 : 2])
     }
 
@@ -289,7 +294,7 @@ import Testing
         #expect(try restore(saved, with: &early).replica.machine.allWork.count == 1)
         #expect(early.kept.map(\.verdict) == [.covered])
         _ = try restore(delivered, with: &late)
-        #expect(late.kept.isEmpty && late.count == 1)
+        #expect(late.kept.isEmpty && late.removed.count == 1)
     }
 
     @Test(arguments: [FormatVersion.second, FormatVersion.third])

@@ -34,7 +34,7 @@ package struct ErasureList: Codable, Sendable {
 
     package struct Ancestor: Codable, Sendable {
         package var cluster: String
-        /// Of the restore, in milliseconds since 1970.
+        /// Of the restore or import, in milliseconds since 1970.
         package var time: Int64
     }
 
@@ -90,6 +90,49 @@ package struct ErasureList: Codable, Sendable {
         return rest.erased.isEmpty ? nil : rest
     }
 
+    // MARK: Related clusters
+
+    /// This list's cluster, and those that it continues.
+    private var lineage: Set<String> { Set([cluster] + (restoredFrom ?? []).map(\.cluster)) }
+
+    /// When this list's cluster is known to have run. A list of release 0.9 or earlier knows no such time.
+    private var lifetime: Range<Int64> {
+        let began = restoredFrom?.last?.time ?? .min
+        return began..<max(began, completeUntil ?? .min)
+    }
+
+    /// The clusters of a lineage, and all that any section connects with them.
+    private func family(of lineage: Set<String>) -> Set<String> {
+        var family = lineage
+        var others = sections.map(\.lineage)
+        while let position = others.firstIndex(where: { !$0.isDisjoint(with: family) }) {
+            family.formUnion(others.remove(at: position))
+        }
+        return family
+    }
+
+    /// The sections whose clusters are related to a copy's.
+    package func sections(relatedTo copy: CopyOrigin) -> [ErasureList] {
+        let family = family(of: copy.lineage)
+        return sections.filter { family.contains($0.cluster) }
+    }
+
+    /// The clusters whose erasures remove nothing from a copy, because they share no known history with it.
+    package func clusters(unrelatedTo copy: CopyOrigin) -> [String] {
+        let family = family(of: copy.lineage)
+        return Set(sections.filter { !$0.shards.isEmpty }.map(\.cluster)).subtracting(family).sorted()
+    }
+
+    /// The clusters of the earlier lists that are unrelated to this list's. Those without erasures count only if no
+    /// earlier list is related, so that one run against an empty cluster is not reported forever.
+    /// - Parameter old: what the file had before this list was saved into it.
+    package func clusters(unrelatedIn old: ErasureList) -> [String] {
+        let family = old.family(of: lineage)
+        let unrelated = old.sections.filter { !family.contains($0.cluster) }
+        let isStranger = unrelated.count == old.sections.count
+        return Set(unrelated.filter { isStranger || !$0.shards.isEmpty }.map(\.cluster)).sorted()
+    }
+
     // MARK: Applying
 
     /// A shard of one of the `sections`, as it relates to a backup or archive.
@@ -102,24 +145,59 @@ package struct ErasureList: Codable, Sendable {
         package var erasures: ListPart
     }
 
-    package func parts(forCopyOf copy: UniqueID) -> [Part] {
-        sections.flatMap { section in
-            let sharedUntil = section.sharedUntil(withCopyOf: copy.description).map { WallTime(milliseconds: $0) }
+    package func parts(for copy: CopyOrigin) -> [Part] {
+        let related = sections(relatedTo: copy)
+        return sections.flatMap { section in
+            let origin = section.origin(for: copy, among: related)
             return section.shards.compactMap { shard -> Part? in
                 guard let id = ShardID(shard.shard) else { return nil }
                 return Part(
-                    kind: id.kind, isOfSameCluster: section.cluster == copy.description,
+                    kind: id.kind, isOfSameCluster: section.cluster == copy.cluster,
                     shardsOfKind: shard.shardsOfKind, isTagged: shard.isTagged,
-                    erasures: ListPart(
-                        shard: id.number, pepper: shard.pepper, erased: shard.erased, sharedUntil: sharedUntil))
+                    erasures: ListPart(shard: id.number, pepper: shard.pepper, erased: shard.erased, origin: origin))
             }
         }
     }
 
-    /// The cluster itself may have begun another history by a recovery after the list was saved. An ancestor may have
-    /// been written after the restore.
-    private func sharedUntil(withCopyOf copy: String) -> Int64? {
-        copy == cluster ? completeUntil ?? .max : restoredFrom?.first { $0.cluster == copy }?.time
+    private func origin(for copy: CopyOrigin, among related: [ErasureList]) -> ListOrigin {
+        guard cluster != copy.cluster else {
+            // The cluster itself may have begun another history by a recovery after the list was saved.
+            let sharedUntil = WallTime(milliseconds: completeUntil ?? .max)
+            return ListOrigin(isRelated: true, sharedUntil: sharedUntil, lifetime: lifetime, otherLifetimes: [])
+        }
+        // An ancestor may have been written after the restore.
+        let restored = restoredFrom?.first { $0.cluster == copy.cluster }
+        let lastSeen = related.filter { $0.cluster == copy.cluster }.compactMap(\.completeUntil)
+            .reduce(copy.lastSeen, max)
+        let thirdParties = related.filter { $0.cluster != cluster && $0.cluster != copy.cluster }
+        return ListOrigin(
+            isRelated: related.contains { $0.cluster == cluster },
+            sharedUntil: restored.map { WallTime(milliseconds: $0.time) }, lifetime: lifetime,
+            otherLifetimes: [.min..<lastSeen] + thirdParties.map(\.lifetime))
+    }
+}
+
+/// What a backup or an archive tells about its cluster.
+package struct CopyOrigin: Sendable {
+    package let cluster: String
+    /// That cluster, and those that it continues.
+    fileprivate var lineage: Set<String>
+    /// The latest time at which it is known to have run, in milliseconds since 1970.
+    fileprivate var lastSeen: Int64
+
+    /// - Parameter copiedUntil: when the copy was taken; nil if it does not tell.
+    package init(cluster: UniqueID, copiedUntil: WallTime?, acts: [OperatorAct] = []) {
+        self.cluster = cluster.description
+        lineage = [cluster.description]
+        lastSeen = copiedUntil?.milliseconds ?? .min
+        acts.forEach { add($0) }
+    }
+
+    /// Takes note of a record in the copy's audit log.
+    package mutating func add(_ act: OperatorAct) {
+        guard act.beginsCluster else { return }
+        lastSeen = max(lastSeen, act.time)
+        if let ancestor = act.ancestor { lineage.insert(ancestor.cluster) }
     }
 }
 
@@ -127,10 +205,18 @@ package struct ErasureList: Codable, Sendable {
 extension OperatorAct {
     private static let restoreAction = "restore"
     private static let restorePrefix = "a backup of cluster "
+    private static let importAction = "import"
+    private static let importPrefix = "an export of cluster "
     private static let lossAction = "drop-erasures"
 
     package static func restore(of cluster: UniqueID) -> OperatorAct {
         OperatorAct(source: localSource, action: restoreAction, subject: restorePrefix + cluster.description)
+    }
+
+    /// - Parameter cluster: nil if the export does not name it.
+    package static func importing(from cluster: UniqueID?) -> OperatorAct {
+        let subject = cluster.map { importPrefix + $0.description } ?? "an export"
+        return OperatorAct(source: localSource, action: importAction, subject: subject)
     }
 
     /// A restore could not pass all erasures of a kind on to the new cluster.
@@ -138,9 +224,13 @@ extension OperatorAct {
         OperatorAct(source: localSource, action: lossAction, subject: kind)
     }
 
+    fileprivate var beginsCluster: Bool { action == Self.restoreAction || action == Self.importAction }
+
+    /// Nil for the imports of release 0.10 and earlier, which did not record their source.
     fileprivate var ancestor: ErasureList.Ancestor? {
-        guard action == Self.restoreAction, subject.hasPrefix(Self.restorePrefix) else { return nil }
-        return ErasureList.Ancestor(cluster: String(subject.dropFirst(Self.restorePrefix.count)), time: time)
+        let prefix = action == Self.restoreAction ? Self.restorePrefix : Self.importPrefix
+        guard beginsCluster, subject.hasPrefix(prefix) else { return nil }
+        return ErasureList.Ancestor(cluster: String(subject.dropFirst(prefix.count)), time: time)
     }
 
     package var kindWithLostErasures: String? { action == Self.lossAction ? subject : nil }

@@ -203,14 +203,13 @@ public enum Backups {
         var restoration = try Restoration(
             reader, until: options.until.map { WallTime(milliseconds: $0.milliseconds) },
             exceptKinds: options.exceptKinds, erasures: erasures,
+            copiedUntil: try options.erasuresCopiedUntil ?? source.newestTime(),
             shards: options.shards, withoutErasures: verified.withoutErasures, isPartial: options.isPartial,
             surveying: options.progress(of: .surveying))
         for lost in verified.placeholders where lost.isTrimmed { restoration.note(lost.text + ".") }
         if !options.isPartial { try restoration.requireAllShards() }
         try restoration.addTags(to: options.taggedKinds)
         restoration.lostErasures = options.lostErasures
-        restoration.summary.dateErasures(
-            of: try reader.identity().cluster, copied: try options.erasuresCopiedUntil ?? source.newestTime(), erasures)
         if options.isDryRun { return restoration.summary }
         options.onPlan(restoration.summary)
         let total = try reader.rowCountMax()
@@ -241,13 +240,22 @@ extension ErasureList {
     /// - Parameter advice: ends the message of an error.
     package init(file path: String, otherwise advice: String = "Nothing was made.") throws {
         do {
-            self = try JSON.decode(ErasureList.self, from: try WholeFile.read(path, bytesMax: JSON.bytesMax))
+            let bytes = try WholeFile.read(path, bytesMax: JSON.bytesMax, isPlausible: Self.mayBeginLargeList)
+            self = try JSON.decode(ErasureList.self, from: bytes)
         } catch let error as JSONError {
             throw OperationFailure.usage("\(path) is not a list from `cluster erasures`: \(error). \(advice)")
         } catch WholeFile.ReadError.unreadable(let number) {
             throw OperationFailure.noSuchThing("\(path) cannot be read: \(errorText(number)). \(advice)")
         } catch {
-            throw OperationFailure.usage("\(path) is too long for a list of erasures. \(advice)")
+            throw OperationFailure.usage(
+                "\(path) is not a list from `cluster erasures`, or is too long for one. \(advice)")
         }
+    }
+
+    /// Only these fields can make a list large, so one of them comes early, in whatever order a tool has put them.
+    private static func mayBeginLargeList(_ beginning: [UInt8]) -> Bool {
+        let text = String(decoding: beginning, as: UTF8.self)
+        let fields = ["erased", "restoredFrom", "earlier"]
+        return text.first { !$0.isWhitespace } == "{" && fields.contains { text.contains("\"\($0)\"") }
     }
 }

@@ -9,7 +9,7 @@ struct CopiedLog {
     private let replica: ShardStatus
     private let open: [OpenMessage]
     private let end: LogIndex
-    private(set) var eraser: LogEraser
+    private var eraser: LogEraser
     private var index = LogIndex(1)
     private var term = Term(1)
     private var entries: ArraySlice<Entry> = []

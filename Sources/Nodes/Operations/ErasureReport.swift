@@ -2,6 +2,7 @@ import HoldfastEngine
 import HoldfastJournal
 import HoldfastNode
 package import HoldfastPrimitives
+import HoldfastProtocol
 import HoldfastRaft
 package import HoldfastShards
 
@@ -20,19 +21,27 @@ extension RestoreReport {
             + "that was passed to that restore too, unless your list was saved into it."
     }
 
+    /// For a list that has the erasures of these unrelated clusters; nil for none.
+    package static func note(unrelated clusters: [String]) -> String? {
+        guard !clusters.isEmpty else { return nil }
+        return "The list's erasures from cluster \(Problem.list(clusters)) remove nothing, because the list shows no "
+            + "history in common with this data. If release 0.9 or earlier has saved it, save it again."
+    }
+
     /// Says until when the result includes erasures.
     /// - Parameter copied: until when the copy itself has them.
-    mutating func dateErasures(of cluster: UniqueID?, copied: WallTime?, _ list: ErasureList?) {
-        let listed = (list?.sections ?? []).filter { $0.cluster == cluster?.description }.map(\.completeUntil)
+    mutating func dateErasures(of copy: CopyOrigin, copied: WallTime?, _ file: ErasureList?) {
+        let related = file?.sections(relatedTo: copy) ?? []
+        let listed = related.filter { $0.cluster == copy.cluster }.map(\.completeUntil)
         let until = (listed + [copied?.milliseconds]).compactMap { $0 }.max()
         erasuresCompleteUntil = until.map { Timestamp.iso8601(milliseconds: $0) }
-        guard let list, (list.completeUntil ?? .max) > (until ?? .min) else { return }
+        guard let list = related.first, (list.completeUntil ?? .max) > (until ?? .min) else { return }
         laterErasures = LaterErasures(
             cluster: list.cluster, until: list.completeUntil.map { Timestamp.iso8601(milliseconds: $0) })
     }
 
     /// The sentences that tell the operator which erasures to repeat.
-    package var adviceOnErasures: String {
+    package var erasuresToRepeat: String {
         let later = erasuresCompleteUntil.map { "Erasures after \($0)" } ?? "Erasures that the source lacks"
         guard let list = laterErasures else { return "\(later) are not included. Repeat them once the cluster runs." }
         let exception =
@@ -49,6 +58,10 @@ extension RestoreReport.NotErased {
             switch verdict {
             case .covered: "it has messages on their way, which would be lost. Erase it once the cluster runs"
             case .writtenLater: "it may have been written after the listed erasure, which is from another history"
+            case .leftBehind:
+                "a cluster kept running without the listed erasure, which may have been undone on purpose or made in a "
+                    + "staging copy"
+            case .unrelated: "the listed erasure is from a cluster that shares no known history with this data"
             case .undecidable, .unaffected: "the list does not tell whether it was written before or after its erasure"
             }
         self.init(kind: kind, id: String(decoding: entity, as: UTF8.self), reason: reason)

@@ -4,6 +4,7 @@ import HoldfastEngine
 import HoldfastEntities
 import HoldfastJSON
 import HoldfastJournal
+import HoldfastNode
 import HoldfastPrimitives
 import HoldfastProcesses
 import HoldfastProtocol
@@ -32,7 +33,11 @@ package struct Importer {
     /// Whether the export's format allows entries before a checkpoint.
     private var hasRetained = false
     private var facts = SourceFacts()
+    /// The cluster that the export is from; nil if its header does not say.
+    private var source: UniqueID?
     private let isPartial: Bool
+    /// Far more than the header of the largest cluster needs. Any other file is refused without reading the rest.
+    private static let headerBytesMax = 4 << 20
 
     /// - Parameter isPartial: as in `RestoreOptions`.
     package init(name: String, isPartial: Bool = false) {
@@ -50,7 +55,8 @@ package struct Importer {
             summary.cluster = cluster.description
             do {
                 directory = try NewCluster.write(
-                    to: file, cluster, kinds: kinds, pausedEffects: summary.pausedEffects ?? [])
+                    to: file, cluster, kinds: kinds, pausedEffects: summary.pausedEffects ?? [],
+                    acts: [.importing(from: source)])
             } catch let refusal as DirectoryRefusal {
                 throw invalid(lines, refusal.message)
             }
@@ -115,7 +121,7 @@ package struct Importer {
     }
 
     private mutating func header(_ lines: inout LineSource) throws -> [KindRecord] {
-        guard let line = try lines.next() else {
+        guard let line = try lines.next(bytesMax: Self.headerBytesMax) else {
             throw OperationFailure.corrupt(
                 "\(name) is empty: `holdfast journal export` makes an export. Nothing was made.")
         }
@@ -131,6 +137,7 @@ package struct Importer {
             let header = try JSON.decode(ExportLine.Header.self, from: line)
             summary.pausedEffects = header.pausedEffects
             facts = header.source ?? SourceFacts()
+            source = UniqueID(header.cluster)
             return header.kinds.map { kind in
                 defer { first &+= UInt32(clamping: kind.shards) }
                 var record = KindRecord(
@@ -318,7 +325,7 @@ package struct LineSource {
     private(set) var bytesRead: Int64 = 0
 
     /// A line may contain a checkpoint, but must fit in memory.
-    private static let lineBytesMax = 1 << 30
+    package static let lineBytesMax = 1 << 30
     private static let chunkBytes = 1 << 20
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
@@ -333,14 +340,15 @@ package struct LineSource {
     package func end() { if file != STDIN_FILENO { close(file) } }
 
     /// Nil at the end. The last line may lack its line end.
-    package mutating func next() throws(OperationFailure) -> [UInt8]? {
+    /// - Parameter bytesMax: a longer line is returned in pieces of about this length.
+    package mutating func next(bytesMax: Int = lineBytesMax) throws(OperationFailure) -> [UInt8]? {
         var searched = start
         while true {
             if let end = buffer[searched...].firstIndex(of: UInt8(ascii: "\n")) {
                 defer { start = end + 1 }
                 return consume(buffer[start..<end], isWhole: true)
             }
-            guard !isAtEnd, buffer.count - start <= Self.lineBytesMax else {
+            guard !isAtEnd, buffer.count - start <= bytesMax else {
                 guard start < buffer.count else { return nil }
                 defer { start = buffer.count }
                 return consume(buffer[start...], isWhole: false)

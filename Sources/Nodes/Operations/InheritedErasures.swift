@@ -14,13 +14,15 @@ struct InheritedErasures {
     private(set) var incompleteKinds: Set<String> = []
     /// The same for the restores that have led to the copy or to the list.
     let earlierLosses: Set<String>
+    /// The erasures that no shard takes over, because they leave an entity in doubt.
+    private(set) var withheld: Set<Listing.Key> = []
 
     /// - Parameter missing: the shards of which the copy has no replica.
-    init(_ list: ErasureList?, forCopyOf copy: DirectoryState, missing: [String]) {
+    init(_ list: ErasureList?, forCopyOf copy: DirectoryState, _ origin: CopyOrigin, missing: [String]) {
         self.copy = copy
-        let listed = (list?.sections ?? []).flatMap { $0.mayLack ?? [] }
+        let listed = (list?.sections(relatedTo: origin) ?? []).flatMap { $0.mayLack ?? [] }
         earlierLosses = Set(listed + copy.acts.compactMap(\.kindWithLostErasures))
-        for part in list?.parts(forCopyOf: copy.cluster) ?? [] {
+        for part in list?.parts(for: origin) ?? [] where part.erasures.origin.isRelated {
             let heirs = copy.shards.filter { isHeir($0.id, of: part) }
             if heirs.isEmpty || heirs.contains(where: { missing.contains($0.name) }) { noteIncomplete(part.kind) }
         }
@@ -33,12 +35,20 @@ struct InheritedErasures {
         return incompleteKinds.union(earlierLosses).union(others).subtracting(known).sorted().map(OperatorAct.loss)
     }
 
-    mutating func noteIncomplete(_ kind: String) {
+    /// Takes note of what the survey of a shard has found.
+    mutating func add(_ surveyed: LogEraser, of kind: String) {
+        withheld.formUnion(surveyed.doubted.map(\.key))
+        if !surveyed.keepsAllInherited { noteIncomplete(kind) }
+    }
+
+    private mutating func noteIncomplete(_ kind: String) {
         if !StableName.isReserved(kind) { incompleteKinds.insert(kind) }
     }
 
     func isHeir(_ shard: ShardID, of part: ErasureList.Part) -> Bool {
-        guard part.kind == shard.kind, let kind = copy.kind(shard.kind) else { return false }
+        guard part.kind == shard.kind, part.erasures.origin.isRelated, let kind = copy.kind(shard.kind) else {
+            return false
+        }
         if part.isOfSameCluster { return part.erasures.shard == shard.number }
         // Tags place IDs differently. If the copy got them later, an entity could move onto its own ID's tombstone.
         guard kind.isTagged || part.isTagged == false else { return false }

@@ -54,10 +54,10 @@ enum NewCluster {
     /// Writes a directory with one member and these kinds.
     /// - Parameters:
     ///   - pausedEffects: handlers that stay paused, as their effects would otherwise run at the first start.
-    ///   - old: the directory that is restored, whose acts are kept; nil for an import.
+    ///   - acts: the new cluster's audit log. The last one records its beginning, and gets the current time.
     static func write(
         to file: JournalFile, _ cluster: UniqueID, kinds: [KindRecord], pausedEffects: [String],
-        after old: DirectoryState? = nil
+        acts: [OperatorAct]
     )
         throws -> DirectoryState
     {
@@ -85,10 +85,8 @@ enum NewCluster {
         for command in commands {
             var events = try state.decide(command)
             if command == commands.last {
-                let act =
-                    old.map { OperatorAct.restore(of: $0.cluster) }
-                    ?? OperatorAct(source: OperatorAct.localSource, action: "import", subject: "an export")
-                events += try (old?.acts ?? []).map { .acted(act: $0) } + state.record(act, at: now.milliseconds)
+                events += acts.dropLast().map { .acted(act: $0) }
+                if let beginning = acts.last { events += try state.record(beginning, at: now.milliseconds) }
             }
             let kind: KindRecord? =
                 if case .registerKind(let name, _, _) = command { kinds.first { $0.name == name } } else { nil }

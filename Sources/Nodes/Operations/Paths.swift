@@ -32,7 +32,11 @@ package enum WholeFile {
         case tooLong
     }
 
-    package static func read(_ path: String, bytesMax: Int) throws(ReadError) -> [UInt8] {
+    /// - Parameter isPlausible: gets the beginning of a file of more than 64 KiB, which counts as too long unless
+    ///   this accepts it.
+    package static func read(_ path: String, bytesMax: Int, isPlausible: ([UInt8]) -> Bool = { _ in true })
+        throws(ReadError) -> [UInt8]
+    {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { throw .unreadable(errno) }
         defer { close(file) }
@@ -45,6 +49,8 @@ package enum WholeFile {
             if count == 0 { return bytes }
             bytes += chunk[..<count]
             guard bytes.count <= bytesMax else { throw .tooLong }
+            let hasOutgrownChunk = bytes.count > chunk.count && bytes.count - count <= chunk.count
+            if hasOutgrownChunk, !isPlausible(bytes) { throw .tooLong }
         }
     }
 }

@@ -41,8 +41,6 @@ struct Regrouping {
 
     /// The number of entities that move.
     var moved: Int { shards.reduce(0) { $0 + $1.departures.entities.count } }
-    /// The number of listed entities that `write` has left out.
-    var erased: Int { shards.reduce(0) { $0 + ($1.old?.eraser.count ?? 0) } }
     /// The number of entries that `write` has written.
     var entries: Int { shards.reduce(0) { $0 + ($1.new.next.previous - LogIndex.zero) } }
 

@@ -28,6 +28,7 @@ package struct Restoration {
     private let isImport: Bool
     package internal(set) var summary = RestoreReport()
     private let erasures: ErasureList?
+    private let origin: CopyOrigin
     private let applicable: ApplicableErasures
     private var inherited: InheritedErasures
     /// As in `RestoreOptions`.
@@ -45,28 +46,30 @@ package struct Restoration {
 
     /// - Parameters:
     ///   - exceptKinds: as in `RestoreOptions`.
+    ///   - copiedUntil: when the source was taken, and so until when it has its cluster's erasures.
     ///   - shards: new numbers of shards, by kind.
     ///   - withoutErasures: as in `Verification`.
     ///   - isPartial: as in `RestoreOptions`.
     ///   - surveying: counts the shards in the passes before the copy.
     package init(
         _ source: JournalReader, until: WallTime?, exceptKinds: Set<String> = [], erasures: ErasureList? = nil,
-        shards: [String: Int] = [:],
+        copiedUntil: WallTime? = nil, shards: [String: Int] = [:],
         withoutErasures: [GroupID: LogIndex] = [:], isPartial: Bool = false,
         surveying: @escaping OperationProgress = { _, _ in }
     ) throws {
         let time = until.map { RestoreTime(until: $0, exceptKinds: exceptKinds) }
-        try self.init(source, time, erasures, shards, withoutErasures, isPartial, imported: nil, surveying)
+        try self.init(source, time, erasures, copiedUntil, shards, withoutErasures, isPartial, imported: nil, surveying)
+        summary.dateErasures(of: origin, copied: copiedUntil, erasures)
     }
 
     /// From the journal that an import has written.
     init(imported source: JournalReader, _ facts: SourceFacts) throws {
-        try self.init(source, nil, nil, [:], [:], false, imported: facts) { _, _ in }
+        try self.init(source, nil, nil, nil, [:], [:], false, imported: facts) { _, _ in }
     }
 
     private init(
-        _ source: JournalReader, _ time: RestoreTime?, _ erasures: ErasureList?, _ shards: [String: Int],
-        _ withoutErasures: [GroupID: LogIndex], _ isPartial: Bool, imported: SourceFacts?,
+        _ source: JournalReader, _ time: RestoreTime?, _ erasures: ErasureList?, _ copiedUntil: WallTime?,
+        _ shards: [String: Int], _ withoutErasures: [GroupID: LogIndex], _ isPartial: Bool, imported: SourceFacts?,
         _ surveying: @escaping OperationProgress
     ) throws {
         isImport = imported != nil
@@ -74,8 +77,8 @@ package struct Restoration {
         self.source = source
         self.erasures = erasures
         self.withoutErasures = withoutErasures
-        if erasures != nil { summary.erased = 0 }
         old = try source.replayDirectory()
+        origin = CopyOrigin(cluster: old.cluster, copiedUntil: copiedUntil, acts: old.acts)
         kinds = try old.kinds(multiplying: shards)
         let multiplied = zip(old.kinds, kinds).filter { $0.shards != $1.shards }.map {
             RestoreReport.Multiplied(kind: $0.name, from: $0.shards, to: $1.shards)
@@ -89,8 +92,8 @@ package struct Restoration {
         self.replicas = replicas
         summary.missing = old.shards.map(\.name).filter { replicas[$0] == nil }
         applicable = try ApplicableErasures(
-            erasures?.parts(forCopyOf: old.cluster) ?? [], forCopyOf: old, replicas: replicas, in: source)
-        inherited = InheritedErasures(erasures, forCopyOf: old, missing: summary.missing)
+            erasures?.parts(for: origin) ?? [], forCopyOf: old, replicas: replicas, in: source)
+        inherited = InheritedErasures(erasures, forCopyOf: old, origin, missing: summary.missing)
         summary.shards = kinds.reduce(0) { $0 + $1.shards }
         if !old.pausedEffects.isEmpty { summary.pausedEffects = old.pausedEffects }
         let pinned = old.shards.filter { $0.pinnedLeader != nil }
@@ -103,6 +106,31 @@ package struct Restoration {
         if !inherited.earlierLosses.isEmpty {
             note(RestoreReport.note(earlierLossOf: Problem.list(inherited.earlierLosses.sorted())))
         }
+        if let erasures { try plan(erasures) }
+    }
+
+    /// Finds out what the list removes and keeps, before anything is written.
+    ///
+    /// Each shard is surveyed again when it is copied, because the surveys of all shards might not fit in memory.
+    private mutating func plan(_ list: ErasureList) throws {
+        var removed: [RestoreReport.Removed] = []
+        var kept: [RestoreReport.NotErased] = []
+        for (number, shard) in old.shards.enumerated() {
+            surveying(Int64(number), Int64(old.shards.count))
+            guard let replica = replicas[shard.name], !applicable.parts(for: shard.id).isEmpty else { continue }
+            let start = replica.firstIndex > LogIndex(1) ? try source.residentCheckpoint(of: replica.group) : nil
+            let surveyed = try eraser(of: replica, shard.id, from: start)
+            inherited.add(surveyed, of: shard.kind)
+            removed += surveyed.removed.map { RestoreReport.Removed(kind: shard.kind, entity: $0) }
+            kept += surveyed.kept.map { RestoreReport.NotErased(kind: shard.kind, entity: $0.entity, $0.verdict) }
+        }
+        summary.erased = removed.count
+        if !removed.isEmpty { summary.removed = removed.sorted { ($0.kind, $0.id) < ($1.kind, $1.id) } }
+        if !kept.isEmpty { summary.notErased = kept }
+        if let sentence = RestoreReport.note(unrelated: list.clusters(unrelatedTo: origin)) { note(sentence) }
+        guard !inherited.incompleteKinds.isEmpty else { return }
+        let names = Problem.list(inherited.incompleteKinds.sorted())
+        note(RestoreReport.note(lackingErasuresOf: names, in: "the list that you have passed"))
     }
 
     /// Shortens the logs that have half of a message.
@@ -280,7 +308,8 @@ package struct Restoration {
         summary.withoutStates = try NewCluster.make(in: folder, checkpoints, verifying: verifying) { file, cluster in
             summary.cluster = cluster.description
             let new = try NewCluster.write(
-                to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects, after: isImport ? nil : old)
+                to: file, cluster, kinds: kinds, pausedEffects: old.pausedEffects,
+                acts: isImport ? old.acts : old.acts + [.restore(of: old.cluster)])
             for kind in regroupings.keys.sorted() { try writeRegrouped(kind, in: new, to: file, progress) }
             for shard in old.shards where regroupings[shard.kind] == nil {
                 var copies = try splitter.shards(from: shard.id).map { Copy(try new.shard(named: "\($0)")) }
@@ -295,9 +324,6 @@ package struct Restoration {
             }
             try NewCluster.record(inherited.acts(adding: lostErasures), after: new, in: file, folder: folder)
         }
-        guard !inherited.incompleteKinds.isEmpty else { return }
-        let names = Problem.list(inherited.incompleteKinds.sorted())
-        note(RestoreReport.note(lackingErasuresOf: names, in: "the list that you have passed"))
     }
 
     private mutating func writeRegrouped(
@@ -311,7 +337,6 @@ package struct Restoration {
             progress(entriesRead)
         }
         summary.entries += regrouping.entries
-        summary.erased? += regrouping.erased
     }
 
     /// The kinds whose logs are replayed while they are copied, which saves reading them again.
@@ -378,7 +403,6 @@ package struct Restoration {
             try append(split.map { $0.content(in: number).payload } + records, to: &copies[position], file)
             try copies[position].replay?.checkpoint()
         }
-        if eraser.count > 0 { summary.erased? += eraser.count }
     }
 
     /// Writes a trimmed log up to its checkpoint.
@@ -437,11 +461,11 @@ package struct Restoration {
 
     /// Reads a shard's log, to learn which entities are erased.
     /// - Parameter start: the checkpoint with which a trimmed log begins.
-    private mutating func eraser(of replica: ShardStatus, _ shard: ShardID, from start: WholeCheckpoint?) throws
+    private func eraser(of replica: ShardStatus, _ shard: ShardID, from start: WholeCheckpoint?) throws
         -> LogEraser
     {
         let lists = applicable.parts(for: shard)
-        var eraser = LogEraser()
+        var eraser = LogEraser(withheld: inherited.withheld)
         for list in lists { eraser.add(list.erasures, isInherited: inherited.isHeir(shard, of: list)) }
         if let start { try eraser.survey(start.state) }
         if let start, !lists.isEmpty {
@@ -453,9 +477,6 @@ package struct Restoration {
         // A list concerns every entry. Without one, only the log's own erasures matter.
         let skipped = lists.isEmpty ? withoutErasures[replica.group] : nil
         try survey(replica, after: max(start?.point.index ?? .zero, skipped ?? .zero), with: &eraser)
-        if !eraser.keepsAllInherited { inherited.noteIncomplete(shard.kind) }
-        let kept = eraser.kept.map { RestoreReport.NotErased(kind: shard.kind, entity: $0.entity, $0.verdict) }
-        if !kept.isEmpty { summary.notErased = (summary.notErased ?? []) + kept }
         return eraser
     }
 

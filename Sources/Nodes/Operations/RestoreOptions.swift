@@ -16,7 +16,7 @@ public struct RestoreOptions: Sendable {
     /// Their states are checked against their events, and made now. For other kinds the first start makes them, with
     /// all entries in memory.
     public var kinds: [any Entity.Type] = []
-    /// The path of a list from `holdfast cluster erasures`. Its entities are not restored.
+    /// The path of a list from `holdfast cluster erasures`. The entities that it certainly covers are not restored.
     public var erasuresFile: String?
     /// The UUID of the only cluster whose copy is accepted; nil for any.
     public var cluster: String?
@@ -85,6 +85,8 @@ public struct RestoreReport: Encodable, Sendable {
 
     /// With a list of erasures: how many entities are left out.
     public internal(set) var erased: Int?
+    /// Those entities; nil for none.
+    public internal(set) var removed: [Removed]?
     /// Listed entities that are restored all the same; nil for none.
     public internal(set) var notErased: [NotErased]?
     /// The source cluster's erasures are included up to this time, in ISO 8601. Later ones must be repeated. Nil if
@@ -130,6 +132,19 @@ public struct RestoreReport: Encodable, Sendable {
         public let from: Int
         /// Its new number of shards.
         public let to: Int
+    }
+
+    /// An entity that the list of erasures leaves out.
+    public struct Removed: Encodable, Sendable {
+        /// Its kind.
+        public let kind: String
+        /// Its id.
+        public let id: String
+
+        package init(kind: String, entity: [UInt8]) {
+            self.kind = kind
+            id = String(decoding: entity, as: UTF8.self)
+        }
     }
 
     /// An entity that the list of erasures names, and that is restored all the same.

@@ -6,14 +6,14 @@ package struct ErasureFacts: Hashable, Sendable {
     package var revision: UInt64
     /// The erasure's entry; nil in the lists of release 0.3.
     package var index: LogIndex?
-    /// Nil if the erasure of an ID is from release 0.9 or earlier, or if its entry has been trimmed.
+    /// Nil if the erasure of an ID is from release 0.9 or earlier, or if it was trimmed below format floor 9.
     package var time: WallTime?
 
-    /// - Parameter time: in milliseconds since 1970. A tag's erasure has its time in its revision.
+    /// - Parameter time: in milliseconds since 1970. Without it, a tag's erasure has the time in its revision.
     package init(revision: UInt64, index: LogIndex?, time: Int64?) {
         self.revision = revision
         self.index = index
-        self.time = TagErasure.time(ofRevision: revision) ?? time.map { WallTime(milliseconds: $0) }
+        self.time = time.map { WallTime(milliseconds: $0) } ?? TagErasure.time(ofRevision: revision)
     }
 }
 
@@ -46,37 +46,82 @@ package struct LastWrite: Hashable, Sendable {
 package enum ErasureVerdict: Comparable, Sendable {
     /// The copy has that erasure, so the entity is a new one.
     case unaffected
-    /// Nothing shows which came first. The entity is kept, and reported.
+    /// The erasure's cluster shares no known history with the copy.
+    case unrelated
+    /// Nothing shows which came first.
     case undecidable
-    /// The copy lacks the erasure, and may have written the entity since. The entity is kept, and reported.
+    /// The copy lacks the erasure, and may have written the entity since.
     case writtenLater
+    /// Another cluster kept running without the erasure. It may have been undone on purpose, or made in a staging copy.
+    case leftBehind
     case covered
+
+    /// Such an entity is kept, and reported.
+    package var isInDoubt: Bool { self != .unaffected && self != .covered }
+}
+
+/// How the cluster that has saved a list relates to one backup or archive.
+package struct ListOrigin: Hashable, Sendable {
+    /// Whether both descend from one cluster, by restores or imports.
+    package var isRelated: Bool
+    /// The time up to which the copy's records belong to the same history as the list; nil if they may all belong to
+    /// another one.
+    package var sharedUntil: WallTime?
+    /// When the list's cluster is known to have run, in milliseconds since 1970.
+    package var lifetime: Range<Int64>
+    /// The same for the other related clusters. That of the copy's cluster has no beginning, because a cluster that
+    /// begins without an erasure has left it behind too. Empty if the list is from the copy's own cluster.
+    package var otherLifetimes: [Range<Int64>]
+
+    package init(isRelated: Bool, sharedUntil: WallTime?, lifetime: Range<Int64>, otherLifetimes: [Range<Int64>]) {
+        self.isRelated = isRelated
+        self.sharedUntil = sharedUntil
+        self.lifetime = lifetime
+        self.otherLifetimes = otherLifetimes
+    }
 }
 
 /// An erasure in a list, as it relates to one backup or archive.
 ///
-/// ``verdict(on:own:)`` is the only place that decides whether a list removes an entity from such a copy.
+/// ``verdict(on:own:ownOfTag:)`` is the only place that decides whether a list removes an entity from such a copy.
 package struct ListedErasure: Hashable, Sendable {
     package var facts: ErasureFacts
-    /// The time up to which the copy's records belong to the same history as the erasure; nil if they may all belong to
-    /// another one.
-    package var sharedUntil: WallTime?
+    package var origin: ListOrigin
 
-    package init(_ facts: ErasureFacts, sharedUntil: WallTime?) {
+    package init(_ facts: ErasureFacts, from origin: ListOrigin) {
         self.facts = facts
-        self.sharedUntil = sharedUntil
+        self.origin = origin
     }
 
-    /// An erasure covers what was written before it. Times decide that if the erasure has one. Otherwise revisions do,
-    /// but only within one history, because a restore makes a cluster use the same revisions again.
-    /// - Parameter own: the copy's last erasure of the same ID or tag.
-    package func verdict(on write: LastWrite, own: ErasureFacts?) -> ErasureVerdict {
+    /// An erasure covers an entity only if it was certainly meant for that data: the entity was written before it, and
+    /// it was made by the copy's own cluster, or by a related one that was the only one running.
+    /// - Parameters:
+    ///   - own: the copy's last erasure of the same ID or tag.
+    ///   - ownOfTag: the copy's last erasure of the entity's tag.
+    package func verdict(on write: LastWrite, own: ErasureFacts?, ownOfTag: ErasureFacts?) -> ErasureVerdict {
+        let byOrder = order(of: write, own: own, ownOfTag: ownOfTag)
+        guard byOrder != .unaffected else { return .unaffected }
+        guard origin.isRelated else { return .unrelated }
+        return byOrder == .covered && isLeftBehind ? .leftBehind : byOrder
+    }
+
+    /// An erasure without a time may have been made whenever its cluster ran.
+    private var isLeftBehind: Bool {
+        origin.otherLifetimes.contains { other in
+            facts.time.map { other.contains($0.milliseconds) } ?? other.overlaps(origin.lifetime)
+        }
+    }
+
+    /// Whether the write came before the erasure. Times decide that if the erasure has one. Otherwise revisions do, but
+    /// only within one history, because a restore makes a cluster use the same revisions again.
+    private func order(of write: LastWrite, own: ErasureFacts?, ownOfTag: ErasureFacts?) -> ErasureVerdict {
         if isCertainlyIncluded(in: own) { return .unaffected }
         if let time = facts.time {
             if write.time <= time { return .covered }
-            return isIncluded(in: own) ? .unaffected : .writtenLater
+            // The copy's erasure of the whole tag stands for that of an ID which it did not have then.
+            return isIncluded(in: own) || isIncluded(in: ownOfTag) ? .unaffected : .writtenLater
         }
-        let isComparable = sharedUntil.map { write.time <= $0 } ?? false
+        let isComparable = origin.sharedUntil.map { write.time <= $0 } ?? false
         guard let own, isIncluded(in: own) else {
             return isComparable && write.revision <= facts.revision ? .covered : .undecidable
         }
@@ -90,7 +135,7 @@ package struct ListedErasure: Hashable, Sendable {
     package func isIncluded(in own: ErasureFacts?) -> Bool {
         guard let own else { return false }
         if isCertainlyIncluded(in: own) { return true }
-        return (own.time == nil || facts.time == nil) && sharedUntil != nil && own.revision >= facts.revision
+        return (own.time == nil || facts.time == nil) && origin.sharedUntil != nil && own.revision >= facts.revision
     }
 
     private func isCertainlyIncluded(in own: ErasureFacts?) -> Bool {
@@ -102,6 +147,6 @@ package struct ListedErasure: Hashable, Sendable {
     /// The revision with which the copy may record the erasure. One from another history is dropped, because later
     /// lists would compare it with the revisions of this history.
     package var revisionInCopy: UInt64 {
-        sharedUntil != nil || TagErasure.isRevision(facts.revision) ? facts.revision : 0
+        origin.sharedUntil != nil || TagErasure.isRevision(facts.revision) ? facts.revision : 0
     }
 }

@@ -8,14 +8,13 @@ package struct ListPart: Sendable {
     /// The key of the hashes.
     package var pepper: UniqueID
     package var erased: [ErasedEntity]
-    /// As in `ListedErasure`.
-    package var sharedUntil: WallTime?
+    package var origin: ListOrigin
 
-    package init(shard: Int, pepper: UniqueID, erased: [ErasedEntity], sharedUntil: WallTime?) {
+    package init(shard: Int, pepper: UniqueID, erased: [ErasedEntity], origin: ListOrigin) {
         self.shard = shard
         self.pepper = pepper
         self.erased = erased
-        self.sharedUntil = sharedUntil
+        self.origin = origin
     }
 
     package func listing(of one: ErasedEntity) -> Listing? {
@@ -23,7 +22,7 @@ package struct ListPart: Sendable {
         let facts = ErasureFacts(revision: one.revision, index: one.index, time: one.time)
         return Listing(
             shard: shard, pepper: pepper, hash: hash, keys: one.keys,
-            erasure: ListedErasure(facts, sharedUntil: sharedUntil))
+            erasure: ListedErasure(facts, from: origin))
     }
 }
 
@@ -36,6 +35,14 @@ package struct Listing: Sendable {
     package var keys: [String]
     package var erasure: ListedErasure
 
+    /// Identifies an erasure, whichever parts list it.
+    package struct Key: Hashable, Sendable {
+        fileprivate var pepper: UniqueID
+        fileprivate var hash: UInt64
+        fileprivate var facts: ErasureFacts
+    }
+
+    package var key: Key { Key(pepper: pepper, hash: hash, facts: erasure.facts) }
     var isOfTag: Bool { TagErasure.isRevision(erasure.facts.revision) }
     var keyHashes: [UInt64] { keys.compactMap { UInt64($0, radix: 16) } }
 
@@ -79,8 +86,8 @@ package struct ListedErasures: Sendable {
 /// What all listed erasures together mean for one entity.
 package struct Judgement: Sendable {
     package private(set) var verdict = ErasureVerdict.unaffected
-    /// Whether the entity outlives an erasure of its own ID, which the copy therefore cannot record.
-    private(set) var outlivesErasureOfID = false
+    /// The erasures that leave the entity in doubt; none if another one covers it.
+    private(set) var doubted: [Listing] = []
     private var covering: [Listing] = []
     private let entity: [UInt8]
 
@@ -89,14 +96,12 @@ package struct Judgement: Sendable {
         self.entity = entity
         let ownOfTag = Sharding.tag(of: entity).flatMap { own(TagErasure.name(of: $0)) }
         for listing in listings {
-            var one = listing.erasure.verdict(on: write, own: own(listing.name(for: entity)))
-            // The copy's erasure of the whole tag stands for that of an ID which it did not have then.
-            if one == .writtenLater, listing.erasure.isIncluded(in: ownOfTag) { one = .unaffected }
+            let one = listing.erasure.verdict(on: write, own: own(listing.name(for: entity)), ownOfTag: ownOfTag)
             verdict = max(verdict, one)
             if one == .covered { covering.append(listing) }
-            if one != .unaffected, !listing.isOfTag { outlivesErasureOfID = true }
+            if one.isInDoubt { doubted.append(listing) }
         }
-        if verdict == .covered { outlivesErasureOfID = false }
+        if verdict == .covered { doubted = [] }
     }
 
     /// The erasure with which the copy records that a covered entity is removed. It lists no entries.

@@ -11,10 +11,12 @@ package struct LogEraser {
     private var listed = ListedErasures()
     /// The listed erasures that the copy must have in the end, even if it has never had their entities.
     private var inherited: [ListPart] = []
+    /// Those of them that it must not record.
+    private let withheld: Set<Listing.Key>
 
     // What the survey has found.
     private var own = TombstoneTable()
-    /// The times of those erasures, by their hashes, as far as their entries tell them.
+    /// The times of those erasures by their hashes, from their entries. Rows from below format floor 9 have none.
     private var ownTimes: [UInt64: Int64] = [:]
     /// Nil if there is no list.
     private var work: WorkTable?
@@ -45,7 +47,9 @@ package struct LogEraser {
         var isPartial = false
     }
 
-    package init() {}
+    /// - Parameter withheld: what any shard's survey has found `doubted`. A cluster that recorded such an erasure would
+    ///   stop reporting the entity, and would list the erasure as its own.
+    package init(withheld: Set<Listing.Key> = []) { self.withheld = withheld }
 
     /// Before the survey: adds the erasures of a shard that may have had this one's entities.
     /// - Parameter isInherited: whether the copy must also record those of entities that it does not have.
@@ -137,7 +141,9 @@ package struct LogEraser {
     }
 
     private func ownErasure(ofHash hash: UInt64) -> ErasureFacts? {
-        own.row(ofHash: hash).map { ErasureFacts(revision: $0.revision, index: $0.index, time: ownTimes[hash]) }
+        own.row(ofHash: hash).map {
+            ErasureFacts(revision: $0.revision, index: $0.index, time: $0.time ?? ownTimes[hash])
+        }
     }
 
     private func ownErasure(of name: [UInt8]) -> ErasureFacts? {
@@ -161,14 +167,17 @@ package struct LogEraser {
         }
     }
 
+    /// The listed entities that the copy leaves out, once the survey is complete.
+    package var removed: [[UInt8]] { lives.keys.filter(isToBeErased).sorted { $0.lexicographicallyPrecedes($1) } }
+
+    /// The listed erasures that leave an entity in doubt, once the survey is complete.
+    package var doubted: [Listing] { lives.keys.flatMap { judgement(of: $0)?.doubted ?? [] } }
+
     private func isToBeErased(_ entity: [UInt8]) -> Bool {
         judgement(of: entity)?.verdict == .covered && work?.hasMessagesUnderWay(from: entity) != true
     }
 
     // MARK: The copy
-
-    /// How many listed entities were removed.
-    package var count: Int { found.count }
 
     /// Removes erased entities from the checkpoint with which a trimmed log begins, or from a part of it.
     package mutating func strip(_ state: inout ShardCheckpoint) throws(MalformedBytes) {
@@ -241,11 +250,11 @@ package struct LogEraser {
     }
 
     /// False if the copy cannot record some inherited erasures. Hashes with another key cannot be converted without
-    /// their IDs, and the record of an erasure would remove an entity that must stay.
+    /// their IDs, and a doubted erasure is withheld.
     package var keepsAllInherited: Bool {
         let nothing = TagErasure.ofNothing(pepper: .zero).revision
         return inherited.allSatisfy { $0.pepper == pepper || $0.erased.allSatisfy { $0.revision == nothing } }
-            && !lives.keys.contains { judgement(of: $0)?.outlivesErasureOfID == true }
+            && !doubted.contains(where: \.erasure.origin.isRelated)
     }
 
     /// Records to append. Without them, a replica would consider erased entries a gap, and its list would be too short.
@@ -269,7 +278,8 @@ package struct LogEraser {
         // The entities that the log has are erased above, or must stay.
         let present = Set(lives.keys.filter { judgement(of: $0) != nil }.map { Erasure.hash($0, pepper) })
         for part in inherited where part.pepper == pepper {
-            for listing in part.erased.lazy.compactMap(part.listing) where !present.contains(listing.hash) {
+            for listing in part.erased.lazy.compactMap(part.listing) {
+                guard !present.contains(listing.hash), !withheld.contains(listing.key) else { continue }
                 let (known, time) = (last(ofHash: listing.hash), listing.erasure.facts.time)
                 let revision = max(listing.erasure.revisionInCopy, known?.revision ?? 0)
                 guard !listing.erasure.isIncluded(in: known), time != nil || revision != known?.revision else {

@@ -4,16 +4,35 @@ package import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastProtocol
 
-/// What `Archive.erase` has done.
+/// What `Archive.erase` has done, or would do.
 package struct ErasedFromArchive: Encodable, Sendable {
     /// Listed entities that the archive had, and had no erasure for.
     package var entities: Int
+    /// Those entities; nil for none.
+    package var removed: [RestoreReport.Removed]?
     /// Objects that were replaced.
-    package var objects: Int
-    /// How many listed entities stay, because they may have been written after their erasure; nil for none.
+    package var objects = 0
+    /// How many listed entities stay, because their erasure may not have been meant for them; nil for none.
     package var notErased: Int?
     /// Those entities; nil for none.
     package var kept: [RestoreReport.NotErased]?
+    /// What else the user should know about the list, as sentences; nil for nothing.
+    package var notes: [String]?
+
+    fileprivate init(_ found: ListedEntities.Findings, by list: ErasureList, for origin: CopyOrigin) {
+        entities = found.removed.count
+        if !found.removed.isEmpty { removed = found.removed }
+        if !found.kept.isEmpty {
+            notErased = found.kept.count
+            kept = found.kept
+        }
+        let lacking = Set(list.sections(relatedTo: origin).flatMap { $0.mayLack ?? [] }).sorted()
+        let sentences = [
+            lacking.isEmpty ? nil : RestoreReport.note(earlierLossOf: Problem.list(lacking)),
+            RestoreReport.note(unrelated: list.clusters(unrelatedTo: origin)),
+        ].compactMap { $0 }
+        if !sentences.isEmpty { notes = sentences }
+    }
 }
 
 extension Archive {
@@ -21,13 +40,17 @@ extension Archive {
     ///
     /// The list's shards and peppers may differ from the archive's, so this reads all pieces for the ids, stores
     /// erasures of its own at the archive's end, and then searches as an archiver does. It can be repeated.
+    /// - Parameter isDryRun: only reads the archive.
     /// - Throws: `corrupt` if a piece is damaged, after it has erased from all others.
-    package func erase(_ list: ErasureList, progress: OperationProgress = { _, _ in }) async throws -> ErasedFromArchive
+    package func erase(_ list: ErasureList, isDryRun: Bool = false, progress: OperationProgress = { _, _ in })
+        async throws -> ErasedFromArchive
     {
         let contents = try await Contents(of: self)
         var known = try await erasures(for: contents)
-        let total = 2 &* (contents.log.values.reduce(0, &+) &+ contents.parts.values.reduce(0, &+))
-        var (finder, done) = (ListedEntities(list, forArchiveOf: cluster), Int64(0))
+        let total = (isDryRun ? 1 : 2) &* (contents.log.values.reduce(0, &+) &+ contents.parts.values.reduce(0, &+))
+        let end = Coverage(contents).histories.map(\.times.through).max()
+        var finder = ListedEntities(list, forArchiveOf: CopyOrigin(cluster: cluster, copiedUntil: end))
+        var done = Int64(0)
         var unread: [String] = []
         let advice = "Put what is damaged back from a copy, or delete it, and run this again."
         for name in contents.pieces {
@@ -37,7 +60,7 @@ extension Archive {
                 for run in piece.runs { try finder.look(in: run) }
             } catch  where error.isDamage {
                 // Only the newest piece shows where the logs end.
-                guard name.text != contents.log.keys.max()?.text else {
+                guard name.text != contents.log.keys.max()?.text, !isDryRun else {
                     throw OperationFailure.corrupt(
                         "\(OperationFailure.describing(error).message) Nothing was changed. \(advice)")
                 }
@@ -46,40 +69,42 @@ extension Archive {
             done &+= contents.bytes(of: name)
             progress(done, total)
         }
-        let (new, kept) = contents.histories.last.map { finder.erasures(in: $0.id, besides: known) } ?? ([], [])
+        let found = contents.histories.last.map { finder.findings(in: $0.id, besides: known) } ?? .init()
         guard try await names(EndName.self) == contents.ends else {
             throw OperationFailure(
                 .unavailable, "in-use",
                 "an archiver still writes to \(address). Nothing was changed. Erase the entities in its cluster instead."
             )
         }
-        for part in ArchivedErasures.parts(of: new) {
+        var result = ErasedFromArchive(found, by: list, for: finder.origin)
+        if isDryRun { return result }
+        for part in ArchivedErasures.parts(of: found.new) {
             _ = try await put(part)
             known.add(part)
         }
-        if !new.isEmpty, let end = contents.histories.last?.end {
+        if !found.new.isEmpty, let end = contents.histories.last?.end {
             // An archiver that is only idle then reads the erasures before it writes again.
             try await mark(EndName(history: end.history, round: end.round, through: end.through))
             try await delete(contents.ends.keys.filter { $0.history == end.history })
         }
         var search = try await ErasureSearch(in: self)
-        var objects = 0
         let pieces = contents.pieces.filter { search.applied(to: $0) < known.count && !unread.contains($0.text) }
         search.target = known.count
         search.time = .now
         for name in pieces {
-            if try await search.search(name, in: self, for: known, known.filters(for: name.history)) { objects += 1 }
+            if try await search.search(name, in: self, for: known, known.filters(for: name.history)) {
+                result.objects += 1
+            }
             done &+= contents.bytes(of: name)
             progress(done, total)
         }
         if !pieces.isEmpty { try await search.store(in: self, for: contents) }
         guard unread.isEmpty else {
+            let names = found.removed.isEmpty ? "" : " (\(Problem.list(found.removed.map { "\($0.kind)/\($0.id)" })))"
             throw OperationFailure.corrupt(
-                "\(damaged("\(Problem.list(unread)) cannot be read").message) The entities are erased from all other "
-                    + "objects. \(advice)")
+                "\(damaged("\(Problem.list(unread)) cannot be read").message) The entities\(names) are erased "
+                    + "from all other objects. \(advice)")
         }
-        return ErasedFromArchive(
-            entities: new.count, objects: objects, notErased: kept.isEmpty ? nil : kept.count,
-            kept: kept.isEmpty ? nil : kept)
+        return result
     }
 }

@@ -1,5 +1,7 @@
+import HoldfastDirectory
 import HoldfastEngine
 import HoldfastEntities
+import HoldfastJSON
 import HoldfastJournal
 import HoldfastNode
 import HoldfastOperations
@@ -23,18 +25,49 @@ struct ListedEntities {
         var matches: [[UInt8]: Match] = [:]
     }
 
-    /// By kind.
-    private var listed: [String: ListedErasures] = [:]
+    /// What the list means for the archive.
+    struct Findings {
+        /// Erasures after the archive's last entries, and their entities.
+        var new: [ArchivedErasure] = []
+        var removed: [RestoreReport.Removed] = []
+        /// The listed entities that stay, although the archive lacks their erasure.
+        var kept: [RestoreReport.NotErased] = []
+    }
+
+    private let list: ErasureList
+    /// It is complete only when all runs have been read.
+    private(set) var origin: CopyOrigin
+    /// By kind. Only for finding the listed IDs, because these listings do not know the complete origin.
+    private let candidates: [String: ListedErasures]
     private var logs: [GroupID: Log] = [:]
 
-    /// - Parameter cluster: the archive's.
-    init(_ list: ErasureList, forArchiveOf cluster: UniqueID) {
-        for part in list.parts(forCopyOf: cluster) { listed[part.kind, default: ListedErasures()].add(part.erasures) }
+    init(_ list: ErasureList, forArchiveOf origin: CopyOrigin) {
+        self.list = list
+        self.origin = origin
+        candidates = Self.byKind(list.parts(for: origin))
+    }
+
+    private static func byKind(_ parts: [ErasureList.Part]) -> [String: ListedErasures] {
+        parts.reduce(into: [:]) { $0[$1.kind, default: ListedErasures()].add($1.erasures) }
+    }
+
+    private mutating func readAuditLog(in run: Run) throws {
+        if let row = run.checkpoint?.state.entities.first {
+            for act in try JSON.decode(DirectoryState.self, from: row.stored().state).acts { origin.add(act) }
+        }
+        for entry in run.entries where entry.type == .record {
+            let record = try EntryRecord(encoded: entry.payload)
+            guard case .general(let events) = try JSON.decode(DirectoryEvents.self, from: record.events) else {
+                continue
+            }
+            for case .acted(let act) in events { origin.add(act) }
+        }
     }
 
     mutating func look(in run: Run) throws {
+        guard run.group != .directory else { return try readAuditLog(in: run) }
         let kind = run.descriptor.kind
-        guard run.group != .directory, let listed = listed[kind] else { return }
+        guard let listed = candidates[kind] else { return }
         var log = logs.removeValue(forKey: run.group) ?? Log(kind: kind, number: run.descriptor.number)
         defer { logs[run.group] = log }
         log.end = max(log.end, run.end.index, run.checkpoint?.point.index ?? .zero)
@@ -57,11 +90,8 @@ struct ListedEntities {
         }
     }
 
-    /// Erasures after the archive's last entries.
-    /// - Returns: also the listed entities that must stay, although the archive lacks their erasure.
-    func erasures(in history: UInt64, besides known: ArchivedErasures) -> (
-        new: [ArchivedErasure], kept: [RestoreReport.NotErased]
-    ) {
+    func findings(in history: UInt64, besides known: ArchivedErasures) -> Findings {
+        let listed = Self.byKind(list.parts(for: origin))
         let filters = known.filters(for: history)
         let archived = filters.mapValues { filter in
             Dictionary(
@@ -72,8 +102,7 @@ struct ListedEntities {
         }
         let groups = Dictionary(grouping: logs.sorted { $0.value.number < $1.value.number }, by: \.value.kind)
             .mapValues { $0.map(\.key) }
-        var new: [ArchivedErasure] = []
-        var kept: [RestoreReport.NotErased] = []
+        var found = Findings()
         for (group, log) in logs {
             guard let listed = listed[log.kind], let shards = groups[log.kind] else { continue }
             let peppers = log.matches.keys.lazy.compactMap { listed.listings(of: $0).first?.pepper }
@@ -90,17 +119,20 @@ struct ListedEntities {
                 let judgement = Judgement(of: id, write, by: listings, own: own)
                 switch judgement.verdict {
                 case .unaffected: break
-                case .undecidable, .writtenLater:
-                    kept.append(RestoreReport.NotErased(kind: log.kind, entity: id, judgement.verdict))
+                case .unrelated, .undecidable, .writtenLater, .leftBehind:
+                    found.kept.append(RestoreReport.NotErased(kind: log.kind, entity: id, judgement.verdict))
                 case .covered:
                     var erasure = judgement.erasure(pepper: pepper, after: own(id)?.revision ?? 0)
                     erasure.first = log.end.next.rawValue
-                    new.append(
+                    found.removed.append(RestoreReport.Removed(kind: log.kind, entity: id))
+                    found.new.append(
                         ArchivedErasure(
                             history: history, group: group, index: log.end.next, erasure: erasure, closesHistory: true))
                 }
             }
         }
-        return (new, kept.sorted { ($0.kind, $0.id) < ($1.kind, $1.id) })
+        found.removed.sort { ($0.kind, $0.id) < ($1.kind, $1.id) }
+        found.kept.sort { ($0.kind, $0.id) < ($1.kind, $1.id) }
+        return found
     }
 }

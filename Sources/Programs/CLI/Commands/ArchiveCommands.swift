@@ -260,6 +260,9 @@ struct ArchiveErase: AsyncParsableCommand {
             cluster that was restored from this archive, even with more shards. The command reads the whole archive \
             twice, and is safe to run again. The entities are removed permanently, even from restores to earlier \
             points in time.
+
+            The command names the entities that it removes. It keeps and names those whose erasure may not have been \
+            meant for this data, and then exits with code 1.
             """)
 
     @Option(help: .archive, completion: .directory)
@@ -270,21 +273,19 @@ struct ArchiveErase: AsyncParsableCommand {
         completion: .file())
     var erasures: String
 
+    @Flag(help: "Show what would be removed and kept, without changing the archive.")
+    var dryRun = false
+
     @OptionGroup var store: StoreOptions
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
         let list = try ErasureList(file: erasures)
         let archive = try await Archive.open(store.location(from).open())
-        let erased = try await output.withBytesRead { try await archive.erase(list, progress: $0) }
-        let lacking = Set(list.sections.flatMap { $0.mayLack ?? [] }).sorted()
-        if !lacking.isEmpty { StandardError.line(RestoreReport.note(earlierLossOf: Problem.list(lacking))) }
-        let rest = erased.notErased.map { "\(counted($0, "listed entity is", "listed entities are")) kept" }
-        output.show(
-            erased,
-            text: "\(from): \(counted(erased.entities, "entity", "entities")) newly erased, "
-                + "\(counted(erased.objects, "object")) replaced; \(rest ?? "no object has an entity of the list")")
-        if !output.json { for entity in erased.kept ?? [] { StandardOutput.line(entity.text) } }
+        let erased = try await output.withBytesRead { try await archive.erase(list, isDryRun: dryRun, progress: $0) }
+        erased.notes?.forEach(StandardError.line)
+        output.show(erased, text: erased.text(of: from, isDryRun: dryRun))
+        if let failure = erased.failure { throw failure }
     }
 }
 

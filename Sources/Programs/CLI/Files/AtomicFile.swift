@@ -71,14 +71,12 @@ package enum AtomicFile {
     }
 }
 
-/// Locks a folder for one command that reads, changes and writes a file in it.
-///
-/// The lock is on the folder itself, so no extra file is needed. The kernel releases it when the process ends.
+/// Locks for one command that reads, changes and writes a file. The kernel releases them when the process ends.
 package enum FileLock {
     package static let quietTime = Duration.seconds(10)
     private static let pauseMicroseconds: UInt32 = 5_000
 
-    /// Runs `body` once no other command holds the folder's lock.
+    /// Runs `body` once no other command holds the lock on the folder itself.
     ///
     /// Waits without a deadline, as a long queue may still make progress.
     /// - Parameters:
@@ -94,16 +92,7 @@ package enum FileLock {
         defer { close(descriptor) }
         let begun = ContinuousClock.now
         var hasReported = false
-        while flock(descriptor, hasReported ? LOCK_EX : LOCK_EX | LOCK_NB) != 0 {
-            let code = errno
-            if code == EINTR { continue }
-            guard code == EWOULDBLOCK else {
-                // The file system does not support locks, so the command runs without one.
-                guard code == EOPNOTSUPP || code == ENOLCK || code == EBADF else {
-                    throw DurableFile.failed(folder, code)
-                }
-                break
-            }
+        while try !lock(descriptor, of: folder, waits: hasReported) {
             if ContinuousClock.now - begun >= quietTime {
                 hasReported = true
                 report("Waiting for another command that changes files in \(folder).")
@@ -112,5 +101,56 @@ package enum FileLock {
             }
         }
         return try body()
+    }
+
+    /// Runs `body` while holding the lock on a hidden file beside `path`, which exists only meanwhile.
+    ///
+    /// The job that runs this command may itself have locked the directory, the file, or `FILE.lock`.
+    /// - Throws: what `body` throws, 69 after the timeout, and 74 if the lock file cannot be created.
+    static func holding<Value>(beside path: String, timeout: Duration, _ body: () throws -> Value) throws -> Value {
+        let target = try DurableFile.resolved(path)
+        let name = "\(DurableFile.parent(of: target))/.\(URL(fileURLWithPath: target).lastPathComponent).holdfast-lock"
+        let begun = ContinuousClock.now
+        while true {
+            var locked = name
+            var descriptor = open(name, O_RDONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0o644)
+            if descriptor < 0, [EACCES, EPERM, EROFS].contains(errno), access(target, W_OK) == 0 {
+                // The directory allows no new files, so `AtomicFile` overwrites this one in place.
+                locked = target
+                descriptor = open(target, O_RDONLY | O_CLOEXEC)
+            }
+            guard descriptor >= 0 else { throw DurableFile.failed(path, at: name, errno) }
+            defer { close(descriptor) }
+            // The last holder deletes the file, so a lock counts only if the name still leads to it.
+            if try lock(descriptor, of: locked, waits: false), isOpen(locked, as: descriptor) {
+                defer { if locked == name { unlink(name) } }
+                return try body()
+            }
+            guard ContinuousClock.now - begun < timeout else {
+                throw CommandFailure(
+                    .unavailable, "in-use",
+                    "another command is changing \(path), and has not finished within the timeout. Nothing was changed; "
+                        + "try again.")
+            }
+            usleep(pauseMicroseconds)
+        }
+    }
+
+    private static func isOpen(_ path: String, as descriptor: Int32) -> Bool {
+        var opened = stat()
+        return fstat(descriptor, &opened) == 0 && Paths.status(of: path)?.st_ino == opened.st_ino
+    }
+
+    /// - Returns: false if another command holds the lock.
+    private static func lock(_ descriptor: Int32, of path: String, waits: Bool) throws(CommandFailure) -> Bool {
+        while flock(descriptor, waits ? LOCK_EX : LOCK_EX | LOCK_NB) != 0 {
+            let code = errno
+            if code == EINTR { continue }
+            if code == EWOULDBLOCK { return false }
+            // The file system does not support locks, so the command runs without one.
+            guard code == EOPNOTSUPP || code == ENOLCK || code == EBADF else { throw DurableFile.failed(path, code) }
+            break
+        }
+        return true
     }
 }

@@ -112,6 +112,9 @@ def stop_archiving(life: Life) -> None:
     entities.erase(life)
     audit(life)
     audit_followers(life)
-    erased = cluster.run("archive erase", "--from", store.folder, *copies.save_erasures(life))
-    life.judge.expect("verified", erased.code == 0, str(erased))
+    words = ["--from", store.folder, *copies.save_erasures(life), "--json"]
+    plan = cluster.run("archive erase", *words, "--dry-run")
+    erased = cluster.run("archive erase", *words)
+    is_right = erased.code == 0 and plan.json.get("removed") == erased.json.get("removed")
+    life.judge.expect("verified", is_right, f"{erased}, after the dry run {plan}")
     claims.erased_ids_are_gone(life, store.folder)
