@@ -14,8 +14,10 @@ import Testing
 /// any copy must remove no living customer, and must remove or name every erased one.
 @Suite(.queued, .endsIfHung) struct ErasureModelTests {
     enum Hazard: Sendable {
-        /// Some restores get no list. It was forgotten, or an erasure is undone on purpose: those look alike.
-        case restoresWithoutList
+        /// Some restores get no list.
+        case forgottenList
+        /// Some erasures are mistakes, and are undone at once by a restore of the last backup.
+        case undoneErasure
         /// Another cluster erases customers, and the nightly job saves its list into the file.
         case stagingCopy, unrelatedCluster
         /// The lists have what these releases have saved.
@@ -34,7 +36,8 @@ import Testing
 
     static let cases: [Case] = [
         Case(seed: 12, keepsFile: false), Case(seed: 1, retained: 5),
-        Case(seed: 3, hazards: [.restoresWithoutList]), Case(seed: 5, retained: 5, hazards: [.restoresWithoutList]),
+        Case(seed: 3, hazards: [.undoneErasure]),
+        Case(seed: 5, retained: 5, hazards: [.forgottenList, .undoneErasure]),
         Case(seed: 2, hazards: [.stagingCopy]), Case(seed: 4, hazards: [.unrelatedCluster]),
         Case(seed: 6, hazards: [.listsOf090]), Case(seed: 7, hazards: [.listsOf0100]),
     ]
@@ -45,13 +48,12 @@ import Testing
             var life = Life(run, file: try await test.node.erasures())
             try await life.backUp(test)
             for _ in 0..<Life.steps { try await life.advance(&test) }
-            try await life.backUp(test)
+            try await life.finish(test)
             for backup in life.backups {
                 let (folder, report) = try await test.restore(backup.path, with: life.file)
                 let expected = life.check(backup.copy, report.removed, report.notErased, report.notes)
                 #expect(try await ArchivedNode.balances(Life.ids, in: folder) == expected.balances)
             }
-            try await life.archiveOnce(test)
             let archived = try #require(life.archived)
             let plan = try await test.archive.erase(life.file, isDryRun: true)
             let done = try await test.archive.erase(life.file)
@@ -125,17 +127,8 @@ private struct Life {
             try await test.add(count, to: id)
             live.wallets[id, default: (0, step)].balance += count
         case 5..<7: try await backUp(test)
-        case 7:
-            try await Self.eraseTag(of: id, in: test.wallets)
-            for other in Self.ids where other.hasSuffix(id.suffix(2)) {
-                (live.wallets[other], erasures[other]) = (nil, step)
-            }
-            try await trim(test)
-        case 8..<10:
-            guard live.wallets[id] != nil else { return }
-            try await test.wallets[id].erase()
-            (live.wallets[id], erasures[id]) = (nil, step)
-            try await trim(test)
+        case 7: try await erase(id, byTag: true, &test)
+        case 8..<10: if live.wallets[id] != nil { try await erase(id, byTag: false, &test) }
         case 10: try await eraseElsewhere(id, test)
         default: try await restore(&test)
         }
@@ -148,7 +141,33 @@ private struct Life {
         backups.append((try await test.backUp(), live))
     }
 
-    mutating func archiveOnce(_ test: ArchivedNode) async throws {
+    /// Takes the last copies. If an unrelated cluster is saved after them, no lifetime casts doubt on its erasures.
+    mutating func finish(_ test: ArchivedNode) async throws {
+        try await backUp(test)
+        try await archiveOnce(test)
+        guard run.hazards.contains(.unrelatedCluster) else { return }
+        for id in Self.ids { try await eraseElsewhere(id, test) }
+    }
+
+    private mutating func erase(_ id: String, byTag: Bool, _ test: inout ArchivedNode) async throws {
+        let isMistake = run.hazards.contains(.undoneErasure) && Bool.random(using: &random)
+        if isMistake {
+            try await backUp(test)
+            step += 1
+        }
+        if byTag { try await Self.eraseTag(of: id, in: test.wallets) } else { try await test.wallets[id].erase() }
+        for other in Self.ids where byTag ? other.hasSuffix(id.suffix(2)) : other == id {
+            (live.wallets[other], erasures[other]) = (nil, step)
+        }
+        try await trim(test)
+        guard isMistake, let backup = backups.last else { return }
+        try await save(listOf: test.node)
+        live = backup.copy
+        try await test.goOn(with: try test.restoreWithoutList(backup.path).folder, retaining: run.retained)
+        try await backUp(test)
+    }
+
+    private mutating func archiveOnce(_ test: ArchivedNode) async throws {
         guard archived == nil else { return }
         try await test.archiver().round()
         live.taken = step
@@ -161,7 +180,7 @@ private struct Life {
         let backup = try #require(backups.suffix(3).randomElement(using: &random))
         let shards = backup.copy.shards < 8 && Bool.random(using: &random) ? 2 * backup.copy.shards : nil
         let folder: String
-        if run.hazards.contains(.restoresWithoutList), Bool.random(using: &random) {
+        if run.hazards.contains(.forgottenList), Bool.random(using: &random) {
             live = backup.copy
             folder = try test.restoreWithoutList(backup.path, shards: shards).folder
         } else {
