@@ -79,6 +79,9 @@ import Testing
     func `the advice on a kept entity works, whether its erasure is still wanted or not`(isWanted: Bool) async throws {
         try await ArchivedNode.run(isTagged: true) { test in
             let id = "credit:@acme"
+            // An earlier erasure gives all clusters the same hash key, without which none could take an erasure over.
+            try await test.add(to: "trial:@acme")
+            try await test.wallets["trial:@acme"].erase()
             try await test.add(to: id)
             let monday = try await test.backUp()
             #expect(try await test.wallets.prepareErasure(tag: "@acme").erase().erased == 1)
@@ -95,6 +98,23 @@ import Testing
             let erased = try await test.archive.erase(try await test.node.erasures())
             #expect(erased.kept == nil && erased.removed?.map(\.id) == (isWanted ? [id] : nil))
             #expect(try await test.restored([id]) == [isWanted ? 0 : 1])
+        }
+    }
+
+    @Test func `an ID that is used again after a restore causes no warning once its erasure is trimmed`() async throws {
+        try await ArchivedNode.run { test in
+            try await test.add(to: "a")
+            let monday = try await test.backUp()
+            try await test.add(3, to: "a")
+            try await test.wallets["a"].erase()
+            let first = try await test.node.erasures()
+            try await test.goOn(with: try await test.restore(monday, with: first).folder, retaining: 5)
+            try await test.add(40, to: "a")
+            try await test.awaitTrimming(through: 20)
+            let list = try await test.node.erasures()
+            #expect(list.shards.flatMap(\.erased).map(\.time) == first.shards.flatMap(\.erased).map(\.time))
+            let report = try await test.restore(try await test.backUp(), with: list.keeping(first)).report
+            #expect(report.erased == 0 && report.notErased == nil && report.notes == nil)
         }
     }
 
