@@ -237,7 +237,7 @@ import Testing
             #expect(try time(other) == time(listed) && other.laterErasures?.cluster == plain.report.cluster)
             list.completeUntil = nil
             let undated = try await test.restore(backup, with: list).report
-            #expect(try time(undated) < between && undated.erasuresToRepeat.contains("does not say when"))
+            #expect(try time(undated) < between && undated.adviceOnErasures.contains("does not say when"))
         }
     }
 

@@ -10,8 +10,8 @@ import Testing
 
 @testable import HoldfastArchive
 
-/// Customers are erased and sign up again, while their cluster is restored from any of its backups. Applying the list to
-/// any copy must remove no living customer, and must remove or name every erased one.
+/// Customers are erased and sign up again, while their cluster is restored from any of its backups. Applying the list
+/// to any copy must remove no living customer, and must remove or name every erased one.
 @Suite(.queued, .endsIfHung) struct ErasureModelTests {
     enum Hazard: Sendable {
         /// Some restores get no list.

@@ -1,13 +1,13 @@
 import Foundation
 import HoldfastJSON
 import HoldfastNode
-import HoldfastOperations
 import HoldfastPrimitives
 import HoldfastShards
 import TestSupport
 import Testing
 
 @testable import HoldfastCLI
+@testable import HoldfastOperations
 
 /// Saving a list of erasures never loses one.
 @Suite(.queued) struct ErasureFileTests {
@@ -123,6 +123,13 @@ import Testing
             let failure = #expect(throws: OperationFailure.self) { try ErasureList(file: path) }
             #expect(failure?.message.contains("or is too long") == true)
         }
+    }
+
+    @Test func `the terminal names twenty removed entities, and counts the others`() {
+        var report = RestoreReport()
+        report.removed = (10..<35).map { RestoreReport.Removed(kind: "ledger", entity: Array("c\($0)".utf8)) }
+        let line = report.linesOnErasures(isDryRun: true)[0]
+        #expect(line.hasPrefix("To be removed: ledger/c10, ") && line.contains("ledger/c29 and 5 more"))
     }
 
     @Test func `a file that cannot be read as a list is not replaced`() throws {

@@ -3,8 +3,8 @@ package import HoldfastPrimitives
 /// Records that a whole tag was erased in a kind, as an ordinary erasure of a name that no entity can have.
 ///
 /// Its tombstone is therefore replicated, archived, listed and restored like any other, and contains only a hash of the
-/// tag. It has no events to count, so its revision is `base` plus its time in milliseconds. That marks it as a tag's, and
-/// supplies the time where `Erasure.time` is missing.
+/// tag. It has no events to count, so its revision is `base` plus its time in milliseconds. That marks it as a
+/// tag's, and supplies the time where `Erasure.time` is missing.
 package enum TagErasure {
     /// Far above the revision of any entity, and low enough for a `Double` to represent every sum exactly.
     private static let base: UInt64 = 1 << 52

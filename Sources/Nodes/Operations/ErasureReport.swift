@@ -41,7 +41,7 @@ extension RestoreReport {
     }
 
     /// The sentences that tell the operator which erasures to repeat.
-    package var erasuresToRepeat: String {
+    package var adviceOnErasures: String {
         let later = erasuresCompleteUntil.map { "Erasures after \($0)" } ?? "Erasures that the source lacks"
         guard let list = laterErasures else { return "\(later) are not included. Repeat them once the cluster runs." }
         let exception =

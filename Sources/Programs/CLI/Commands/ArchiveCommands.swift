@@ -284,7 +284,7 @@ struct ArchiveErase: AsyncParsableCommand {
         let archive = try await Archive.open(store.location(from).open())
         let erased = try await output.withBytesRead { try await archive.erase(list, isDryRun: dryRun, progress: $0) }
         erased.notes?.forEach(StandardError.line)
-        output.show(erased, text: erased.text(of: from, isDryRun: dryRun))
+        output.show(erased, lines: erased.lines(about: from, isDryRun: dryRun))
         if let failure = erased.failure { throw failure }
     }
 }

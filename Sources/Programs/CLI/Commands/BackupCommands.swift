@@ -178,7 +178,7 @@ struct JournalRestore: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "A file that `cluster erasures` wrote. The entities that it lists are erased from the restored data.",
+            "A file that `cluster erasures` wrote. The entities that it certainly covers are left out.",
             valueName: "file"),
         completion: .file())
     var erasures: String?
@@ -298,11 +298,7 @@ struct JournalRestore: AsyncParsableCommand {
         for (kind, time) in (summary.kindsAsOf ?? [:]).sorted(by: { $0.key < $1.key }) {
             StandardOutput.line("\(kind) \(dryRun ? "would be" : "is") as of \(time)")
         }
-        if let count = summary.erased, !dryRun {
-            StandardOutput.line("The list of erasures has removed \(counted(count, "entity", "entities")).")
-        }
-        for entity in summary.notErased ?? [] { StandardOutput.line(entity.text) }
-        StandardOutput.line(summary.adviceOnErasures)
+        for line in summary.linesOnErasures(isDryRun: dryRun) { StandardOutput.line(line) }
         for shard in summary.missing { StandardOutput.line("\(shard) starts empty") }
         if let shards = summary.unpinned { StandardOutput.line("No longer pinned to a node: \(Problem.list(shards))") }
         guard !dryRun else { return }
@@ -334,10 +330,6 @@ struct JournalRestore: AsyncParsableCommand {
         guard let needed = try? reader.applicable(optional), !needed.isEmpty else { return "" }
         return " --kinds " + (usual + needed.map(\.name)).joined(separator: ",")
     }
-}
-
-extension RestoreReport.NotErased {
-    var text: String { Printable.text("\(kind)/\(id) is NOT erased: \(reason).") }
 }
 
 extension OutputOptions {

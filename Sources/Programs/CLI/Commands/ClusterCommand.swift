@@ -290,9 +290,9 @@ struct ClusterErasures: AsyncParsableCommand {
         let (list, unrelated) = try ErasureFile.save(new, to: to, timeout: cluster.limit)
         if !unrelated.isEmpty {
             StandardError.note(
-                "cluster \(new.cluster) shares no known history with \(Problem.list(unrelated)) in \(to). The file keeps all "
-                    + "their erasures, but those of one cluster remove nothing from the copies of an unrelated one. Use a "
-                    + "separate file for each.", asJSON: output.json)
+                "cluster \(new.cluster) shares no known history with \(Problem.list(unrelated)) in \(to). The file "
+                    + "keeps all their erasures, but those of one cluster remove nothing from the copies of an "
+                    + "unrelated one. Use a separate file for each.", asJSON: output.json)
         }
         let until = list.completeUntil.map { Timestamp.iso8601(milliseconds: $0) }
         let kept = list.count > new.count ? ", of which \(list.count - new.count) only the file had" : ""

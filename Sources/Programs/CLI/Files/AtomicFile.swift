@@ -129,8 +129,8 @@ package enum FileLock {
             guard ContinuousClock.now - begun < timeout else {
                 throw CommandFailure(
                     .unavailable, "in-use",
-                    "another command is changing \(path), and has not finished within the timeout. Nothing was changed; "
-                        + "try again.")
+                    "another command is changing \(path), and has not finished within the timeout. Nothing was "
+                        + "changed; try again.")
             }
             usleep(pauseMicroseconds)
         }
