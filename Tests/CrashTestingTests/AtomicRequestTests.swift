@@ -12,22 +12,15 @@ import Testing
         return ProxiedRequest(message, queries: ["counter": ["balance"]])
     }
 
-    @Test func `it is withheld as a whole, also if a retry changes the order`() {
-        var faults = AnswerFaults(seed: 1)
-        faults.mode = .withholding
-        _ = faults.choose(for: atomic(["a", "b"]), at: 0)
-        faults.mode = .none
+    @Test func `it fails as a whole`() {
         let retry = atomic(["b", "a"])
-        #expect(Array(faults.choose(for: retry, at: 0).values) == [.unknownAfterCommit])
         #expect(!retry.isBatch && retry.forwarded(under: [1: .unavailable]) == nil)
         #expect(String(decoding: retry.errorAnswer(504), as: UTF8.self).contains(#""requestID":"k""#))
-        for key in ["l", "m"] { #expect(faults.choose(for: atomic(["b", "a"], key: key), at: 0).isEmpty) }
-        #expect(faults.partlyWithheld == ["atomic requests with add on counter `a`"])
     }
 
     @Test(arguments: [200, 422])
     func `all its commands are reported until it gets a final response`(finalStatus: Int) throws {
-        let proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:], seed: 1)
+        let proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:])
         let request = atomic(["a", "b"])
         let items = zip(["a", "b"], [7, 8]).map {
             #"{"id":"\#($0)","reply":1,"receipt":{"shard":"counter/3","index":\#($1),"term":1,"revision":1}}"#
@@ -40,7 +33,7 @@ import Testing
         let report = UnansweredReport(proxy.record.unanswered, folders: [])
         #expect(report.commands.map(\.outcome) == [.committed, .committed])
         #expect(report.lines.count { $0.hasSuffix("` in an atomic request, key k") } == 2)
-        #expect(proxy.record.receipts.count == 2 && proxy.injected == [.unknownAfterCommit: 1])
+        #expect(proxy.record.receipts.count == 2 && proxy.record.injected == [.unknownAfterCommit: 1])
 
         let retry = atomic(["b", "a"])
         let results = retry.results(in: HTTPMessage(startLine: "HTTP/1.1 \(finalStatus)"), under: [:])

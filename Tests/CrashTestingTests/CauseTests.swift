@@ -1,3 +1,4 @@
+import HoldfastJSON
 import TestSupport
 import Testing
 
@@ -7,7 +8,7 @@ import Testing
     private let proxy: HTTPProxy
     private let add = "/v1/entities/counter/rate/add"
 
-    init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:], seed: 1) }
+    init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:]) }
 
     private func error(_ code: String) -> String { #"{"error":{"code":"\#(code)","message":"<why>"}}"# }
 
@@ -59,7 +60,22 @@ import Testing
         post(add, key: "lost", gets: 504, "")
         #expect(cause.contains("1 `add` command on counter `rate` got no final response, and may have committed"))
         post(add, gets: 400, error("malformed"))
-        #expect(cause.contains("1 × 400 malformed"))
+        #expect(cause.contains(#/may have committed.*1 × 400 malformed/#))
+    }
+
+    @Test(arguments: [(70, 40, true), (59, 59, false), (110, 40, false)])
+    func `a window that has ended only because of the faults is named`(elapsed: Int, delay: Int, isNamed: Bool) {
+        var windows = OutlastedWindows()
+        for (key, time, delay) in [("first", 0, 0), ("last", elapsed, delay)] {
+            windows.note(
+                .init(status: 200), of: ProxiedCommand(kind: "counter", id: "rate", name: "add", key: key),
+                payload: ["expiresIn": 60], at: .seconds(100 + time), delay: .seconds(90 + delay))
+        }
+        var report = report()
+        report.outlastedWindows = windows.findings
+        report.conclude()
+        let text = "The faults delayed `add` on counter `rate` by 40 s in total, beyond its `expiresIn` window of 60 s."
+        #expect((report.likelyCause?.observation == text) == isNamed && windows.findings.isEmpty != isNamed)
     }
 
     @Test func `many commands with one outcome do not hide those with another`() throws {
@@ -84,9 +100,9 @@ import Testing
         #expect(report.workload?.unanswered?.examples.count == 6)
         #expect(report.lines.contains { $0.contains("9 `reserve` commands on ledger `credit:…`") })
         #expect(report.lines.contains { $0.contains("reserve on `credit:@c0` in an atomic request") })
-        for text in [report.likelyCause?.observation ?? "", ReportPage(report).html] {
-            #expect(text.contains("1 `settle` command on ledger `credit:@c9`"))
-        }
+        #expect(report.likelyCause?.observation.contains("1 `settle` command on ledger `credit:@c9`") == true)
+        let page = ReportPage(report).html
+        #expect(page.contains("1 <code>settle</code> command on ledger <code>credit:@c9</code>") && !page.contains("`"))
     }
 
     @Test(arguments: [nil, "8c0f6f0e-3c0b-4b53-9a43-0d6a1c2f7e55", "8c0f6f0e3c0b4b539a430d6a1c2f7e55"])

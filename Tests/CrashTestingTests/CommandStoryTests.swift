@@ -8,7 +8,7 @@ import Testing
     private static let random = ["8c0f6f0e3c0b4b539a430d6a1c2f7e55", "0d6a1c2f7e558c0f6f0e3c0b4b539a43"]
     private let proxy: HTTPProxy
 
-    init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:], seed: 1) }
+    init() throws { proxy = try HTTPProxy(targets: [], ports: [], serverPorts: [], queries: [:]) }
 
     /// The server sends a command, which fails as told or else is acknowledged.
     private func send(
@@ -36,6 +36,7 @@ import Testing
             command: "true", isTest: true, run: CommandResult(passed: fault == nil, ending: "it ended", output: []),
             check: CommandResult(passed: false, ending: "it ended", output: []), requestsFailed: 0, receipts: 0,
             areJournalsChecked: true, commands: 1, unanswered: UnansweredReport(proxy.record.unanswered, folders: []))
+        report.reusedKeys = proxy.record.reusedKeys
         report.conclude()
         return try #require(report.likelyCause)
     }
@@ -96,14 +97,6 @@ import Testing
         #expect(try cause().observation.contains("sent the same command with another key"))
     }
 
-    @Test func `the commands of one call have different roles, and those of different customers do not`() {
-        func roles(_ ids: String...) -> Int {
-            Set(ids.map { ProxiedCommand(kind: "counter", id: $0, name: "add").role }).count
-        }
-        #expect(roles("calls:@acme", "calls:@acme:day", "calls:@acme:month", "bytes:@acme") == 4)
-        #expect(roles("calls:@acme:day:1", "calls:@other:day:2") == 1 && roles("order:17", "order:18") == 1)
-    }
-
     @Test(arguments: ["call-N-T", "T:N"])
     func `concurrent callers are paired with their own retries`(pattern: String) {
         func key(_ call: Int, at time: Int) -> String {
@@ -133,11 +126,33 @@ import Testing
         #expect(proxy.record.unanswered.entries.map(\.isRepeated) == [false])
     }
 
-    @Test func `evidence that fits no cause says so, and names the fault before a failed test`() throws {
+    @Test(arguments: [Fault.lag, .away, .reads, .workload, .withhold])
+    func `evidence that fits no cause says so, and does not blame the last fault`(fault: Fault) throws {
         send(Self.random[0], .unavailable, during: .errors)
         send(Self.random[1])
-        #expect(try cause().observation.hasPrefix("Unknown. The evidence fits no cause."))
-        let stale = try cause(ofTestThatFailsAfter: .lag)
-        #expect(stale.observation.hasSuffix("`lag`.") && stale.advice.contains("local read"))
+        let cause = try cause(ofTestThatFailsAfter: fault)
+        #expect(
+            cause.observation == "Unknown. The evidence fits no cause. No HTTP command seems to be lost or doubled.")
+        #expect(cause.advice == "The output of the test is below.")
+    }
+
+    @Test func `an acknowledged key that comes again after a restart is reported`() throws {
+        for key in ["call-1", "call-2", "call-2", "call-3"] { send(key) }
+        #expect(try cause().observation.hasPrefix("Unknown"))
+        proxy.noteKill()
+        for key in ["call-1", "call-2"] { send(key) }
+        #expect(
+            try cause().observation == "The key `call-1` of `add` on counter `calls` had been acknowledged, and came "
+                + "again after a restart of the server. So did 1 other key.")
+    }
+
+    @Test func `the replay in the retry of an interrupted call is reported only if nothing else is`() throws {
+        send("call-1", to: "quota")
+        send("call-1", to: "bill", .brokenBeforeCommit, during: .workload)
+        proxy.noteKill()
+        send("call-1", to: "quota")
+        #expect(try !cause().observation.contains("`quota`"))
+        send("call-1", to: "bill")
+        #expect(try cause().observation.hasPrefix("The key `call-1` of `add` on counter `quota`"))
     }
 }

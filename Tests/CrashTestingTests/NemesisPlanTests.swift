@@ -77,11 +77,12 @@ import Testing
     func `a test meets the kills first and the long faults last, and the seed alone picks the nodes`(seed: UInt64) {
         var plan = plan(forTestWithServer: true, seed: seed)
         let quick: [Fault] = [.kill, .workload, .killall, .errors]
-        #expect(firstPass(of: &plan) == quick + [.withhold, .withhold, .withhold, .lag, .reads, .away])
+        let long: [Fault] = [.withhold, .lag, .reads, .away]
+        #expect(firstPass(of: &plan) == [.kill, .workload, .workload, .workload, .killall, .errors] + long)
         for number in 1...2 {
             let pass = (0..<8).map { _ in plan.next() }
             #expect(Set(pass.prefix(4).map(\.fault)) == Set(quick))
-            #expect(pass.suffix(4).map(\.fault) == [.withhold, .lag, .reads, .away])
+            #expect(pass.suffix(4).map(\.fault) == long)
             #expect(pass.first { $0.fault == .away }?.victims == [number])
             #expect(pass.allSatisfy { !$0.strikesOwner && !$0.isInFirstPass })
         }
@@ -92,7 +93,7 @@ import Testing
         #expect(firstPass(of: &byDefault) == [.kill, .killall, .errors, .doubt, .lag, .away])
         #expect((0..<7).map { _ in byDefault.next().fault }.suffix(4) == [.withhold, .lag, .reads, .away])
         var named = plan(forTestWithServer: false, faults: [.withhold, .doubt, .pause])
-        #expect(firstPass(of: &named) == [.pause, .withhold, .withhold, .withhold, .doubt])
+        #expect(firstPass(of: &named) == [.pause, .withhold, .doubt])
     }
 
     @Test func `every node gets a fault`() {

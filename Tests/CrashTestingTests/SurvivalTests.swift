@@ -11,7 +11,7 @@ import Testing
         let ports = try FreePorts.pick(3)
         let node = try Sockets.listen(ports[0])
         let proxy = try HTTPProxy(
-            targets: [ports[0]], ports: [ports[1]], serverPorts: [ports[2]], queries: [:], seed: 1)
+            targets: [ports[0]], ports: [ports[1]], serverPorts: [ports[2]], queries: [:])
         var files = [node]
         defer {
             proxy.end()

@@ -23,7 +23,8 @@ struct CrashTestCommand: AsyncParsableCommand {
             in part. If a check fails, it keeps all files and prints the seed and the directory.
 
             With --test, it tests your own service. Its commands trigger the faults, so a test of 30 calls needs no \
-            sleeps. Faults go on until the test command ends, which it must do by itself and with exit code 0. The \
+            sleeps. Each new role of command meets the faults workload, errors and withhold, or the verdict names it. \
+            Faults go on until the test command ends, which it must do by itself and with exit code 0. The \
             --serve command runs your server during the test, and the --check command verifies the results \
             afterwards. All three commands get the nodes' addresses in HOLDFAST_URLS (HTTP) and HOLDFAST_CONNECT, \
             separated by commas. The exit code is 1 if one of these commands fails, if the journals fail their \

@@ -163,7 +163,7 @@ extension Nemesis {
     /// Starts a second process on a folder in use. It must end with 69, without an effect on the first one.
     func startTwice(_ step: PlannedFault) async throws {
         let victim = step.victims[0]
-        let (exit, log) = try await fleet.startExpectingExit(victim, port: try FreePorts.pick(1)[0])
+        let (exit, log) = try await fleet.startExpectingExit(victim, port: try fleet.sparePort())
         if exit != .code(69) {
             let end = exit.map { "ended with \($0)" } ?? "went on"
             test.fail("a second process on the data directory of node\(victim + 1) \(end): \(log)")

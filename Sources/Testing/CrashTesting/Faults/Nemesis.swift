@@ -14,17 +14,12 @@ final class Nemesis {
     /// The fault that is under way.
     var record = FaultRecord(fault: .kill, victims: [], at: 0)
     var report: CrashTestReport
-    var coverage = Coverage()
     /// How many HTTP requests the server had sent before its last restart.
     var serverCallsAtRestart = 0
     /// Whether the server, or the command of `--run`, was still connected after a kill.
     var hasWorkloadSurvived = false
-    /// Since when faults have followed each other without letting the delayed calls finish, on the run's clock.
-    var disturbedSince: Int64?
-    /// When a command last triggered a fault.
-    var triggeredAt: Int64?
-    /// The longest time for which the first start or a quick fault has delayed a call.
-    var slowestRecovery = Duration.zero
+    /// What the user's commands had done before the fault that is under way.
+    private var before: (activity: ShellWorkload.Activity, evidence: Evidence)?
     private var generator: RandomGenerator
 
     var settings: CrashTestSettings { test.settings }
@@ -116,34 +111,52 @@ final class Nemesis {
 
     /// Causes one fault, and records it.
     func strike(_ planned: PlannedFault) async throws {
-        var step = planned
-        let owners = settings.isTest ? [] : await owners()
-        if step.strikesOwner { aim(&step, owners) }
-        for victim in step.victims { await fleet.useSeeds(Bool.random(using: &generator), for: victim) }
-        record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
-        for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
-        var activity = await test.workload?.activity()
-        let evidence = await test.workload?.evidence()
-        fleet.proxy?.noteFault(step.fault)
+        let step = await beginRecord(planned)
         // A fault that is interrupted belongs into the report too.
         do { try await cause(step) } catch  where Task.isCancelled {}
-        guard record.hasHappened else { return }
-        // Only the restarted server can show that it has survived.
-        if step.fault == .workload, settings.isTest { activity = await test.workload?.activity() }
-        if let activity, let evidence, record.isWhole {
-            await test.workload?.note(step.fault, after: activity, evidence)
-        }
-        record.endedAt = max(record.endedAt, test.now)
-        record.restartedAt = min(record.restartedAt, test.now)
-        report.records.append(record)
-        test.progress(describe(record))
+        if record.hasHappened { await endRecord() }
         try Task.checkCancellation()
     }
 
+    /// - Returns: the step with its final victims.
+    func beginRecord(_ planned: PlannedFault) async -> PlannedFault {
+        var step = planned
+        let owners = settings.isTest ? [] : await owners()
+        if step.strikesOwner { aim(&step, owners) }
+        // The number of a test's strikes varies, and must not change what the seed draws for the nodes.
+        for victim in step.victims where !(settings.isTest && step.fault.strikesRoles) {
+            await fleet.useSeeds(Bool.random(using: &generator), for: victim)
+        }
+        record = FaultRecord(fault: step.fault, victims: step.victims, at: test.now)
+        for (group, owner) in owners where step.victims.contains(owner) { record.groups.append(group) }
+        if let workload = test.workload { before = await (workload.activity(), workload.evidence()) }
+        fleet.proxy?.noteFault(step.fault)
+        return step
+    }
+
+    /// - Parameter detail: what the fault has struck, for the line of progress.
+    func endRecord(detail: String = "") async {
+        if let workload = test.workload, let before {
+            // Only the restarted server can show that it has survived.
+            let isRestart = record.fault == .workload && settings.isTest
+            await workload.note(record.fault, after: isRestart ? workload.activity() : before.activity, before.evidence)
+        }
+        record.endedAt = max(record.endedAt, test.now)
+        record.restartedAt = min(record.restartedAt, test.now)
+        test.progress(describe(record, detail: detail))
+        // A series of errors is one fault.
+        if record.fault == .errors, let previous = report.records.last, previous.fault == .errors {
+            record.at = previous.at
+            report.records.removeLast()
+        }
+        report.records.append(record)
+    }
+
     private func cause(_ step: PlannedFault) async throws {
-        // The default faults of a test choose their own moment, as do the kills in its first pass.
-        let isKill = step.fault == .kill || step.fault == .killall
-        if isKill ? !step.isInFirstPass : !Fault.ofTests.contains(step.fault) { releaseCommands(for: step) }
+        // These let a test's command go on once they are in force.
+        let waitsUntilInForce =
+            step.fault == .answers || (step.isInFirstPass && [.kill, .killall].contains(step.fault))
+        if !waitsUntilInForce { releaseCommands() }
         switch step.fault {
         case .kill, .killall: try await kill(step)
         case .pause: try await pause(step)
@@ -162,13 +175,9 @@ final class Nemesis {
         case .trap, .loop: try await runBrokenCode(step)
         case .upgrade: try await changePrograms(step)
         case .answers: try await dropAnswers(step)
-        case .workload: try await killWorkload(step)
-        case .errors: try await answerWithErrors()
-        case .doubt: try await withholdAnswers(step, .doubting)
-        case .withhold: try await withholdAnswers(step, .withholding)
-        case .lag: try await letFallBehind(step)
-        case .away: await keepAway(step)
-        case .reads: try await failReads()
+        case .workload:
+            if let workload = test.workload { record.hasHappened = try await killAndStart(workload, step) }
+        case .errors, .doubt, .withhold, .lag, .away, .reads: throw ChildError("the fault \(step.fault) needs --test")
         }
     }
 
@@ -180,7 +189,7 @@ final class Nemesis {
         } else {
             for victim in step.victims { try await fleet.kill(victim) }
         }
-        releaseCommands(for: step)
+        if step.isInFirstPass { releaseCommands() }
         try await Task.sleep(for: .milliseconds(step.down))
         if let after = step.killAgainAfter {
             _ = try await fleet.start(step.victims[0])
@@ -247,8 +256,8 @@ final class Nemesis {
         }
     }
 
-    private func describe(_ record: FaultRecord) -> String {
-        let names = record.victims.isEmpty ? "" : " " + record.victimNames
+    private func describe(_ record: FaultRecord, detail: String) -> String {
+        let names = record.victims.isEmpty || !detail.isEmpty ? detail : " " + record.victimNames
         let again = record.wasKilledAgain ? ", one of them killed again while it started" : ""
         let start = record.startTimes.max().map { ", ready after \($0.nanoseconds / 1_000_000) ms" } ?? ""
         let end = record.fault.isLong ? ", at most until \(test.clock.timeOfDay(record.endedAt))" : ""

@@ -72,6 +72,9 @@ package enum Fault: String, CaseIterable, Codable, Hashable, Sendable {
 
     var needsHTTPCommands: Bool { [.answers, .doubt, .errors, .withhold].contains(self) }
 
+    /// Whether a test aims it at each role of command.
+    var strikesRoles: Bool { [.workload, .errors, .withhold, .doubt].contains(self) }
+
     /// Whether it can keep a caller waiting for 20 seconds or more.
     var isLong: Bool { [.doubt, .withhold, .away, .reads].contains(self) }
 
@@ -108,7 +111,7 @@ struct PlannedFault: Hashable, Sendable {
 ///
 /// The same seed gives the same faults after the same pauses to the same nodes, or to the node that owns most shards.
 /// The timing of the nodes differs.
-struct NemesisPlan {
+struct NemesisPlan: Sendable {
     private let settings: CrashTestSettings
     private var generator: RandomGenerator
     private var drawn = 0
@@ -119,6 +122,10 @@ struct NemesisPlan {
 
     /// How long a test's callers may need to finish the calls that a fault has delayed.
     static let pause = Duration.seconds(3)
+    /// Longer than the 30 seconds for which clients retry by default.
+    static let withholdTime = Duration.seconds(35)
+    /// Shorter than those 30 seconds, so that a short test can leave its retries to the client.
+    static let doubtTime = Duration.seconds(20)
 
     init(_ settings: CrashTestSettings) {
         self.settings = settings
@@ -128,6 +135,10 @@ struct NemesisPlan {
     mutating func next() -> PlannedFault {
         let fault = drawFault()
         drawn += 1
+        return step(for: fault)
+    }
+
+    mutating func step(for fault: Fault) -> PlannedFault {
         let count =
             switch fault {
             case .kill, .pause, .cut, .netns: Int.random(in: 1...settings.downMax, using: &generator)
@@ -163,8 +174,8 @@ struct NemesisPlan {
     /// How much of a test's time limit must be left to begin this fault.
     static func timeNeeded(for fault: Fault) -> Duration {
         switch fault {
-        case .withhold, .reads: AnswerFaults.withholdTime
-        case .doubt: AnswerFaults.doubtTime
+        case .withhold, .reads: withholdTime
+        case .doubt: doubtTime
         default: fault.isQuick ? .zero : .milliseconds(down(fault).upperBound)
         }
     }
@@ -180,12 +191,10 @@ struct NemesisPlan {
         // Long enough to outlast a short time-out, so that a client's own retries do not hide the caller's.
         case .answers: 1_500...3_000
         case .workload: 0...500
-        // The time in which its commands are chosen.
-        case .doubt, .withhold: 2_000...2_000
         // Callers need some of it to find the new owners.
         case .lag: 5_000...5_000
-        // The proxy decides when they end.
-        case .errors, .reads: 0...0
+        // The schedule decides when they end.
+        case .errors, .doubt, .withhold, .reads: 0...0
         // So much longer than `withhold` that a limit on waiting can tell them apart.
         case .away: 60_000...60_000
         case .kill, .killall, .terminate, .point, .flip, .old, .twice, .gone, .trap, .loop, .upgrade: 0...1_200
@@ -213,15 +222,15 @@ struct NemesisPlan {
         return remaining.removeFirst()
     }
 
-    private var firstPass: [Fault] {
+    var firstPass: [Fault] {
         var faults = Self.firstRound(of: settings.faults)
         // Without a server, the error of a client that gives up would end the test itself, which need not expect one.
         // So a short test gets only `doubt`, which the clients outlast.
         if settings.workload?.server == nil, settings.workload?.requiresAllFaults == false {
             faults.removeAll { $0 == .withhold || $0 == .reads }
         }
-        // A single caller meets only one of its responses each time.
-        return faults.flatMap { Array(repeating: $0, count: $0 == .withhold ? AnswerFaults.withholdings.count : 1) }
+        // If the proxy sees none of the server's commands, the kills cannot be aimed, so there are several.
+        return faults.flatMap { Array(repeating: $0, count: $0 == .workload ? 3 : 1) }
     }
 
     private mutating func laterPass() -> [Fault] {

@@ -31,6 +31,7 @@ actor Fleet {
     nonisolated let disks: [SmallDisk]
     /// The nodes' wall clocks, if the run changes them.
     nonisolated let clocks: [SteppedClock]
+    private nonisolated let portSource: PortSource
     /// How often each node's folder was replaced by an empty one.
     private var replacements: [Int]
 
@@ -52,7 +53,9 @@ actor Fleet {
 
     private init(_ settings: CrashTestSettings, _ disks: [SmallDisk], _ network: Namespaces?) throws {
         let hasRelay = settings.faults.contains(where: \.needsRelay)
-        let all = try FreePorts.pick(settings.nodes * (hasRelay ? 2 : 1))
+        let portSource = PortSource(settings.workload)
+        self.portSource = portSource
+        let all = try portSource.pick(settings.nodes * (hasRelay ? 2 : 1))
         let ports = Array(all.prefix(settings.nodes))
         let known = Array(all.suffix(settings.nodes))
         relay = hasRelay ? try Relay(targets: ports, ports: known, seed: settings.seed) : nil
@@ -71,18 +74,18 @@ actor Fleet {
             ? (1...settings.nodes).map { try SteppedClock(path: "\(settings.folder)/clock\($0)") } : []
         let hasProxy = settings.workload != nil || settings.faults.contains(.answers)
         let hasHTTP = hasProxy || (settings.httpCallers > 0 && network == nil)
-        let httpPorts = hasHTTP ? try FreePorts.pick(settings.nodes) : []
-        let proxyPorts = hasProxy ? try FreePorts.pick(settings.nodes) : nil
+        let httpPorts = hasHTTP ? try portSource.pick(settings.nodes) : []
+        let proxyPorts = hasProxy ? try portSource.pick(settings.nodes) : nil
         self.httpPorts = proxyPorts ?? httpPorts
-        let serverPorts = settings.workload?.server == nil ? [] : try FreePorts.pick(settings.nodes)
+        let serverPorts = settings.workload?.server == nil ? [] : try portSource.pick(settings.nodes)
         self.serverPorts = serverPorts
-        let nativePorts = serverPorts.isEmpty ? [] : try FreePorts.pick(settings.nodes)
+        let nativePorts = serverPorts.isEmpty ? [] : try portSource.pick(settings.nodes)
         serverAddresses = nativePorts.map { "127.0.0.1:\($0)" }
         proxy = try proxyPorts.map {
             try HTTPProxy(
                 targets: httpPorts, ports: $0, serverPorts: serverPorts,
                 nativePorts: zip(known, nativePorts).map { (target: $0, port: $1) },
-                queries: settings.workload?.queries ?? [:], seed: settings.seed)
+                queries: settings.workload?.queries ?? [:])
         }
         launches = ports.enumerated().map { position, port in
             let name = nodeName(position)
@@ -114,6 +117,8 @@ actor Fleet {
 
     nonisolated var count: Int { addresses.count }
     var folders: [String] { launches.map(\.data) }
+
+    nonisolated func sparePort() throws -> Int { try portSource.pick(1)[0] }
 
     func start(_ position: Int, environment: [String: String] = [:]) throws -> ChildNode {
         var launch = launches[position]

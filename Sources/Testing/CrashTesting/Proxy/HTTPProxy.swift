@@ -20,6 +20,8 @@ final class HTTPProxy: Sendable {
         var receipts = Receipts()
         var unanswered = UnansweredCommands()
         var rejections = Rejections()
+        var reusedKeys = ReusedKeys()
+        var windows = OutlastedWindows()
         /// By the fault `answers`.
         var answersDropped = 0
         /// The attempts of commands that it has failed.
@@ -52,20 +54,22 @@ final class HTTPProxy: Sendable {
     private struct State {
         var clock = RunClock()
         var record = Record()
-        var interrupted = InterruptedCommands()
-        var faults: AnswerFaults
-        var gate = CommandGate()
-        /// The fault that is blamed for a command that fails now.
+        /// Nil unless the run has a test.
+        var schedule: TestSchedule?
+        var dropsAnswers = false
+        /// The last fault. In a test, the schedule knows better which one is to blame for a command that fails now.
         var fault: Fault?
         /// The sockets of the workload, which is the server if the run has one.
         var workloadSockets: Set<Int32> = []
         var workloadSignsOfLife = 0
+
+        var now: Duration { .nanoseconds(clock.now) }
     }
 
     /// The names of each kind's queries.
     let queries: [String: [String]]
     private let hasServer: Bool
-    private let state: Mutex<State>
+    private let state = Mutex(State())
     private let hasEnded = Atomic(false)
 
     /// Starts at once.
@@ -74,11 +78,10 @@ final class HTTPProxy: Sendable {
     ///   - nativePorts: the ports on which the server reaches each cluster port.
     init(
         targets: [Int], ports: [Int], serverPorts: [Int], nativePorts: [(target: Int, port: Int)] = [],
-        queries: [String: [String]], seed: UInt64
+        queries: [String: [String]]
     ) throws(ChildError) {
         self.queries = queries
         hasServer = !serverPorts.isEmpty
-        state = Mutex(State(faults: AnswerFaults(seed: seed)))
         signal(SIGPIPE, SIG_IGN)
         for (target, port) in zip(targets, ports) { try listen(on: port, for: target, of: .test) }
         for (target, port) in zip(targets, serverPorts) { try listen(on: port, for: target, of: .server) }
@@ -88,34 +91,56 @@ final class HTTPProxy: Sendable {
     var record: Record { state.withLock { $0.record } }
     var callCount: Int { state.withLock { $0.record.calls } }
     /// Also changes when a command arrives that must wait.
-    var activityCount: Int { state.withLock { $0.record.calls + $0.gate.heldCount } }
+    var activityCount: Int { state.withLock { $0.record.calls + ($0.schedule?.heldCount ?? 0) } }
     var serverCallCount: Int { state.withLock { $0.record.serverCalls } }
     var hasNativeServer: Bool { state.withLock { $0.record.hasNativeServer } }
     var responses: Evidence.Responses { state.withLock { $0.record.responses } }
     var answersDropped: Int { state.withLock { $0.record.answersDropped } }
-    var injected: [AnswerFault: Int] { state.withLock { $0.record.injected } }
     var isOver: Bool { hasEnded.load(ordering: .relaxed) }
 
     func use(_ clock: RunClock) { state.withLock { $0.clock = clock } }
 
-    func changeFaults<Value: Sendable>(_ body: (inout AnswerFaults) -> Value) -> Value {
-        state.withLock { body(&$0.faults) }
-    }
-
-    func changeGate<Value: Sendable>(_ body: (inout CommandGate) -> Value) -> Value {
-        state.withLock { body(&$0.gate) }
-    }
-
     func noteFault(_ fault: Fault?) { state.withLock { $0.fault = fault } }
 
-    func noteEndOfFault() { state.withLock { $0.interrupted.noteEndOfFault() } }
+    func dropAnswers(_ isDropping: Bool) { state.withLock { $0.dropsAnswers = isDropping } }
 
-    var areInterruptedCommandsDone: Bool { state.withLock { $0.interrupted.areDone } }
-
-    /// Whether a command that was sent since `noteEndOfFault` has no final response yet.
-    var hasOpenCommands: Bool { state.withLock { $0.interrupted.hasOpen } }
+    /// The workload was killed, and its connections have had the time to close.
+    func noteKill() {
+        state.withLock { state in
+            let now = state.now
+            state.schedule?.noteKill(at: now)
+            state.record.reusedKeys.noteKill()
+        }
+    }
 
     func end() { hasEnded.store(true, ordering: .relaxed) }
+
+    // MARK: A test's schedule
+
+    var schedule: TestSchedule? { state.withLock { $0.schedule } }
+    var isStalling: Bool { state.withLock { $0.schedule?.isStalling == true } }
+
+    func follow(_ settings: CrashTestSettings, impossible: Set<Fault>) {
+        state.withLock { $0.schedule = TestSchedule(settings, impossible: impossible, at: $0.now) }
+    }
+
+    /// - Parameter body: also gets the time.
+    func changeSchedule(_ body: (inout TestSchedule, Duration) -> Void) {
+        state.withLock { state in
+            guard var schedule = state.schedule.take() else { return }
+            body(&schedule, state.now)
+            state.schedule = schedule
+        }
+    }
+
+    func nextStep(_ test: TestSchedule.TestState) -> (step: TestSchedule.Step, isExcused: Bool) {
+        state.withLock { state in
+            let (now, unanswered) = (state.now, state.record.unanswered)
+            state.schedule?.note(test)
+            let step = state.schedule?.next(at: now) { unanswered.doubled }
+            return (step ?? .finish, state.schedule?.isExcused ?? false)
+        }
+    }
 
     // MARK: Whether a killed workload is dead
 
@@ -136,31 +161,40 @@ final class HTTPProxy: Sendable {
     /// Call it before the socket is closed, as its number is then reused.
     func forget(_ caller: Int32) { state.withLock { _ = $0.workloadSockets.remove(caller) } }
 
-    /// - Returns: a ticket if the request must wait at the gate. With a server, the test's own requests never do.
-    func noteArrival(of request: ProxiedRequest) -> CommandGate.Ticket? {
+    /// - Returns: a ticket if the schedule decides what happens to the request.
+    func noteArrival(of request: ProxiedRequest) -> TestSchedule.Ticket? {
         let commands = request.commands.sorted { $0.key < $1.key }
         let payloads = request.payloads
         return state.withLock { state in
-            // The callers of stalled commands still wait, so this cannot be their retry.
-            for (position, command) in commands where !state.faults.isStalling {
+            for (position, command) in commands {
+                if request.isOfServer { state.record.reusedKeys.noteArrival(of: command) }
+                // The callers of stalled commands still wait, so this cannot be their retry.
+                guard state.schedule?.isStalling != true else { continue }
                 state.record.unanswered.noteArrival(of: command, payload: payloads[position])
             }
-            return request.isOfServer == hasServer ? state.gate.arrive(commands.map(\.value)) : nil
+            let now = state.now
+            return state.schedule?.noteArrival(of: request, at: now)
         }
     }
 
-    func faults(for request: ProxiedRequest) -> [Int: AnswerFault] {
-        state.withLock { state in
-            for command in request.commands.values { state.interrupted.noteAttempt(of: command) }
-            return state.faults.choose(for: request, at: state.clock.now)
-        }
+    /// Nil while the request must wait.
+    func faults(for ticket: TestSchedule.Ticket) -> [Int: AnswerFault]? {
+        state.withLock { $0.schedule?.faults(for: ticket) }
     }
 
     /// Notes what the node has responded, whether or not the caller gets it.
     /// - Returns: whether the fault `answers` drops this response.
     func note(_ answer: HTTPMessage, with results: [Int: ProxiedRequest.Result], to request: ProxiedRequest) -> Bool {
         let receipts = Receipts.find(in: answer.body)
+        let payloads = request.payloads
         return state.withLock { state in
+            if let delay = state.schedule?.delay.total {
+                let now = state.now
+                for (position, command) in request.commands {
+                    guard let result = results[position] else { continue }
+                    state.record.windows.note(result, of: command, payload: payloads[position], at: now, delay: delay)
+                }
+            }
             if request.isOfServer == hasServer, !request.message.isProbe {
                 // A replay is the first news of a commit if the node was killed before it could respond.
                 let isNews = !receipts.allSatisfy(state.record.receipts.contains)
@@ -173,13 +207,15 @@ final class HTTPProxy: Sendable {
                 }
             }
             for receipt in receipts { state.record.receipts.insert(receipt) }
-            guard !receipts.isEmpty, state.faults.mode == .dropping else { return false }
+            guard !receipts.isEmpty, state.dropsAnswers else { return false }
             state.record.answersDropped += 1
             return true
         }
     }
 
-    func note(_ ending: Ending, of request: ProxiedRequest, since: ContinuousClock.Instant) {
+    func note(
+        _ ending: Ending, of request: ProxiedRequest, ticket: TestSchedule.Ticket? = nil, since: ContinuousClock.Instant
+    ) {
         let hasFailure = request.commands.keys.contains { ending.unansweredOutcome(at: $0) != nil }
         let payloads = hasFailure ? request.payloads : [:]
         state.withLock { state in
@@ -191,18 +227,24 @@ final class HTTPProxy: Sendable {
             for fault in ending.faults.values where !request.isRead { state.record.injected[fault, default: 0] += 1 }
             let clock = state.clock
             state.record.rejections.note(ending, of: request, sentAt: clock.timestamp(from))
+            let fault = state.schedule == nil ? state.fault : state.schedule?.fault
+            var acknowledged: Set<Int> = request.isRead && isAnswered ? [0] : []
             for (position, command) in request.commands {
                 guard let outcome = ending.unansweredOutcome(at: position) else {
                     state.record.unanswered.noteAnswer(to: command)
-                    state.interrupted.noteResponse(to: command)
+                    if request.isOfServer { state.record.reusedKeys.noteResponse(to: command) }
+                    acknowledged.insert(position)
                     continue
                 }
                 let failure = UnansweredCommands.Failure(
                     outcome: outcome, isReplayed: ending.results?[position]?.isReplayed ?? false,
-                    sentAt: clock.timestamp(from), fault: state.fault, isOfServer: request.isOfServer,
+                    sentAt: clock.timestamp(from), fault: fault, isOfServer: request.isOfServer,
                     payload: payloads[position])
                 state.record.unanswered.note(failure, of: command)
             }
+            guard let ticket else { return }
+            let now = state.now
+            state.schedule?.noteEnd(of: ticket, acknowledged: acknowledged, isFailed: !ending.faults.isEmpty, at: now)
         }
     }
 
@@ -237,7 +279,10 @@ final class HTTPProxy: Sendable {
                 continue
             }
             if let node = connect(target) {
-                if party == .nativeServer { state.withLock { $0.record.hasNativeServer = true } }
+                if party == .nativeServer {
+                    state.withLock { $0.record.hasNativeServer = true }
+                    changeSchedule { schedule, _ in schedule.noteNativeServer() }
+                }
                 if (party != .test) == hasServer { state.withLock { _ = $0.workloadSockets.insert(caller) } }
                 Thread.detachNewThread {
                     ProxyConnection(self, caller: caller, node: node, isOfServer: party != .test)

@@ -11,7 +11,7 @@ final class ProxyConnection {
     private var requests = HTTPReader(bytesMax: 2 << 20)
     private var answers = HTTPReader(bytesMax: 64 << 20)
     /// The request that is under way, until its end is recorded.
-    private var open: (request: ProxiedRequest, since: ContinuousClock.Instant)?
+    private var open: (request: ProxiedRequest, ticket: TestSchedule.Ticket?, since: ContinuousClock.Instant)?
     private var callerClosedAt: ContinuousClock.Instant?
 
     private static let tickMilliseconds: Int32 = 500
@@ -45,12 +45,12 @@ final class ProxyConnection {
     private func passRequest() throws(HTTPReader.Stop) -> Bool {
         let request = try readRequest()
         let original = requests.takeMessage()
-        if !request.message.isProbe { open = (request, .now) }
-        if let ticket = proxy.noteArrival(of: request), !waitAtGate(ticket) {
+        let ticket = request.message.isProbe ? nil : proxy.noteArrival(of: request)
+        if !request.message.isProbe { open = (request, ticket, .now) }
+        guard let planned = waitAtGate(ticket) else {
             record(HTTPProxy.Ending(results: [:]))
             return false
         }
-        let planned = proxy.faults(for: request)
         if let fault = planned.values.first, !fault.followsCommit, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: [:], faults: planned))
             return fail(request, with: fault)
@@ -60,10 +60,6 @@ final class ProxyConnection {
         let unchanged = answers.takeMessage()
         let results = request.results(in: answer, under: planned)
         var faults = planned.filter { !$0.value.followsCommit || results[$0.key]?.isCommitted == true }
-        for (position, fault) in planned where fault.followsCommit {
-            guard let status = results[position]?.status, (400..<500).contains(status) else { continue }
-            proxy.changeFaults { $0.noteRefusal(of: request, at: position) }
-        }
         if proxy.note(answer, with: results, to: request) { faults = [0: .brokenAfterCommit] }
         if let fault = faults.values.first, !request.isBatch || fault.status == nil {
             record(HTTPProxy.Ending(results: results, faults: faults))
@@ -74,20 +70,18 @@ final class ProxyConnection {
         return writeAll(request.batchAnswer(answer, results, under: faults) ?? unchanged, to: caller)
     }
 
-    /// - Returns: false if the caller has closed its connection meanwhile, so that the request is dropped.
-    private func waitAtGate(_ ticket: CommandGate.Ticket) -> Bool {
+    /// - Returns: the request's faults, or nil if the caller has closed its connection meanwhile.
+    private func waitAtGate(_ ticket: TestSchedule.Ticket?) -> [Int: AnswerFault]? {
         var file = pollfd(fd: caller, events: Int16(POLLIN), revents: 0)
-        while proxy.changeGate({ $0.holds(ticket) }), !proxy.isOver {
+        while let ticket, !proxy.isOver {
+            if let faults = proxy.faults(for: ticket) { return faults }
             guard poll(&file, 1, Self.gateTickMilliseconds) > 0 else { continue }
             var byte: UInt8 = 0
-            guard recv(caller, &byte, 1, Int32(MSG_PEEK)) > 0 else {
-                proxy.changeGate { $0.leave(ticket) }
-                return false
-            }
+            guard recv(caller, &byte, 1, Int32(MSG_PEEK)) > 0 else { return nil }
             // The caller has sent its next request already.
             file.fd = -1
         }
-        return true
+        return [:]
     }
 
     /// - Returns: false, as the connection ends.
@@ -96,15 +90,15 @@ final class ProxyConnection {
             usleep(Self.errorDelayMicroseconds)
             _ = writeAll(request.errorAnswer(status), to: caller)
         } else {
-            while proxy.changeFaults({ $0.isStalling }), !proxy.isOver { usleep(Self.errorDelayMicroseconds) }
+            while proxy.isStalling, !proxy.isOver { usleep(Self.errorDelayMicroseconds) }
         }
         return false
     }
 
     /// Comes before the caller learns of the end, so that its retry cannot be recorded first.
     private func record(_ ending: HTTPProxy.Ending) {
-        guard let (request, since) = open.take() else { return }
-        proxy.note(ending, of: request, since: since)
+        guard let (request, ticket, since) = open.take() else { return }
+        proxy.note(ending, of: request, ticket: ticket, since: since)
     }
 
     // MARK: Reading

@@ -38,9 +38,14 @@ struct UnansweredCommands: Sendable {
         /// Whether that command seems to be a retry of the same call, with another key or without one.
         var isRepeated = false
 
-        var family: ProxiedCommand { keyless.family }
-        fileprivate var keyless: ProxiedCommand {
-            ProxiedCommand(kind: kind, id: id, name: command, isAtomic: isAtomic)
+        var proxied: ProxiedCommand {
+            ProxiedCommand(
+                kind: kind, id: id, name: command, key: key, isAtomic: isAtomic, countsAttempts: countsAttempts)
+        }
+
+        /// Stands for the commands with this name on all related entities.
+        var family: ProxiedCommand {
+            ProxiedCommand(kind: kind, id: ProxiedCommand.family(of: id), name: command, isAtomic: isAtomic)
         }
     }
 
@@ -64,7 +69,7 @@ struct UnansweredCommands: Sendable {
     /// The entries that no equal command has followed yet, oldest first.
     private var awaitingNext: [Content: [Int]] = [:]
     /// The roles in which a command has come again with its key after the server was killed.
-    private var keepingKeys: Set<ProxiedCommand> = []
+    private var keepingKeys: Set<Role> = []
     private var notedCount = 0
     /// False once a command has found no room.
     private(set) var isComplete = true
@@ -75,10 +80,15 @@ struct UnansweredCommands: Sendable {
             entry.isRepeated = noted.hasNext
             if let key = entry.key, let next = entry.nextKey {
                 entry.isRepeated = KeyComparison(first: key, next: next)
-                    .suggestsRetry(keepsKeys: keepingKeys.contains(entry.keyless.role))
+                    .suggestsRetry(keepsKeys: keepingKeys.contains(Role(of: entry.proxied)))
             }
             return entry
         }
+    }
+
+    /// The commands that seem to have taken effect twice, apart from rate limits.
+    var doubled: [ProxiedCommand] {
+        entries.filter { !$0.countsAttempts && CommandStory($0).suspicion == .doubled }.map(\.proxied)
     }
 
     /// Each new command can follow one entry: the oldest of those whose keys are most like its own.
@@ -97,7 +107,7 @@ struct UnansweredCommands: Sendable {
     mutating func noteAnswer(to command: ProxiedCommand) {
         guard let number = numbersOfKeyed.removeValue(forKey: command), let noted = numbered.removeValue(forKey: number)
         else { return }
-        if noted.entry.fault == .workload { keepingKeys.insert(command.role) }
+        if noted.entry.fault == .workload { keepingKeys.insert(Role(of: command)) }
         stopAwaiting(number, noted.content)
     }
 

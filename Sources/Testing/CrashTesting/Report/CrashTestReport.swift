@@ -31,8 +31,10 @@ package struct CrashTestReport: Encodable, Sendable {
     package private(set) var failed: [String]?
     private(set) var likelyCause: LikelyCause?
     var missed: MissedFaults?
-    /// If the test has met `withhold`: the commands of entities that have not got each of its answers.
-    var partlyWithheld: [String] = []
+    /// Nil unless a test has sent commands over HTTP.
+    var roles: RoleReport?
+    /// If the test has met `withhold`: the roles that have not got each of its responses.
+    private(set) var partlyWithheld: [String] = []
     /// The entities that `reads` has spared, if it had others to fail.
     var readsSpared = 0
     /// Why the crash test itself could not go on.
@@ -68,6 +70,9 @@ package struct CrashTestReport: Encodable, Sendable {
     var records: [FaultRecord] = []
     var timeline = Timeline()
     var clock = RunClock()
+    /// Evidence for the likely cause.
+    var reusedKeys = ReusedKeys()
+    var outlastedWindows: [OutlastedWindows.Finding] = []
 
     init(seed: UInt64, nodes: Int) {
         self.seed = seed
@@ -77,7 +82,7 @@ package struct CrashTestReport: Encodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case passed, seed, nodes, seconds, operations, incrementsAcknowledged, readsAnswered, outcomesUnknown, resent
         case operationsPerSecond, attemptsUnanswered, faults, killedAgain
-        case answersDropped, longestGapMilliseconds, workload, failed, missed, partlyWithheld, readsSpared
+        case answersDropped, longestGapMilliseconds, workload, failed, missed, roles, partlyWithheld, readsSpared
         case toolFailure, likelyCause, serviceLeft
         case isInterrupted, transfersAcknowledged, transfersRefused
         case writeGapMilliseconds, writeGapByShardMilliseconds, httpAnswerMilliseconds, startMilliseconds
@@ -89,6 +94,10 @@ package struct CrashTestReport: Encodable, Sendable {
     mutating func conclude() {
         longestGapMilliseconds = timeline.longestGap.map { ($0.upperBound - $0.lowerBound) / 1_000_000 }
         serviceLeft = ServiceLeft(of: timeline, during: records, until: Int64(seconds * 1e9))
+        let withhold = Fault.withhold.rawValue
+        if faults[withhold] != nil, missed?.faults.contains(where: { $0.hasPrefix(withhold) }) != true {
+            partlyWithheld = roles?.all.filter { $0.missed[withhold] != nil }.map(\.name) ?? []
+        }
         if workload != nil { failed = workloadFailures.map(\.part) }
         passed = findingsCount == 0 && workloadFailures.isEmpty && !isInterrupted && workload?.run.passed != false
         likelyCause = LikelyCause(of: self)
@@ -218,8 +227,6 @@ struct FaultRecord: Sendable {
     var endedAt: Int64 = 0
     /// False if it found nothing to strike, such as an answer to drop.
     var hasHappened = true
-    /// False if the test ended between the kills of its server.
-    var isWhole = true
     /// How long each started node took from its start to `ready`.
     var startTimes: [Duration] = []
     /// Whether a victim was killed again while it started.

@@ -15,7 +15,7 @@ package struct ReportPage {
         <meta name="viewport" content="width=device-width, initial-scale=1">
         <title>Crash test, seed \(report.seed): \(outcome)</title>
         <style>\(Self.style)</style>
-        <h1 class="\(outcome)">\(Self.escaped(report.verdict))</h1>
+        <h1 class="\(outcome)">\(Self.prose(report.verdict))</h1>
         \(sections.joined(separator: "\n"))
         </html>
 
@@ -33,7 +33,9 @@ package struct ReportPage {
             return "Requests and latency are measured over HTTP, and this workload got no response there."
         }
         let faults = report.records.filter { $0.at < gap.upperBound && $0.endedAt > gap.lowerBound }
-        let cause = faults.isEmpty ? "" : ", during " + faults.map(\.fault.rawValue).joined(separator: " and ")
+        var named: Set<Fault> = []
+        let names = faults.map(\.fault).filter { named.insert($0).inserted }.map(\.rawValue)
+        let cause = names.isEmpty ? "" : ", during " + names.joined(separator: " and ")
         let end = report.timeline.isLongestGapAtEnd ? "to the end" : "on"
         let length = TimelineFigure.seconds(gap.upperBound - gap.lowerBound)
         return "The longest time without a final response was <b>\(length)</b>, "
@@ -45,7 +47,7 @@ package struct ReportPage {
     private var sections: [String] {
         var sections = [cause, findings]
         if let workload = report.workload {
-            sections += [Self.table("Results", report.resultRows(of: workload)), rejected(workload.rejected)]
+            sections += [Self.table("Results", report.resultRows(of: workload)), roles, rejected(workload.rejected)]
             if !report.passed, let commands = workload.unanswered { sections.append(unanswered(commands)) }
         }
         sections += [timeline, faults, details]
@@ -54,14 +56,19 @@ package struct ReportPage {
 
     private var cause: String {
         guard let cause = report.likelyCause else { return "" }
-        return "<h2>Likely cause</h2>\n<p><b>\(Self.escaped(cause.observation))</b></p>\n"
-            + "<p>\(Self.escaped(cause.advice))</p>"
+        return "<h2>Likely cause</h2>\n<p><b>\(Self.prose(cause.observation))</b></p>\n"
+            + "<p>\(Self.prose(cause.advice))</p>"
     }
 
     private var findings: String {
         let omitted = report.findingsCount - report.findings.count
         let texts = report.findings + (omitted > 0 ? ["… and \(omitted) more"] : [])
         return Self.table("Findings", columns: [], texts.map { [$0] })
+    }
+
+    private var roles: String {
+        guard let roles = report.roles else { return "" }
+        return Self.table("Roles", columns: ["Role of command"] + roles.columns, roles.table)
     }
 
     private func rejected(_ groups: [Rejections.Group]) -> String {
@@ -74,7 +81,7 @@ package struct ReportPage {
     private func unanswered(_ commands: UnansweredReport) -> String {
         let rows = commands.examples.map { [$0.summary, $0.commands.joined(separator: "\n")] }
         var html = Self.table("Commands without a final response", columns: ["What happened", "Examples"], rows)
-        for note in commands.omissions { html += "\n<p>\(Self.escaped(note))</p>" }
+        for note in commands.omissions { html += "\n<p>\(Self.prose(note))</p>" }
         if let query = commands.query {
             html += "\n<p>To see what followed the first one, run:</p>\n<pre>\(Self.escaped(query))</pre>"
         }
@@ -106,7 +113,7 @@ package struct ReportPage {
     private static func table(_ title: String, _ rows: [ReportRow]) -> String {
         let html = rows.map { row in
             let output = row.output.isEmpty ? "" : "<pre>\(escaped(row.output.joined(separator: "\n")))</pre>"
-            return "<th>\(row.label)</th><td>\(escaped(row.texts.joined(separator: "\n")))\(output)</td>"
+            return "<th>\(row.label)</th><td>\(prose(row.texts.joined(separator: "\n")))\(output)</td>"
         }
         return table(title, htmlRows: html)
     }
@@ -115,12 +122,17 @@ package struct ReportPage {
     private static func table(_ title: String, columns: [String], _ rows: [[String]]) -> String {
         guard !rows.isEmpty else { return "" }
         let head = columns.isEmpty ? [] : [columns.map { "<th>\($0)</th>" }.joined()]
-        let body = rows.map { cells in cells.map { "<td>\(escaped($0))</td>" }.joined() }
+        let body = rows.map { cells in cells.map { "<td>\(prose($0))</td>" }.joined() }
         return table(title, htmlRows: head + body)
     }
 
     private static func table(_ title: String, htmlRows: [String]) -> String {
         "<h2>\(title)</h2>\n<table>\n\(htmlRows.map { "<tr>\($0)</tr>\n" }.joined())</table>"
+    }
+
+    /// The report's own sentences put names between backticks.
+    private static func prose(_ text: String) -> String {
+        escaped(text).replacing(#/`([^`\n]*)`/#) { "<code>\($0.1)</code>" }
     }
 
     private static func escaped(_ text: String) -> String {

@@ -68,7 +68,8 @@ extension CrashTestReport {
         let codes = workload.rejected.map(\.summary).joined(separator: ", ")
         let rejected = codes.isEmpty ? "" : "; rejected: \(codes)"
         guard passed else {
-            return "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
+            let start = "FAILED: " + workloadFailures.map { "\($0.part) (\($0.reason))" }.joined(separator: ", ")
+            return ([start] + (roles?.reservations ?? [])).joined(separator: "; ")
                 + "\(rejected); run again with --seed \(seed)"
         }
         var parts = workload.run.isJudged ? [workload.name] : []
@@ -92,14 +93,11 @@ extension CrashTestReport {
             let names = workload.faultsWithoutEffect.joined(separator: ", ")
             texts.append("not tested, as no \(commands) took effect: \(names)")
         }
-        if let first = partlyWithheld.first {
-            let more = partlyWithheld.count > 1 ? " and \(partlyWithheld.count - 1) more" : ""
-            texts.append("not fully tested: withhold for \(first)\(more)")
-        }
+        texts += roles?.reservations ?? []
         if readsSpared > 0 {
             let entities = readsSpared == 1 ? "1 entity that was" : "\(readsSpared) entities that were"
             texts.append(
-                "not fully tested: reads for \(entities) read fewer than \(AnswerFaults.repeatedReadsMin) times")
+                "not fully tested: reads for \(entities) read fewer than \(ReadFaults.repeatedMin) times")
         }
         // Only the long faults explain so long a silence; a server that hangs does.
         if case let seconds = timeline.silenceAtEnd / 1_000_000_000, seconds >= 10 {
@@ -114,7 +112,7 @@ extension CrashTestReport {
         if !workload.failedOnPurpose.isEmpty { rows.append(ReportRow("injected", text(workload.failedOnPurpose))) }
         let hasWithheld = faults[Fault.withhold.rawValue] != nil || faults[Fault.reads.rawValue] != nil
         if passed, hasWithheld || faults[Fault.doubt.rawValue] != nil {
-            let seconds = (hasWithheld ? AnswerFaults.withholdTime : AnswerFaults.doubtTime).components.seconds
+            let seconds = (hasWithheld ? NemesisPlan.withholdTime : NemesisPlan.doubtTime).components.seconds
             let limits = [
                 "requests failed for at most \(seconds) s, so a client with a longer timeout has never given up.",
                 "A test that repeats a call sooner may have repaired an error.",
@@ -143,10 +141,10 @@ extension CrashTestReport {
                 ReportRow("check", "none. Without --check, a command that the workload has doubled goes unnoticed"))
         }
         if let missed { rows.append(ReportRow("not tested", run.passed ? missed.reason : missed.names)) }
-        if !partlyWithheld.isEmpty {
-            let more = partlyWithheld.count > 8 ? ["and \(partlyWithheld.count - 8) more"] : []
-            let advice = "these lack some responses of withhold. Give each more callers at once, or run longer:"
-            rows.append(ReportRow("in part", [advice] + (partlyWithheld.prefix(8) + more).map { "  " + $0 }))
+        if let roles {
+            let complete = roles.all.count { $0.missed.isEmpty }
+            let summary = "\(complete) of \(roles.all.count) met all faults that are aimed at roles"
+            rows.append(ReportRow("roles", [summary] + (run.passed ? roles.reasons : [])))
         }
         return rows
     }

@@ -58,6 +58,10 @@ package struct ShellLoad: CrashLoad {
             part.receiptsTrimmed = part.receipts - journals.receiptsChecked
             part.commands = max(journals.commands, part.receipts)
         }
+        // A role that first comes after the test is listed too, but not one of the check.
+        if let schedule = test.fleet.proxy?.schedule, !schedule.strikesTestInsteadOfServer {
+            report.roles = RoleReport(schedule.roles)
+        }
         if let command = workload.settings.check {
             // It would compare the cluster with records that the test has not finished.
             if await workload.isTestCutOff || test.isAbandoned {
@@ -73,6 +77,8 @@ package struct ShellLoad: CrashLoad {
         let latest = test.fleet.proxy?.record ?? record
         part.unanswered = UnansweredReport(latest.unanswered, folders: folders)
         part.rejected = latest.rejections.groups
+        report.reusedKeys = latest.reusedKeys
+        report.outlastedWindows = latest.windows.findings
         do { try part.unanswered?.write(in: test.settings.folder) } catch {
             report.notes.append("the list of commands without a response could not be written: \(error)")
         }

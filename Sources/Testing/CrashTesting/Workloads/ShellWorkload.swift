@@ -24,7 +24,7 @@ package struct WorkloadSettings: Sendable {
 /// Runs the user's commands against a fleet.
 actor ShellWorkload {
     /// Changes with each request over HTTP, and with each command of a native client.
-    struct Activity {
+    struct Activity: Equatable {
         fileprivate var calls = 0
         fileprivate var positions: Int64 = 0
     }
@@ -59,9 +59,6 @@ actor ShellWorkload {
     private var stopPatience: Duration { run.minimum == nil ? .seconds(5) : run.timeout }
     private var log: String { settings.isTest ? "test.log" : "workload.log" }
     private var isLate: Bool { excusedSince == nil && deadline.map { $0 + excusedTime < .now } ?? false }
-
-    /// What is left of a test's time limit. Excused time does not extend it, so faults cannot keep a run going forever.
-    var timeLeft: Duration { deadline.map { $0 - .now } ?? .zero }
 
     /// Begins or ends a period in which faults hold the test up.
     func excuseTime(_ isExcused: Bool) {

@@ -25,13 +25,15 @@ struct Coverage {
     var fruitless: Set<Fault> = []
     /// Why each of these faults was not begun when it last had its turn.
     var skipped: [Fault: String] = [:]
+    /// The faults that have given way to a role before all callers had got past them.
+    var cutShort: Set<Fault> = []
 
     func lacking(_ fault: Fault) -> [AnswerFault] {
         let promised: [AnswerFault] =
             switch fault {
             case .doubt: [.unknownAfterCommit]
             case .errors: AnswerFault.allCases
-            case .withhold: AnswerFaults.withholdings
+            case .withhold: [.unknownAfterCommit, .unknownBeforeCommit, .unavailable]
             case .workload where usesHTTP: [.brokenAfterCommit, .brokenBeforeCommit]
             default: []
             }
@@ -49,7 +51,7 @@ struct Coverage {
         var late: [Fault] = []
         for fault in NemesisPlan.firstRound(of: faults) {
             let lacking = lacking(fault)
-            let hasStruck = struck.contains(fault)
+            let hasStruck = struck.contains(fault) && !cutShort.contains(fault)
             if hasStruck, lacking.isEmpty { continue }
             let name = fault.rawValue + (hasStruck ? " (\(lacking.map(\.rawValue).joined(separator: ", ")))" : "")
             names.append(name)
@@ -58,7 +60,7 @@ struct Coverage {
             } else if let reason = skipped[fault] {
                 reasons.append("\(name): \(reason)")
             } else if fault == .reads, !hasRepeatedReads || tried.contains(fault) {
-                let count = AnswerFaults.repeatedReadsMin
+                let count = ReadFaults.repeatedMin
                 reasons.append(
                     "\(name): read one entity every few seconds. The first \(count) reads of each are spared")
             } else if fruitless.contains(fault) {

@@ -1,0 +1,77 @@
+import HoldfastJSON
+import TestSupport
+import Testing
+
+@testable import HoldfastCrashTesting
+
+/// How commands are told apart, and what the report says about each role.
+@Suite(.queued) struct RoleTests {
+    private func add(_ key: String? = nil, to id: String = "a") -> ProxiedCommand {
+        ProxiedCommand(kind: "counter", id: id, name: "add", key: key)
+    }
+
+    private func report(missing missed: [String: [Strike]]) -> CrashTestReport {
+        var coverage = RoleCoverage()
+        let faults: [Fault] = [.workload, .errors, .withhold]
+        for id in ["bill", "views", "likes"] {
+            let role = Role(of: add(to: id))
+            coverage.add(role, faults: faults)
+            coverage.note(faults.flatMap(Strike.all).filter { missed[id]?.contains($0) != true }.map { (role, $0) })
+        }
+        var report = CrashTestReport(seed: 1, nodes: 3)
+        report.faults = ["withhold": 1]
+        report.workload = WorkloadReport(
+            command: "true", isTest: true, run: CommandResult(passed: true, ending: "it ended", output: []),
+            requestsFailed: 0, receipts: 0, areJournalsChecked: true, commands: 1)
+        report.roles = RoleReport(coverage)
+        report.conclude()
+        return report
+    }
+
+    @Test func `the commands of one call have different roles, and those of different customers do not`() {
+        func roles(_ ids: String...) -> Int { Set(ids.map { Role(of: add(to: $0)) }).count }
+        #expect(roles("calls:@acme", "calls:@acme:day", "calls:@acme:month", "bytes:@acme") == 4)
+        #expect(roles("calls:@acme:day:1", "calls:@other:day:2") == 1 && roles("order:17", "order:18") == 1)
+    }
+
+    @Test func `the retry of a part of a batch keeps the batch's role`() {
+        var gate = CommandGate()
+        let batch = gate.arrive([0: add("k", to: "day"), 1: add("k", to: "month")], at: .zero, delay: .zero)
+        gate.release(batch, with: .unavailable, at: 1)
+        #expect(gate.faults(of: batch) == [1: .unavailable])
+        let retry = gate.arrive([0: add("k", to: "month")], at: .zero, delay: .zero)
+        #expect(retry.role?.text == "batches that begin with add on counter `day`")
+    }
+
+    @Test func `all attempts with one key go on together, but each without a key is a new command`() {
+        var gate = CommandGate()
+        let attempts = ["first", nil, "first", nil].map { gate.arrive([0: add($0)], at: .zero, delay: .zero) }
+        #expect(gate.waiting.count == 3)
+        for attempt in attempts.prefix(2) { gate.release(attempt) }
+        #expect(attempts.map { gate.faults(of: $0) != nil } == [true, true, true, false])
+        #expect(attempts.map(gate.hasPassed) == [true, false, true, false])
+    }
+
+    @Test func `the verdict says nothing about roles that have met every fault`() {
+        let report = report(missing: ["views": [.killAfterFirstAttempt]])
+        #expect(report.verdict == "passed: test and journals" && report.partlyWithheld.isEmpty)
+    }
+
+    @Test func `the verdict, the JSON and the page name each role that has missed a fault, and the run passes`() throws
+    {
+        let report = report(missing: ["views": Strike.all(of: .workload), "likes": [.withheldAfterCommit]])
+        #expect(report.passed && report.partlyWithheld == ["add on counter `likes`"])
+        #expect(
+            report.lines.last == "passed: test and journals; not tested: workload for add on counter `views`; "
+                + "not tested: withhold (504 after a commit) for add on counter `likes`")
+        let rows = try #require(JSONValue.parse(JSON.encode(report))["roles"]?["all"]?.array)
+        #expect(rows.map { $0["missed"]?["workload"]?.array?.count } == [nil, 3, nil])
+        let page = ReportPage(report).html
+        #expect(page.contains("<td>add on counter <code>views</code></td><td>not tested</td><td>tested</td>"))
+        #expect(!page.contains("`"))
+    }
+}
+
+extension CommandGate {
+    fileprivate func faults(of attempt: Attempt) -> [Int: AnswerFault]? { self[attempt.ticket]?.faults }
+}
