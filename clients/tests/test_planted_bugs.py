@@ -1,11 +1,11 @@
 """With its defaults, `crash-test --test` finds the bugs of the guide's table, and no fault in correct services."""
 
+import itertools
 import json
 import os
 import re
 import shutil
 import socket
-import statistics
 import subprocess
 import time
 from collections import Counter
@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 from shell import Shell
 
-CORRECT = ["Plain", "WithClient", "WithLedgers"]
+CORRECT = ["Plain", "WithClient"]
 # A bug counts as found only by the complaint that it should cause.
 BUGS = {
     "RetryWithoutKey": "count",
@@ -32,31 +32,38 @@ BUGS = {
     "AcknowledgesFirst": "count",
     "FailsOpen": "count",
 }
-SEEDS = range(1, 11 if os.environ.get("HOLDFAST_LONG") == "1" else 2)
-REPEATED = r"killed after .* had committed\. It then sent the same commands? with (another key|other keys)"
-# For a test of 30 calls: with how many of ten seeds the bug must be found, and how the likely cause must begin.
-SHORT_TEST_BUGS = {
-    "NoKey": (10, "The server was " + REPEATED),
-    "TimeInKey": (10, "The server was " + REPEATED),
-    "AcknowledgesFirst": (9, r"The server was killed before .* had committed\. It never sent"),
-    "IgnoresError": (9, r"During the fault `withhold`, .* failed without a commit\. After that, the server never sent"),
+REPEATED = r"The server was killed after .* `{id}` had committed\. It then sent the same commands? with (an)?other key"
+# The bugs of routes.py, and how the likely cause of each must begin.
+SUITE_BUGS = {
+    "no-key": REPEATED,
+    "time-in-key": REPEATED,
+    "responds-first": r"The server was killed before .* `{id}` had committed\. It never sent",
+    "ignores-error": r"During the fault `withhold`, .* `{id}` failed without a commit\. .* never sent",
 }
+# The last command of each route.
+PLANTED_IN = ["views", "likes", "revenue"]
+IS_LONG = os.environ.get("HOLDFAST_LONG") == "1"
 # A run mostly waits.
-SIMULTANEOUS_RUNS = 5
+SIMULTANEOUS_RUNS = 5 if IS_LONG else 8
 
 
-def crash_test(shell: Shell, test: str, shops: list[str], seed: int) -> Any:
-    shutil.copytree(Path(__file__).with_name("planted"), shell.folder, dirs_exist_ok=True)
+def crash_test(shell: Shell, name: str, server: str, test: str, check: str, seed: int) -> Any:
+    """Runs in a directory of its own. The commands get the server's port in place of PORT."""
+    folder = shutil.copytree(Path(__file__).with_name("planted"), shell.folder / f"{name}-{seed}")
     with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    return shell.run(
-        f"holdfast crash-test --serve 'python3 shops.py {port}' --check 'python3 customers.py check' --seed {seed}"
-        f" --test 'python3 customers.py {test} {port} {' '.join(shops)}' 2>progress.log"
-    )
+        port = str(free.getsockname()[1])
+    options = f"--serve 'python3 {server}' --test 'python3 {test}' --check 'python3 {check}'".replace("PORT", port)
+    own = Shell(folder, str(shell.folder / "holdfast"))
+    return own.run(f"holdfast crash-test {options} --seed {seed} --folder run 2>progress.log")
+
+
+def visit(shell: Shell, seed: int, *shops: str) -> Any:
+    test = f"customers.py test PORT {' '.join(shops)}"
+    return crash_test(shell, shops[0], "shops.py PORT", test, "customers.py check", seed)
 
 
 def bugs_found(shell: Shell, seed: int) -> list[str]:
-    report = crash_test(shell, "test", [*CORRECT, *BUGS], seed)
+    report = visit(shell, seed, *CORRECT, *BUGS)
     assert report["failed"] == ["check"] and len(report["faults"]) == 8, report
     complaints = json.loads(report["workload"]["check"]["output"][-1])
     print(f"seed {seed}: {complaints}")
@@ -65,49 +72,57 @@ def bugs_found(shell: Shell, seed: int) -> list[str]:
     unanswered = report["workload"]["unanswered"]
     suspects = {command["id"] for command in unanswered["commands"]}
     assert "RetryWithoutKey" in suspects and not suspects & {*CORRECT}, unanswered
-    assert subprocess.check_output(["sh", "-c", unanswered["query"]], cwd=shell.folder)
+    assert subprocess.check_output(["sh", "-c", unanswered["query"]], cwd=shell.folder / f"{CORRECT[0]}-{seed}")
     return [bug for bug, complaint in BUGS.items() if complaint in complaints.get(bug, [])]
 
 
+def suite(shell: Shell, seed: int, bug: str = "none", id: str = "none") -> Any:
+    """It prints the time of the whole run. That depends on the machine, so no test judges it."""
+    start = time.monotonic()
+    report = crash_test(shell, f"{bug}-{id}", f"routes.py PORT {bug} {id}", "suite.py PORT", "suite.py check", seed)
+    seconds = time.monotonic() - start
+    print(f"seed {seed}, {bug} in {id}: failed {report['failed']}, {seconds:.0f} s, load {os.getloadavg()[0]:.1f}")
+    return report
+
+
+def is_found(report: Any, bug: str, id: str) -> bool:
+    """Whether the check has failed for that counter alone, and the likely cause begins with that bug."""
+    if report["failed"] != ["check"] or json.loads(report["workload"]["check"]["output"][-1]).keys() != {id}:
+        return False
+    return bool(re.match(SUITE_BUGS[bug].format(id=id), report["likelyCause"]["observation"]))
+
+
+def untested(report: Any) -> list[str]:
+    return [role["id"] for role in report["roles"]["all"] if role["missed"]]
+
+
+def seeds(count: int) -> range:
+    return range(1, 1 + (count if IS_LONG else 1))
+
+
 @pytest.mark.xdist_group("services")
-def test_eleven_of_twelve_bugs_are_found(shell: Shell) -> None:
-    found = Counter(bug for seed in SEEDS for bug in bugs_found(shell, seed))
-    print(*(f"{bug}: {found[bug]} of {len(SEEDS)}" for bug in BUGS), sep="\n")
-    assert sum(10 * count >= 9 * len(SEEDS) for count in found.values()) >= 11, found
-
-
-def short_tests(shell: Shell, shop: str) -> list[Any]:
-    """Returns the reports of ten seeds. It prints the times of the whole runs, which depend on the machine."""
-
-    def run(seed: int) -> tuple[Any, float]:
-        folder = shell.folder / str(seed)
-        folder.mkdir()
-        start = time.monotonic()
-        report = crash_test(Shell(folder, str(shell.folder / "holdfast")), "short", [shop], seed)
-        return report, time.monotonic() - start
-
+def test_planted_bugs_are_found_and_correct_services_pass(shell: Shell) -> None:
+    """It is one test so that all runs can overlap."""
     with ThreadPoolExecutor(SIMULTANEOUS_RUNS) as threads:
-        reports, seconds = zip(*threads.map(run, range(1, 11)), strict=True)
-    print(f"{shop}: median {statistics.median(seconds):.0f} s, slowest {max(seconds):.0f} s")
-    return list(reports)
+        # Its roles meet `withhold` one after the other, for which the other shops would have to wait.
+        ledgers = [threads.submit(visit, shell, seed, "WithLedgers") for seed in seeds(10)]
+        shops = [threads.submit(bugs_found, shell, seed) for seed in seeds(10)]
+        correct = [threads.submit(suite, shell, seed) for seed in seeds(10)]
+        planted = {
+            (seed, bug, id): threads.submit(suite, shell, seed, bug, id)
+            for seed, bug, id in itertools.product(seeds(3), SUITE_BUGS, PLANTED_IN)
+        }
 
+    found = Counter(bug for run in shops for bug in run.result())
+    print(*(f"{bug}: {found[bug]} of {len(shops)}" for bug in BUGS), sep="\n")
+    assert sum(10 * count >= 9 * len(shops) for count in found.values()) >= 11, found
 
-@pytest.mark.parametrize("bug", SHORT_TEST_BUGS)
-@pytest.mark.xdist_group("services")
-def test_thirty_calls_find_and_name_the_bug(shell: Shell, bug: str) -> None:
-    wanted, words = SHORT_TEST_BUGS[bug]
-    reports = short_tests(shell, bug)
-    causes = [report["likelyCause"]["observation"] for report in reports if report["failed"] == ["check"]]
-    named = [cause for cause in causes if re.match(words, cause)]
-    print(f"{bug}: found with {len(causes)} of {len(reports)} seeds, and named with {len(named)}")
-    assert len(named) >= wanted, [(report["failed"], report.get("likelyCause")) for report in reports]
+    for report in (run.result() for run in ledgers):
+        assert report["passed"] and len(report["faults"]) == 8, report
+    for report in (run.result() for run in correct):
+        assert report["passed"] and len(report["roles"]["all"]) == 4 and not untested(report), report
 
-
-@pytest.mark.xdist_group("services")
-def test_thirty_calls_pass_without_a_bug(shell: Shell) -> None:
-    reports = short_tests(shell, "WithClient")
-    print("faults:", dict(Counter(fault for report in reports for fault in report["faults"])))
-    for report in reports:
-        assert report["passed"] and {"kill", "workload", "killall", "errors", "withhold"} <= report["faults"].keys(), (
-            report
-        )
+    missed = {case: run.result() for case, run in planted.items() if not is_found(run.result(), *case[1:])}
+    print(f"suite: found and named in {len(planted) - len(missed)} of {len(planted)} runs")
+    assert all(id in untested(report) for (_, _, id), report in missed.items()), missed
+    assert len(missed) <= len(planted) // 18, missed

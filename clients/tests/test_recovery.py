@@ -51,6 +51,8 @@ def after_fixture(request: str) -> str:
     return "holdfast counter increment a; " + until_after("kill").replace(ADD, request)
 
 
+# Each kill and each error has a line of progress, and these are the last ones that a role must meet.
+ALL_KILLS, ALL_ERRORS = "workload, after a response", "errors, broken after a commit"
 READ = f"{POST} {LAST_URL}/v1/entities/counter/a"
 REFUSED = ADD.replace("-sf", "-s").replace("one.json", "refused.json") + " | grep refused"
 MALFORMED = ADD.replace("-sf", "-s").replace("one.json", "malformed.json") + " | grep malformed"
@@ -100,12 +102,13 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
     assert wrong["failed"] == ["check"], wrong
     assert int(wrong["workload"]["check"]["output"][-1].split()[1]) > 30, wrong
     quoted = " ".join(re.findall(r"^> (.*)", PAGE, re.MULTILINE))
-    assert quoted in (shell.folder / "wrong/recovery.html").read_text(), wrong
+    assert re.sub(r"`(.*?)`", r"<code>\1</code>", quoted) in (shell.folder / "wrong/recovery.html").read_text(), wrong
     assert {"kill", "workload", "killall", "errors", "withhold"} <= right["faults"].keys(), right
     assert right["passed"] and right["workload"]["receipts"] == 30, right
     page = (shell.folder / "right/recovery.html").read_text()
     assert page.count('<rect class="fault') >= sum(right["faults"].values()) > 1
-    assert not re.search(r"https?:|<script|src=|href=", page)
+    assert not re.search(r"https?:|<script|src=|href=|`", page)
+    assert "<td>add on counter <code>calls:…</code></td>" + 3 * "<td>tested</td>" in page
 
 
 @pytest.mark.parametrize(
@@ -117,7 +120,7 @@ def test_the_bug_of_the_guide_is_found_and_its_correction_passes(shell: Shell) -
         (f"--test '{ENDLESS}' --serve 'sleep 600 &' --check false", ["server"], "must stay in the foreground"),
         ("--test 'holdfast counter increment a' --faults withhold,answers", ["coverage"], "ended first"),
         (f"--test '{until_after('kill')}' --faults kill,lag", ["coverage"], "takes three nodes"),
-        (f"--test '{ADD_ONCE}'", [], "passed: test and journals; not tested: killall, errors,"),
+        (f"--test '{ADD_ONCE}'", [], "passed: test and journals; not tested: killall, withhold,"),
         (
             f"--test 'for n in $(seq 20); do {ADD_ONCE.replace('once', '$n')}; done' --seconds 19",
             [],
@@ -159,7 +162,7 @@ def test_a_fault_counts_only_with_a_command_that_took_effect(
     (shell.folder / "malformed.json").write_text("{")
     report = shell.run(f"{ONE_NODE} --faults kill {options} --report page.html 2>progress.log")
     assert report["failed"] == failed, report
-    [verdict] = re.findall(r"<h1[^<]*", (shell.folder / "page.html").read_text())
+    [verdict] = re.findall(r"<h1.*", (shell.folder / "page.html").read_text())
     assert words in verdict and ("not tested" in verdict) == ("not tested" in words), verdict
 
 
@@ -189,10 +192,23 @@ def test_a_call_of_several_commands_waits_for_only_one_slow_restart(shell: Shell
     commands = f"for n in 1 2 3 4 5; do {ADD} -m 600 -H Idempotency-Key:$(grep -c done log)-$n; done"
     start = "echo start >>log; if [ $(grep -c start log) = 2 ]; then sleep 23; fi"
     server = f"{start}; while :; do {commands}; echo done >>log; sleep 0.2; done"
-    test = "until grep -q done log; do sleep 0.1; done; " + until_after("workload")
+    test = "until grep -q done log; do sleep 0.1; done; " + until_after(ALL_KILLS)
     options = f"--faults workload --serve '{server}' --test '{test}'"
     report = shell.run(f"{ONE_NODE.replace('--pace 10', '')} {options} 2>progress.log")
     assert report["passed"] and "done" in (shell.folder / "log").read_text().split("start")[2], report
+
+
+def test_a_later_route_is_killed_too_and_named_for_what_it_has_missed(shell: Shell) -> None:
+    first, second = ADD_ONCE.replace("once", "$n"), ADD_ONCE.replace("/a/", "/b/")
+    server = f"for n in $(seq 8); do {first}; done; {second}; touch done; sleep 600"
+    test = 'until [ -e done ] && [ "$(grep -c "after a response" progress.log)" = 2 ]; do sleep 0.1; done'
+    report = shell.run(f"{ONE_NODE} --serve '{server}' --test '{test}' --seconds 30 --report page.html 2>progress.log")
+    roles = {role["id"]: (sorted(role["met"]), sorted(role["missed"])) for role in report["roles"]["all"]}
+    assert report["passed"] and roles == dict.fromkeys("ab", (["errors", "workload"], ["withhold"])), report
+    assert (
+        "withhold for add on counter <code>a</code>, add on counter <code>b</code>"
+        in (shell.folder / "page.html").read_text()
+    )
 
 
 def test_a_retry_with_another_payload_is_named_as_the_cause(shell: Shell) -> None:
@@ -207,7 +223,7 @@ def test_a_retry_with_another_payload_is_named_as_the_cause(shell: Shell) -> Non
 def test_atomic_requests_need_no_setting_and_fail_as_a_whole(shell: Shell) -> None:
     commands = [{"id": id, "command": "add", "payload": {"by": 1}} for id in ("a:@t", "b:@t")]
     (shell.folder / "atomic.json").write_text(json.dumps({"kind": "counter", "commands": commands}))
-    test = until_after("errors").replace(ADD, f"{POST} {LAST_URL}/v1/atomic -d @atomic.json")
+    test = until_after(ALL_ERRORS).replace(ADD, f"{POST} {LAST_URL}/v1/atomic -d @atomic.json")
     check = "test $(holdfast counter get a:@t) = $(holdfast counter get b:@t)"
     report = shell.run(f"{ONE_NODE} --faults errors --test '{test}' --check '{check}' 2>progress.log")
     unanswered = report["workload"]["unanswered"]["commands"]
@@ -228,28 +244,31 @@ def test_a_fault_outlasts_a_test_whose_server_has_work_left(shell: Shell) -> Non
     test = 'until grep -q "Z withhold" progress.log; do sleep 0.2; done'
     report = shell.run(f"{ONE_NODE} --faults withhold --serve '{server}' --test '{test}' 2>progress.log")
     assert report["seconds"] >= 35, report
-    # Its one caller got only the first of three answers.
-    assert report["failed"] == ["coverage"] and report["missed"]["faults"] == ["withhold (504 without a commit, 503)"]
+    # Its one caller got only the first response.
+    assert report["failed"] == ["coverage"], report
+    assert report["missed"]["faults"] == ["withhold (504 after a commit, 504 without a commit)"]
 
 
 def test_a_fault_waits_for_a_test_that_is_silent_after_its_first_command(shell: Shell) -> None:
-    test = f"{ADD_ONCE}; sleep 10; {until_after('errors')}"
-    shell.run(f"{ONE_NODE} --faults errors,kill --test '{test}' 2>progress.log")
-    assert re.findall(r"Z (\w+)", (shell.folder / "progress.log").read_text())[:2] == ["kill", "errors"]
+    test = f"{ADD_ONCE}; sleep 10; {until_after('answers')}"
+    shell.run(f"{ONE_NODE} --faults answers,kill --test '{test}' 2>progress.log")
+    assert re.findall(r"Z (\w+)", (shell.folder / "progress.log").read_text())[:2] == ["kill", "answers"]
 
 
 def test_the_server_is_also_killed_after_an_answer(shell: Shell) -> None:
     server = f"mv working hit; while :; do {ADD} -m 600 && touch working && sleep 0.5 && rm working; done"
-    test = f"until [ -e hit ]; do sleep 0.2; done; {until_after('workload')}"
+    test = f"until [ -e hit ]; do sleep 0.2; done; {until_after(ALL_KILLS)}"
     report = shell.run(f"{ONE_NODE} --faults workload --serve '{server}' --test '{test}' 2>progress.log")
     assert report["passed"], report
 
 
 def test_a_server_that_waits_for_each_answer_is_also_killed_before_a_commit(shell: Shell) -> None:
     job = f"{ADD} -m 600; sleep 0.2"
-    test = until_after("workload").replace(ADD, "true")
+    test = until_after(ALL_KILLS).replace(ADD, "true")
     report = shell.run(f"{ONE_NODE} --faults workload --serve 'while :; do {job}; done' --test '{test}' 2>progress.log")
-    assert report["workload"]["failedOnPurpose"] == {"broken after a commit": 1, "broken without a commit": 1}, report
+    # The test may end before the second kill after a commit.
+    expected = [{"broken after a commit": count, "broken without a commit": 1} for count in (1, 2)]
+    assert report["workload"]["failedOnPurpose"] in expected, report
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="elsewhere, only the process group is killed")

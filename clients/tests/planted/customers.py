@@ -1,6 +1,6 @@
-"""The tests and the check for shops.py, the same for each shop. Each test records what `check` then judges.
+"""The test and the check for shops.py, the same for each shop. The test records what `check` then judges.
 
-`test PORT SHOP…` visits the shops at once until each fault has come. `short PORT SHOP` makes 30 calls without a pause.
+`test PORT SHOP…` visits the shops at once until each fault has come.
 """
 
 import http.client
@@ -19,7 +19,6 @@ from holdfast import Client
 
 # Between the 35 seconds of `withhold` and the 60 of `away`.
 WAIT_SECONDS_MAX = 55
-SHORT_CALLS = 30
 RECORDS = Path("records.json")
 
 
@@ -51,7 +50,7 @@ def visit(url: str) -> tuple[int, list[str]]:
             complaints.add("wait")
             break
         # In place of a number of seconds, so that each fault comes once on any machine.
-        calls_left -= " reads " in Path("progress.log").read_text()
+        calls_left -= " away " in Path("progress.log").read_text()
         if not calls_left:
             break
     return likes, sorted(complaints)
@@ -61,11 +60,6 @@ def test(port: str, *shops: str) -> None:
     with ThreadPoolExecutor(len(shops)) as threads:
         records = threads.map(visit, [f"http://127.0.0.1:{port}/{shop}" for shop in shops])
     RECORDS.write_text(json.dumps(dict(zip(shops, records, strict=True))))
-
-
-def short(port: str, shop: str) -> None:
-    likes = sum(ask("POST", f"http://127.0.0.1:{port}/{shop}/like-{call}") for call in range(SHORT_CALLS))
-    RECORDS.write_text(json.dumps({shop: (likes, [])}))
 
 
 def check() -> None:
@@ -88,7 +82,5 @@ def check() -> None:
 if __name__ == "__main__":
     if sys.argv[1] == "test":
         test(*sys.argv[2:])
-    elif sys.argv[1] == "short":
-        short(*sys.argv[2:])
     else:
         check()

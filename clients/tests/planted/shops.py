@@ -99,24 +99,6 @@ class WithClient:
         return self.counter.balance()
 
 
-class NoKey(WithClient):
-    def like(self, call: str) -> bool:
-        self.counter.add({"by": 1})
-        return True
-
-
-class TimeInKey(WithClient):
-    def like(self, call: str) -> bool:
-        return super().like(f"{call}-{int(time.time())}")
-
-
-class IgnoresError(WithClient):
-    def like(self, call: str) -> bool:
-        with suppress(HoldfastError):
-            super().like(call)
-        return True
-
-
 class NewKeyOnRetry(WithClient):
     def like(self, call: str) -> bool:
         try:
