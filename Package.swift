@@ -283,6 +283,9 @@ let package = Package(
             exclude: ["Transcripts"]),
         .suite("EngineTests", core(), exclude: ["Transcripts"]),
         .suite("ProtocolTests", core()),
+        .suite(
+            "ExpressionsTests", core("HoldfastExpressions", "HoldfastQueries", "HoldfastSchemas"),
+            exclude: ["Transcripts"]),
         // A simulated disk for the journal's tests, with errors and power cuts.
         .target(name: "CFaultyDisk", path: "Tests/Support/CFaultyDisk", linkerSettings: [.linkedLibrary("sqlite3")]),
         .suite(

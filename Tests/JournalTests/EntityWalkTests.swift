@@ -254,12 +254,12 @@ import Testing
     }
 
     @Test func `the type of a member is checked although the first state lacks it`() {
-        #expect(throws: ConditionError.otherType("n", isNumber: true)) { try ids(where: "n < '1'", ["null", "5"]) }
+        #expect(throws: ConditionError(.otherType("n", isNumber: true))) { try ids(where: "n < '1'", ["null", "5"]) }
     }
 
     @Test(arguments: ["[]", "{}"], ["n > 0", "n", "NOT n", "revision > 0 AND NOT state->'n'", "n + 1 = 1"])
     func `a collection is not used as a number or a truth value`(value: String, condition: String) {
-        #expect(throws: ConditionError.collection("n")) { try ids(where: condition, [value]) }
+        #expect(throws: ConditionError(.collection("n", isObject: false))) { try ids(where: condition, [value]) }
     }
 
     @Test(arguments: ["n != '[]'", "length(n) > 2", "n IS NOT NULL AND n LIKE '%5%'"])

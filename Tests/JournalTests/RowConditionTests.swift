@@ -1,7 +1,6 @@
 import CHoldfastSQLite
 import HoldfastExpressions
 import HoldfastJSON
-import HoldfastPrimitives
 import HoldfastProtocol
 import TestSupport
 import Testing
@@ -112,31 +111,6 @@ extension RowCondition {
     ])
     func `a JSON text is not compared with a number`(expression: String) {
         #expect(throws: ConditionError(.jsonWithNumber)) { try holds(expression) }
-    }
-
-    @Test func `any sequence of tokens is analyzed without a trap`() {
-        let words = "( ) , id 5 'a' ifnull json_extract state -> ->> || - < = IN BETWEEN AND NOT IS CASE END".split(
-            separator: " ")
-        var random = RandomGenerator(seed: 1)
-        for _ in 0..<5_000 {
-            let text = (0..<Int.random(in: 0...9, using: &random)).map { _ in words.randomElement(using: &random)! }
-                .joined(separator: " ")
-            #expect(CheckedExpression(text).text.sql == text)
-        }
-    }
-
-    @Test func `deep nesting is analyzed in bounded time`() {
-        func nested(_ depth: Int) -> String {
-            String(repeating: "ifnull(", count: depth) + "n" + String(repeating: ",0)", count: depth) + " < '1'"
-        }
-        #expect(CheckedExpression(nested(100)).text.comparedMembers.map(\.name) == ["n"])
-        #expect(CheckedExpression(nested(10_000)).text.comparedMembers.isEmpty)
-    }
-
-    @Test func `a string with the mark of a bound value is no parameter`() throws {
-        var parameters = ExpressionParameters(["n": JSONText(checked: Array("20".utf8))])
-        #expect(CheckedExpression(try parameters.bind("total > :n", as: .condition)).text.hasParameters)
-        #expect(!CheckedExpression("path GLOB 'a/**/b'").text.hasParameters)
     }
 
     @Test func `a number in JSON text is ranked as a number`() throws {

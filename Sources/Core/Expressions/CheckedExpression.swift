@@ -7,12 +7,20 @@ package import HoldfastProtocol
 /// means what it means in SQLite, including functions, `LIKE`, the conversion `x + 0`, the alphabetical order of an
 /// enum's names, and the precision of arithmetic. An erasure also rejects a value that matches nothing, if that could
 /// select more. **These rules are frozen.** Add no guess at what an author meant, because each one also rejects
-/// conditions that are right. For more, a Swift program selects with a closure.
+/// conditions that are right. For more, a Swift program selects with a closure. `ExpressionsTests` records the verdicts.
 package struct CheckedExpression: Sendable {
     package enum Mistake: Error {
         case jsonWithNumber, idWithNumber, textWithNumber, chainedComparisons, idWithColumn, castToDate
         /// A name or an operation that the types do not allow. The reason says what to write instead.
         case mismatch(reason: String)
+        /// A field that is neither declared nor in the state.
+        case noMember(String, among: [String])
+        /// A string that is also the name of a column or a field.
+        case textOrMember(String)
+        /// A number is compared with a string, or a string with a number.
+        case otherType(String, isNumber: Bool)
+        /// With `isObject`, an object is taken for an array. Otherwise one of them is taken for a number.
+        case collection(String, isObject: Bool)
     }
 
     /// What the expression's value is needed for.
@@ -35,10 +43,10 @@ package struct CheckedExpression: Sendable {
         }
     }
 
-    /// What the text shows without a schema. Some of it must still be checked against a state.
+    /// What the text shows without a schema. `checkNames` checks the rest against a state.
     package let text: ExpressionText
     /// The fields that the kind's states can have; nil if they are unknown.
-    package let members: [String]?
+    let members: [String]?
     /// If it is set, the expression must not be evaluated.
     package private(set) var mistake: Mistake?
     /// What SQLite evaluates. If it differs from `text.sql`, it may call a `TypedFunction`.
@@ -46,7 +54,7 @@ package struct CheckedExpression: Sendable {
     /// The type of the expression's value, if its strings do not sort like it.
     package private(set) var order: ValueOrder?
     /// The state's own fields that are compared by sort keys, whatever their JSON looks like.
-    package private(set) var convertedFields: Set<String> = []
+    private(set) var convertedFields: Set<String> = []
 
     /// - Parameter schema: of the kind's state. Without one, only the results of `date()` and `datetime()` have a type.
     package init(

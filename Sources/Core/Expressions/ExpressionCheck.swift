@@ -75,7 +75,7 @@ struct ExpressionCheck {
     private func checkPaths(in node: ExpressionTree, _ scope: FieldScope) throws(Mistake) {
         for (parent, path) in scope.paths(in: node) {
             guard let (name, owner) = parent.unknownName(in: path) else { continue }
-            // `RowCondition.checkNames` decides this. A list may test for a field that only another version has.
+            // `CheckedExpression.checkNames` decides this. A list may test for a field that only another version has.
             let tested = node.has("json_type") ? node.memberInState : node.path
             if use != .erasure, owner.depth == 0, tested == name { continue }
             let advice =

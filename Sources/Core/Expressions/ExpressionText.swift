@@ -11,17 +11,17 @@ package struct ExpressionText: Sendable {
     /// so an owner of release 0.4 refuses what it would have misread.
     package private(set) var sql: String
     /// Texts that have a second reading if the state has a member of that name.
-    package private(set) var doubtfulTexts: [String] = []
+    private(set) var doubtfulTexts: [String] = []
     /// The words in double quotes that are read as members.
-    package private(set) var quotedMembers: [String] = []
+    private(set) var quotedMembers: [String] = []
     /// Members that are read as in `state->>'name'`, where nothing allows for their absence.
-    package private(set) var requiredMembers: [String] = []
+    private(set) var requiredMembers: [String] = []
     /// Members that are compared with a number, or with a text. Only a state shows whether that fits their type.
-    package private(set) var comparedMembers: [(name: String, isWithNumber: Bool, isOrder: Bool)] = []
+    private(set) var comparedMembers: [(name: String, isWithNumber: Bool, isOrder: Bool)] = []
     /// Members that are calculated with, or taken as true or false. SQLite takes every array and object as 0 there.
-    package private(set) var numberMembers: [String] = []
+    private(set) var numberMembers: [String] = []
     /// Members in `json_array_length`, which is 0 for an object of any size.
-    package private(set) var arrayMembers: [String] = []
+    private(set) var arrayMembers: [String] = []
     private(set) var mistake: CheckedExpression.Mistake?
     /// Whether a constant stands in place of a comparison, as in `'balance > 100'` or `balance = 5 OR 50`.
     package private(set) var hasLoneConstant = false
@@ -36,7 +36,7 @@ package struct ExpressionText: Sendable {
     /// Whether a negated `IN` has a bound string that may be a joined list, so that an erasure would keep too little.
     package private(set) var mayExcludeJoinedList = false
 
-    package static let columns = ["id", "revision", "state"]
+    static let columns = ["id", "revision", "state"]
 
     package static let listAdvice =
         "`= … OR 1` holds for every entity. For two values write `IN (0, 1)`, and for all entities `OR true`"

@@ -190,7 +190,7 @@ struct Rewriter {
                 rejections[other.node.tokens.startIndex] = (other.node.tokens.endIndex, function, reason)
             }
         }
-        // `RowCondition.checkNames` compares a single field of the state itself with numbers and strings.
+        // `CheckedExpression.checkNames` compares a single field of the state itself with numbers and strings.
         let needsCheck = field.depth > 1 || (fields.count > 1 && fields.allSatisfy { $0.type == type })
         switch type {
         case .decimal:

@@ -44,8 +44,31 @@ public struct ConditionError: Error, Hashable, Sendable {
                 "in double quotes, id and state are columns, also in capitals. Write a text in single quotes, as in id = 'ID'"
             case .chainedComparisons:
                 "it has two comparisons in a row. Join them with AND or OR, as in balance > 0 AND balance < 10"
+            case .noMember(let name, let names):
+                "the state has no member “\(name)”; it has: \(names.prefix(30).joined(separator: ", ")). Write a text in "
+                    + "single quotes, and a member that may be missing as in ifnull(state->>'\(name)', 0)"
+            case .textOrMember(let name):
+                "“\(name)” is a column or a field, but in these quotes or as a parameter it would be a string. Write it "
+                    + "into the expression without quotes, or compare it with a string in single quotes"
+            case .otherType(let name, let isNumber): Self.otherType(name, isNumber: isNumber)
+            case .collection(let name, let isObject): Self.collection(name, isObject: isObject)
             }
         self.init(message: "the expression cannot be used: \(reason)")
+    }
+
+    private static func otherType(_ name: String, isNumber: Bool) -> String {
+        "“\(name)” is a \(isNumber ? "number" : "text"), and every number is less than every text. "
+            + "Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST. "
+            + (isNumber ? "Pass a parameter as a number, on the command line as in --param limit:=10. " : "")
+            + "If “\(name)” is meant as a text, put it in single quotes"
+    }
+
+    private static func collection(_ name: String, isObject: Bool) -> String {
+        let reason =
+            isObject
+            ? "an object, whose length as an array is 0"
+            : "an array or an object, so it is neither a number nor true or false"
+        return "“\(name)” is \(reason). For its size, write (SELECT count(*) FROM json_each(state, '$.\(name)'))"
     }
 
     static let loneConstant = ConditionError(
@@ -55,41 +78,6 @@ public struct ConditionError: Error, Hashable, Sendable {
     static let collation = ConditionError(
         message: "the expression cannot be used: sorting, grouping, min and max compare strings by their bytes, and "
             + "would ignore COLLATE. Write lower(…) instead of NOCASE, or rtrim(…) instead of RTRIM")
-
-    static func otherType(_ name: String, isNumber: Bool) -> ConditionError {
-        ConditionError(
-            message:
-                "the expression cannot be used: “\(name)” is a \(isNumber ? "number" : "text"), and every number is "
-                + "less than every text. Write the other side \(isNumber ? "without" : "in single") quotes, or use CAST. "
-                + (isNumber ? "Pass a parameter as a number, on the command line as in --param limit:=10. " : "")
-                + "If “\(name)” is meant as a text, put it in single quotes"
-        )
-    }
-
-    /// - Parameter isObject: whether an object was taken for an array; otherwise one of them was taken for a number.
-    static func collection(_ name: String, isObject: Bool = false) -> ConditionError {
-        let reason =
-            isObject
-            ? "an object, whose length as an array is 0"
-            : "an array or an object, so it is neither a number nor true or false"
-        return ConditionError(
-            message: "the expression cannot be used: “\(name)” is \(reason). For its size, write "
-                + "(SELECT count(*) FROM json_each(state, '$.\(name)'))")
-    }
-
-    static func noMember(_ name: String, among names: [String]) -> ConditionError {
-        ConditionError(
-            message: "the expression cannot be used: the state has no member “\(name)”; it has: "
-                + "\(names.prefix(30).joined(separator: ", ")). Write a text in single quotes, and a member that may "
-                + "be missing as in ifnull(state->>'\(name)', 0)")
-    }
-
-    static func textOrMember(_ name: String) -> ConditionError {
-        ConditionError(
-            message: "the expression cannot be used: “\(name)” is a column or a field, but in these quotes or as a "
-                + "parameter it would be a string. Write it into the expression without quotes, or compare it with a "
-                + "string in single quotes")
-    }
 
     static func value(of row: RowCondition.Row, _ problem: String) -> ConditionError {
         ConditionError(message: "the expression cannot be used: its value for “\(row.name)” \(problem)")

@@ -126,9 +126,9 @@ package struct EntityWalk {
             try add(row, unapplied: stored.unappliedCount)
         }
         if !hasCheckedNames, let state, stored.revision > 0 {
-            try select?.expression.checkQuotedNames(state: state)
-            hasCheckedNames = try condition?.checkNames(state: state) ?? true
-            for value in values { hasCheckedNames = try value.checkNames(state: state) && hasCheckedNames }
+            _ = try select?.expression.check(against: state)
+            hasCheckedNames = try condition?.check(against: state) ?? true
+            for value in values { hasCheckedNames = try value.check(against: state) && hasCheckedNames }
         }
         endRow()
     }

@@ -38,7 +38,6 @@ package final class RowCondition {
     let column: String
     let checked: CheckedExpression
     private var text: ExpressionText { checked.text }
-    private var known: [String]? { checked.members }
     /// The members that it names like columns.
     let members: [String]
     private let isShown: Bool
@@ -175,58 +174,13 @@ package final class RowCondition {
         }
     }
 
-    /// Refuses names that would silently be null, texts that were meant as members, and constants of the wrong type.
-    /// - Parameter state: any state of the kind, as a type may write members that it does not read.
-    /// - Returns: false if further states must be checked: this one lacks a member, or has a text that is tested
-    ///   against a number.
-    func checkNames(state: [UInt8]) throws(ConditionError) -> Bool {
-        let declared = Set(known ?? [])
-        // Without the kind's members, a path may name an optional one that this state lacks.
-        // `order-by NULL` is SQL for no order.
-        let wanted = known == nil ? members : members + text.requiredMembers.filter { $0.lowercased() != "null" }
-        guard let present = try? JSON.decode([String: JSONText].self, from: state) else { return true }
-        let names = declared.union(present.keys)
-        if let name = wanted.first(where: { !names.contains($0) }) { throw .noMember(name, among: names.sorted()) }
-        let columns = names.union(ExpressionText.columns)
-        if let name = text.doubtfulTexts.first(where: columns.contains) { throw .textOrMember(name) }
-        if let name = text.arrayMembers.first(where: { present[$0]?.bytes.first == UInt8(ascii: "{") }) {
-            throw .collection(name, isObject: true)
-        }
-        if let name = text.numberMembers.first(where: { present[$0]?.bytes.first.map("[{".utf8.contains) == true }) {
-            throw .collection(name)
-        }
-        var isSettled = !(text.arrayMembers + text.numberMembers).contains { names.contains($0) && present[$0] == nil }
-        for member in text.comparedMembers where !checked.convertedFields.contains(member.name) {
-            guard let value = present[member.name]?.bytes, let first = value.first, first != UInt8(ascii: "n") else {
-                if names.contains(member.name) { isSettled = false }
-                continue
-            }
-            if member.isWithNumber, "[{".utf8.contains(first) { throw .collection(member.name) }
-            if member.isWithNumber, first == UInt8(ascii: "\"") {
-                let content = String(decoding: value.dropFirst().dropLast(), as: UTF8.self)
-                if member.isOrder || Self.spellsNumber(content) {
-                    throw .otherType(member.name, isNumber: false)
-                }
-                isSettled = false
-            } else if !member.isWithNumber, "-0123456789".utf8.contains(first) {
-                throw .otherType(member.name, isNumber: true)
-            }
-        }
-        return isSettled
-    }
-
-    /// Whether a reader would expect the text to equal a number.
-    private static func spellsNumber(_ text: String) -> Bool {
-        text.contains(where: \.isNumber) && text.allSatisfy { $0.isNumber || "+-.,eE ".contains($0) }
-    }
-
-    /// For `select`, which shows an unknown name as null. A word in double quotes may have been meant as a text.
-    func checkQuotedNames(state: [UInt8]) throws(ConditionError) {
-        guard let known, let present = try? JSON.decode([String: JSONText].self, from: state) else { return }
-        let names = Set(known).union(present.keys)
-        for name in members where text.quotedMembers.contains(name) && !names.contains(name) {
-            throw .noMember(name, among: names.sorted())
-        }
+    /// - Returns: false if further states must be checked too.
+    func check(against state: [UInt8]) throws(ConditionError) -> Bool {
+        do {
+            guard isShown else { return try checked.checkNames(members, in: state) }
+            try checked.checkQuotedNames(members, in: state)
+            return true
+        } catch { throw ConditionError(error) }
     }
 
     /// Answers SQLite's authorizer for each operation in the expression.
