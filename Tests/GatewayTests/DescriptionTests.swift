@@ -55,6 +55,16 @@ import Testing
         #expect(try fields(of: "LedgerReserveReply")["until"]?["format"] == "int64")
     }
 
+    @Test func `a ledger's commands are described with their limits, and every operation can return 414`() throws {
+        #expect(try fields(of: "LedgerReserveRequest")["by"]?["not"] == ["const": 0])
+        #expect(try fields(of: "LedgerAddRequest")["note"]?["maxLength"] == 256)
+        #expect(try fields(of: "LedgerSettleRequest")["also"]?["maxItems"] == 1_000)
+        let change = try fields(of: "LedgerAddRequestAlsoItem")
+        #expect(change["id"] == .entityID && change["hold"]?["pattern"] == "^[!-~]{1,128}$")
+        let responses = parts(of: document["paths"] ?? .null).compactMap { $0["responses"] }
+        #expect(!responses.isEmpty && responses.allSatisfy { $0["414"] != nil })
+    }
+
     @Test func `an application's types get widths and names too`() throws {
         let state = try fields(of: "AirParcelState")
         let formats = ["title", "type", "price", "size"].map { state[$0]?["format"]?.string }
@@ -123,6 +133,8 @@ import Testing
                 #expect(response.status == 200, "\(response)")
             }
         }
+        let body = document["paths"]?["/v1/events/counter"]?["post"]?["requestBody"]
+        #expect(body?["content"]?["application/json"]?["schema"]?.wrappedSchema == .reference("CounterFeedRequest"))
     }
 
     /// Blanks the values that depend on the cluster or the time.

@@ -129,7 +129,8 @@ package enum HTTPReference {
     }
 
     private static func bodyLines(_ operation: HTTPOperation) -> [String] {
-        guard let schema = operation.body?.schema else { return [] }
+        guard let body = operation.body?.schema else { return [] }
+        let schema = body.wrappedSchema ?? body
         let required = schema["required"]?.array ?? []
         return (schema["properties"]?.object?.members ?? []).map { field in
             let type = field.value["type"]?.string ?? field.value["type"]?.array?.first?.string ?? "JSON"
@@ -162,7 +163,8 @@ extension HTTPOperation {
 
     /// Without the errors that every route can return.
     fileprivate var statusRows: [String] {
-        responses.byStatus.filter { Responses.common.byStatus[$0.key] == nil }.sorted { $0.key < $1.key }.map {
+        let own = responses.byStatus.filter { $0.key != 414 && Responses.common.byStatus[$0.key] == nil }
+        return own.sorted { $0.key < $1.key }.map {
             "| \($0.key) | \($0.value.description)\($0.value.description.hasSuffix(".") ? "" : ".") |"
         }
     }

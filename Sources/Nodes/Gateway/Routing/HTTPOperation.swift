@@ -27,7 +27,9 @@ package final class HTTPOperation: Sendable {
 
         var schema: JSONValue {
             switch self {
-            case .required(let schema), .optional(let schema): schema
+            case .required(let schema): schema
+            // Generated clients send `null` for an omitted body. A list of types would change their classes.
+            case .optional(let schema): ["anyOf": [schema, ["type": "null"]]]
             }
         }
     }
@@ -85,7 +87,8 @@ package final class HTTPOperation: Sendable {
         self.label = label
         self.parameters = parameters
         self.body = body
-        self.responses = responses
+        // The parser sends it before any operation is chosen.
+        self.responses = responses.adding(414, "The URL is too long")
         self.isLimitedByShard = isLimitedByShard
         self.allowsForeignPages = allowsForeignPages || method != .post
         self.firstStep = firstStep
